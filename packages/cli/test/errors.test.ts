@@ -25,7 +25,7 @@ describe('errors', () => {
     [['node', 'start', '--join', 'a', 'b', '--name', 'c'], 2, 'CLI_ARGUMENT', '--join A,B'],
     [['node', 'start', '--join', 'a', '--name', 'b', 'c'], 2, 'CLI_ARGUMENT', 'Add --help'],
     [['node', 'start', '--replica-id=3'], 2, 'CLI_UNKNOWN_FLAG', 'Use --name NAME.'],
-    [['node', 'start', '--port', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
+    [['node', 'start', '--listen', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
     [['node', 'start', '-p', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
     [['swim', 'members', '--config-file', 'x'], 2, 'CLI_UNKNOWN_FLAG', 'Use --config FILE.'],
     [['swim', 'members', '--port', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --node HOST:PORT.'],

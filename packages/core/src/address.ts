@@ -23,13 +23,14 @@ export function parseAddress(text: string, defaultPort?: number): HostPort {
   const parsed = tryParseAddress(text, defaultPort);
   if (parsed !== undefined) return parsed;
   checkValue('parseAddress', 'the address', text, is.string);
+  const port = defaultPort || 7_946;
   throw new GrpError({
     code: 'ADDRESS_INVALID',
     kind: 'usage',
     message: `${JSON.stringify(text.slice(0, 80))} is not host:port.`,
     hint: isBarePort(text)
       ? `Add the host, such as 127.0.0.1:${text}.`
-      : 'Write 10.0.0.1:7946, node.example:7946 or [::1]:7946; ports are 0 to 65535.',
+      : `Write 10.0.0.1:${port}, node.example:${port} or [::1]:${port}; ports are 0 to 65535.`,
   });
 }
 

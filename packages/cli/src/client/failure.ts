@@ -41,6 +41,15 @@ export function listenerAt({ host, port }: HostPort, timeoutMs = probeMs): Promi
   });
 }
 
+/** Whether the host says at once that nothing listens there. */
+export function isClosed({ host, port }: HostPort): Promise<boolean> {
+  const socket = connect({ host, port, timeout: probeMs });
+  return new Promise<boolean>((resolve) => {
+    socket.once('connect', () => resolve(false)).once('timeout', () => resolve(false));
+    socket.on('error', (cause) => resolve(systemErrorCode(cause) === 'ECONNREFUSED'));
+  }).finally(() => socket.destroy());
+}
+
 /** The host and port of `host:port` or of a URL. */
 export function parsePlace(address: string): HostPort {
   if (!address.includes('://')) return parseAddress(address);
@@ -88,15 +97,19 @@ const portHints: Readonly<Record<Protocol, string>> = {
   tracker: "Give --tracker the tracker's host, and its port if that is not 7949.",
 };
 
+/** No other host can guess a port such as 8001. */
+export const clusterPortsHint = 'For the servers of a cluster file, give --cluster-config FILE.';
+
 /** Nothing listens. The users of the chat and the tracker do not need the HTTP API, so the hint leaves it out. */
 function absent({ url, protocol }: Attempt, cause: Error): GrpError {
   const error = unreachable(url, cause, true);
   if (protocol === 'http') return error;
 
   const [server, flag] = protocol === 'chat' ? ['chat server', '--node'] : ['tracker', '--tracker'];
+  const file = protocol === 'chat' ? ` ${clusterPortsHint}` : '';
   return reworded(error, {
     message: `No ${server} responds at ${url} (${reasonOf(cause)}).`,
-    hint: `Start one with "${startCommandOf(protocol)}", or name one with ${flag} HOST.`,
+    hint: `Start one with "${startCommandOf(protocol)}", or name one with ${flag} HOST.${file}`,
   });
 }
 

@@ -1,10 +1,13 @@
 // From the text of `--node` to the port that a command needs.
+import { lookup } from 'node:dns/promises';
+import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
+import { isLoopback } from '@grp/core/edge';
 import { resolveNode } from '../commands/cluster/state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
-import { listenerAt, parsePlace, probeMs } from './failure.ts';
+import { clusterPortsHint, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
 import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
 
 /** The search for a port waits this long for a host, so that one that is down delays a command only briefly. */
@@ -26,6 +29,8 @@ export async function locateNode(
   files: FileFlags,
 ): ReturnType<typeof resolveNode> {
   const named = await resolveNode(node, dir);
+  if (node !== undefined && (await isOnLoopback(node, named.url, files))) return { url: loopbackUrl, isInstead: false };
+
   const given = tryParseAddress(node ?? '');
   const port = (given?.port ?? 0) + portOffsets.http;
   if (given === undefined || given.port === defaultBasePort + portOffsets.http || port > 65_535) return named;
@@ -39,6 +44,35 @@ export async function locateNode(
   return isBase ? { url, isInstead: false } : named;
 }
 
+const loopbackUrl = `http://127.0.0.1:${defaultBasePort + portOffsets.http}`;
+
+/** The HTTP API listens on loopback, whatever `--bind` says. Whether `node` is the address of such a node on this host. */
+async function isOnLoopback(node: string, url: string, files: FileFlags): Promise<boolean> {
+  const place = parsePlace(url);
+  const { port } = tryParseAddress(node, defaultBasePort) ?? {};
+  if (port !== defaultBasePort || ['127.0.0.1', 'localhost'].includes(place.host)) return false;
+
+  try {
+    const found = await Promise.race([lookup(place.host, { all: true }), sleep(hostTimeoutMs, [], { ref: false })]);
+    const own = Object.values(networkInterfaces()).flatMap((link = []) => link.map(({ address }) => address));
+    const hosts = found.map(({ address }) => address).filter((host) => isLoopback(host) || own.includes(host));
+    if (hosts.length === 0 || !(await isClosed({ ...place, port: port + portOffsets.http }))) return false;
+
+    // One host can run several nodes, each at its own address.
+    const { name, advertised } = (await statusAt(loopbackUrl, files)) ?? {};
+    return (
+      name === place.host || [place.host, ...hosts].includes(tryParseAddress(advertised?.address ?? '')?.host ?? '')
+    );
+  } catch {
+    return false; // the command fails at the named address, and says why
+  }
+}
+
+/** Undefined: another program listens there. */
+async function statusAt(url: string, files: FileFlags): Promise<NodeStatusDocument | undefined> {
+  return (await isNode(url, files)) ? (await NodeClient.open(url, probeMs, files)).get('/v1/node/status') : undefined;
+}
+
 /** Asks without the token, because only a node of grp may get that. */
 async function isNode(url: string, files: FileFlags): Promise<boolean> {
   const client = await NodeClient.open(url, probeMs, { ...files, 'token-file': undefined });
@@ -48,8 +82,7 @@ async function isNode(url: string, files: FileFlags): Promise<boolean> {
 /** A write must not go to another node whose port happens to be nearby, so this asks the node for its ports. */
 async function hasBasePort(url: string, base: number, files: FileFlags): Promise<boolean> {
   try {
-    if (!(await isNode(url, files))) return false;
-    const { ports } = await (await NodeClient.open(url, probeMs, files)).get<NodeStatusDocument>('/v1/node/status');
+    const { ports = {} } = (await statusAt(url, files)) ?? {};
     return Object.values(ports).some((port) => port >= base && port < base + portOffsets.http);
   } catch (cause) {
     // The command fails there for the same reason, and then names it.
@@ -77,11 +110,26 @@ export async function serviceAddress(
   const given = tryParseAddress(node ?? '')?.port;
   const bases = [httpPort - portOffsets.http, ...(given === undefined ? [] : [given, given - portOffsets[role]])];
   const guessed = hasResponded ? undefined : await servicePort(role, host, bases);
-  if (guessed !== undefined) over.abort();
-  const port = guessed ?? (await asking).ports[role];
-  if (port !== undefined) return formatAddress(host, port);
+  if (guessed !== undefined) {
+    over.abort();
+    return formatAddress(host, guessed);
+  }
+
+  const status = await asking.catch((cause: GrpError) => {
+    const mayHaveFile = role === 'chat' && node !== undefined && cause.kind === 'unreachable';
+    throw mayHaveFile ? reworded(cause, { hint: `${cause.hint} ${clusterPortsHint}` }) : cause;
+  });
+  const port = status.ports[role];
+  if (port !== undefined) return formatAddress(await serviceHost(host, port, status), port);
   const place = `The node at ${client.url}`;
   throw cliError(role === 'chat' ? 'CHAT_NO_SERVERS' : 'MESSENGER_NO_TRACKER', { context: { place } });
+}
+
+/** With `--bind IP` or a cluster file, a role listens at the node's advertised host, and not at that of its HTTP API. */
+async function serviceHost(host: string, port: number, { advertised }: NodeStatusDocument): Promise<string> {
+  const other = tryParseAddress(advertised?.address ?? '')?.host ?? host;
+  if (other === host || (isLoopback(other) && !isLoopback(host))) return host;
+  return (await isClosed({ host, port })) ? other : host;
 }
 
 /** The port at which the role responds, for the first of these base ports that has it. */

@@ -2,6 +2,7 @@ import { createReadStream } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { stat } from 'node:fs/promises';
 import { decodeText, TextLines, type TextLine } from '@grp/core';
+import type { ClusterServer } from '@grp/core/cluster-file';
 import { TokenFile } from '@grp/core/edge';
 import { readWhole } from '@grp/node/api';
 import { cliError, unreadable } from './errors.ts';
@@ -21,6 +22,14 @@ const aheadBytesMax = 16_777_216;
  */
 export async function readTextFile(file: string, bytesMax: number = textBytesMax): Promise<string> {
   return decodeInput(await readWhole(createReadStream(file), bytesMax).catch(unreadable(file)), file, bytesMax);
+}
+
+/** Reads a cluster file, and names what it says in vain. @throws GrpError as `readTextFile`, and CHAT_CLUSTER_FILE */
+export async function readClusterFile(file: string, warn: (line: string) => void): Promise<readonly ClusterServer[]> {
+  const { clusterFileWarnings, parseClusterFile } = await import('@grp/core/cluster-file');
+  const text = await readTextFile(file);
+  for (const problem of clusterFileWarnings(text)) warn(`grp: The cluster file ${file} may be wrong: ${problem}`);
+  return parseClusterFile(text);
 }
 
 /** Reads the whole standard input as text, at most 1 MiB. @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING */

@@ -40,7 +40,8 @@ interface ReadFile {
  * or a flag such as `role` or `join`. `data-dir` proves nothing, because a script for backups has it, too.
  */
 export function valuesFor(id: string, { values, hasSections, ownFlags, nodeFlags }: ReadFile): FileValues {
-  const names = Object.keys(values).filter((name) => nodeFlags.includes(name));
+  // `port` may be meant for `lab open`.
+  const names = Object.keys(values).filter((name) => name !== 'port' && nodeFlags.includes(name));
   const foreign = names.filter((name) => !ownFlags.includes(name));
   if (!hasSections && foreign.length === 0) return values;
 

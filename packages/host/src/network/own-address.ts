@@ -147,7 +147,10 @@ export async function openAddressKeeper(
  * @throws GrpError NODE_BIND_NEEDED if the node has the default address, and all its seeds are on other hosts
  */
 export async function checkBind({ given, seeds, cluster }: ResolvedOptions, peers: NamedPeers): Promise<void> {
-  if (given.bind !== undefined || cluster.length > 0 || peers.numeric.some(isOwnHost)) return;
+  // A server that the cluster file lacks gets no address from it.
+  const hasAddress =
+    cluster.some(({ id }) => id === given.name) || (cluster.length > 0 && given.advertise !== undefined);
+  if (given.bind !== undefined || hasAddress || peers.numeric.some(isOwnHost)) return;
   const hosts = await peers.resolved();
   if (hosts.length === 0 || hosts.some(isOwnHost) || (await peers.hasUnknown())) return;
   throw bindNeeded(seeds, hosts);

@@ -12,7 +12,7 @@ import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { list, text, verbatim } from '../../frame/flags.ts';
-import { readTextFile } from '../../frame/input.ts';
+import { readClusterFile } from '../../frame/input.ts';
 import { neededLevel } from '../../frame/level-rise.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
 import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/values.ts';
@@ -237,8 +237,7 @@ async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | 
     return withoutBarePorts(flags.servers).map((server) => withDefaultPort(server, 'chat'));
   const file = flags['cluster-config'];
   if (file !== undefined) {
-    const { parseClusterFile } = await import('@grp/chat');
-    const named = parseClusterFile(await readTextFile(file));
+    const named = await readClusterFile(file, warn);
     const one = named.find(({ id }) => id === flags.node);
     return one === undefined ? named.map(({ client }) => client) : [one.client];
   }

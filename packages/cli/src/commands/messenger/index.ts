@@ -1,13 +1,14 @@
 import { fstatSync } from 'node:fs';
-import { GrpError } from '@grp/core';
+import { formatAddress, GrpError, parseAddress } from '@grp/core';
 import type { JoinOptions, MessengerEvent, OpenedMessenger } from '@grp/messenger';
-import { withReason } from '../../client/failure.ts';
+import { isClosed, withReason } from '../../client/failure.ts';
 import { serviceAddress } from '../../client/locate.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
 import { Flags } from '../../frame/oclif.ts';
-import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { choice, list, text, toggle, verbatim } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
+import { isAlive, readState } from '../cluster/state.ts';
 
 export const Messenger = command(GrpCommand, {
   summary: 'Chat in channels without a server that forwards messages',
@@ -56,7 +57,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal, cutShort } = this.armSignals();
-    const tracker = flags.tracker ?? (await trackerOfNode(this, flags));
+    const tracker = flags.tracker ?? (await findTracker(this, flags));
     const { key, ...given } = await run.messengerInput({ ...flags, tracker });
     const timeoutMs = flags.timeout ?? 10_000;
     /** The events of the start, such as the message of the day. */
@@ -112,15 +113,20 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
   },
 });
 
-/** Undefined: the default. A node in a variable or a file may be meant for other commands, and have no tracker. */
-async function trackerOfNode(grp: GrpCommand, flags: GlobalFlags): Promise<string | undefined> {
-  if (flags.node === undefined) return undefined;
-  try {
-    return await serviceAddress('tracker', await grp.client(flags), flags.node);
-  } catch (cause) {
-    if (grp.isTyped('node')) throw cause;
-    return undefined;
-  }
+const trackerDefault = '127.0.0.1:7949';
+
+/** The tracker of `--node`, of the local cluster, at the default address, or of the node on this host. */
+async function findTracker(grp: GrpCommand, flags: GlobalFlags): Promise<string> {
+  const askNode = async (): Promise<string> => serviceAddress('tracker', await grp.client(flags), flags.node);
+  if (grp.isTyped('node')) return askNode();
+  // A node in a variable or a file may be meant for other commands, and have no tracker.
+  const named = flags.node === undefined ? undefined : await askNode().catch(() => undefined);
+  if (named !== undefined) return named;
+
+  const local = (await readState(dirOf(flags)))?.nodes.find((one) => 'tracker' in one.ports && isAlive(one));
+  if (local !== undefined) return formatAddress(parseAddress(local.bind).host, local.ports['tracker'] as number);
+  const mayBeBound = flags.node === undefined && (await isClosed(parseAddress(trackerDefault)));
+  return mayBeBound ? askNode().catch(() => trackerDefault) : trackerDefault;
 }
 
 /** Asks for names until the tracker accepts one. Undefined: the person has given up. */

@@ -3,7 +3,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
-import { causeText, defined, GrpError, sanitizeText, formatAddress, parseAddress } from '@grp/core';
+import { causeText, defined, GrpError, sanitizeText } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import {
   type ChatMessage,
@@ -32,9 +32,8 @@ import {
 } from './conversation.ts';
 import type { TlsMaterial } from '../../client/tls.ts';
 import { withDefaultPort } from '../../frame/values.ts';
-import { dirOf } from '../../frame/base.ts';
 import { linesWaitingMax, openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
-import { isAlive, readState, userStateDir } from '../cluster/state.ts';
+import { userStateDir } from '../cluster/state.ts';
 import { loadSecret, readTextFile, pipedLines } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
 
@@ -169,20 +168,9 @@ export function plainScreen(out: (text: string) => void, talk: (text: string) =>
   };
 }
 
-type MessengerFlags = { readonly tls: boolean } & Partial<
-  Record<'tracker' | 'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca' | 'dir', string | undefined>
+type MessengerFlags = { readonly tls: boolean; readonly tracker: string } & Partial<
+  Record<'bind' | 'advertise' | 'key-file' | 'group-key-file' | 'tls-ca', string | undefined>
 >;
-
-const trackerDefault = '127.0.0.1:7949';
-
-/** The tracker of the local cluster in a directory, otherwise the default address. */
-async function findTracker(dir: string): Promise<string> {
-  const nodes = (await readState(dir))?.nodes ?? [];
-  const node = nodes.find((one) => one.ports['tracker'] !== undefined && isAlive(one));
-  return node === undefined
-    ? trackerDefault
-    : formatAddress(parseAddress(node.bind).host, node.ports['tracker'] as number);
-}
 
 interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
   readonly tls: TlsMaterial | undefined;
@@ -194,7 +182,7 @@ interface MessengerInput extends Omit<OpenMessengerOptions, 'nick' | 'tls'> {
  * @throws GrpError CLI_FILE_UNREADABLE, CLI_KEY_FILE_OPEN, NODE_KEY_INVALID, NODE_FILE_PERMISSIONS
  */
 export async function messengerInput(flags: MessengerFlags): Promise<MessengerInput> {
-  const { bind, advertise, tracker = await findTracker(dirOf({ dir: flags.dir })) } = flags;
+  const { bind, advertise, tracker } = flags;
   const keyFile = flags['key-file'];
   const groupKeyFile = flags['group-key-file'];
   const caFile = flags['tls-ca'];

@@ -1,7 +1,8 @@
 import { buildPage } from '../console/page.ts';
 import type { Interfaces } from '@oclif/core';
 import { Flags } from '../../frame/oclif.ts';
-import { exitCodes, sanitizeText } from '@grp/core';
+import { exitCodes, formatAddress, parseAddress, sanitizeText } from '@grp/core';
+import { isLoopback } from '@grp/core/edge';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { announce, viewFor } from './announce.ts';
@@ -26,11 +27,12 @@ import { builtInRoleFlags } from '../../roles/flags.ts';
 import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { buildCommand } from '../../frame/route-command.ts';
+import { readClusterFile } from '../../frame/input.ts';
 
 /** The flags of a node, alone or in a cluster, that belong to no role. */
 export const nodeFlags = {
   role: list(
-    'roles of the node, separated by commas: swim (default), gms, tracker, chat, dfs, kv, or your own: ./FILE.js or a package',
+    'roles of the node, separated by commas: swim (default), gms, tracker, raft, chat, dfs, kv, or your own: ./FILE.js or a package',
     'ROLE',
   ),
   preset: choice('timing of the membership (default: lan)', ['local', 'lan', 'wan']),
@@ -119,6 +121,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
       },
     ),
     bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
+    port: whole('the port of --bind; for a server of the cluster file, its port in that file', 0, 65_535),
     advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
     join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
     http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
@@ -172,7 +175,7 @@ A role of your own is a module whose default export comes from defineRole of @gr
         ...shared,
         roles: flags.jobs === undefined ? shared.roles : [...new Set([...shared.roles, 'kv' as const])],
         name: flags.name,
-        bind: flags.bind,
+        bind: await bindOf(flags),
         advertise: flags.advertise,
         join: flags.join,
         http: flags.http,
@@ -211,6 +214,28 @@ A role of your own is a module whose default export comes from defineRole of @gr
     });
   },
 });
+
+type AddressFlags = { readonly [flag in 'bind' | 'name' | 'cluster-config']?: string | undefined } & {
+  readonly port?: number | undefined;
+  readonly join?: readonly string[] | undefined;
+};
+
+/** The option `bind`, from `--bind` and `--port`. @throws GrpError CLI_USAGE if they or the cluster file disagree */
+export async function bindOf({ bind, port, name, join = [], 'cluster-config': file }: AddressFlags) {
+  if (port === undefined) return bind;
+  const servers = file === undefined ? [] : await readClusterFile(file, () => {}); // the node logs the warnings
+  const listed = servers.find(({ id }) => id === name)?.client;
+  const address = parseAddress(listed ?? bind ?? '127.0.0.1', port);
+  if (address.port !== port) {
+    const source = listed === undefined ? '--bind' : `${name} in ${file}`;
+    throw usageError(`--port is ${port}, but ${source} has the port ${address.port}.`, 'Leave out --port.');
+  }
+  if (listed !== undefined) return bind;
+
+  if (bind === undefined && join.some((seed) => !isLoopback(parseAddress(seed, port).host)))
+    throw usageError('With --port alone, other hosts cannot reach this node.', 'Add --bind 0.0.0.0.');
+  return formatAddress(address.host, port);
+}
 
 const NodeStatus = command(GrpCommand, {
   summary: nodeApi.status.summary,

@@ -2,6 +2,7 @@ import { hash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import {
   Events,
+  formatAddress,
   GrpError,
   parseAddress,
   systemClock,
@@ -93,6 +94,12 @@ import { YoungGarbage } from './young-garbage.ts';
 /** Replicas that were stored after their commit are reported in batches: after this time, or at this number. */
 const lateMs = 20;
 const lateMax = 500;
+/** A host alone has the default port of a file server. @throws GrpError ADDRESS_INVALID */
+function withPort(server: string): string {
+  const { host, port } = parseAddress(server, 7_952);
+  return formatAddress(host, port);
+}
+
 /** After the leader has refused content, small files go to the file servers first for this time. */
 const refusedMs = 2_000;
 /** After the store has refused a put for a limit, larger puts ask the leader first for this time. */
@@ -140,8 +147,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   constructor(given: DfsClientOptions) {
     const options = checkOptions('new DfsClient', given, clientChecks);
     options.signal?.throwIfAborted();
-    const servers = [...options.servers];
-    for (const server of servers) parseAddress(server);
+    const servers = [...options.servers].map((server) => withPort(server));
     if (servers.length === 0 && options.local === undefined) throw dfsError('DFS_SERVERS_MISSING');
     this.#replicas = checkCallOptions<PutFileOptions>(
       'new DfsClient',
