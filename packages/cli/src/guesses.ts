@@ -84,7 +84,7 @@ const shortForms: ReadonlyMap<string, string> = new Map(
 
 /** After the name of a role, these verbs ask for a node with this role. */
 const startVerbs: readonly string[] = ['start', 'serve', 'server', 'run', 'up', 'init'];
-const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'chat', 'dfs', 'kv'];
+const roleTopics: readonly string[] = ['swim', 'gms', 'tracker', 'raft', 'chat', 'dfs', 'kv'];
 
 const destructiveVerb =
   /^(?:kill|stop|pause|partition|leave|kick|ban|drop|rm|remove|delete|close|revoke|uninvite|forget|retire|set-aside|demote|recover|fork|refill|restore|compact|reset|retention)(?:-|$)/;
@@ -131,15 +131,17 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
 
   const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));
   const list = `The commands of "${grp} ${first}" are: ${verbs.toSorted().join(', ')}.`;
-  if (first === 'raft' && startVerbs.includes(verb))
-    return error(`The roles kv, chat and dfs run Raft: ${startCommandOf('kv')}`, list);
   if (roleTopics.includes(first) && startVerbs.includes(verb))
     return error(`A node runs this role: ${startCommandOf(first)}${noun === 's3' ? ' --s3 127.0.0.1:9000' : ''}`, list);
   if (first === 'cluster' && verb === 'start' && namesNode) return error(suggestion(['cluster:restart']), list);
-  const meant = verbs.includes(verb)
-    ? verb
-    : (synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? (verb === '' ? undefined : nearest(verb, verbs)));
+  const meant = meantVerb(verb, verbs);
   return error(meant && suggestion([`${first}:${meant}`]), list);
+}
+
+function meantVerb(verb: string, verbs: readonly string[]): string | undefined {
+  if (verbs.includes(verb)) return verb;
+  if (verb === '') return undefined;
+  return synonyms.get(verb)?.find((one) => verbs.includes(one)) ?? nearest(verb, verbs);
 }
 
 function topicOf(id: string): string {

@@ -17,5 +17,7 @@ test('a hint names only a flag that the command has', () => {
   expect(hintForForeignFlag('--port', ['node', 'json'])).toBe('Use --node HOST:PORT.');
   expect(hintForForeignFlag('--port', ['json'])).toBeUndefined();
   expect(hintForForeignFlag('--DATA_DIRECTORY', ['data-dir'])).toBe('Use --data-dir DIR.');
-  expect(hintForForeignFlag('--config-file', ['config'])).toMatch(/^Use --config FILE\. .* --node HOST\.$/);
+  expect(hintForForeignFlag('--config-file', ['config'])).toMatch(
+    /^This command reads no cluster file\. .* --node HOST\. .* --config FILE\.$/,
+  );
 });

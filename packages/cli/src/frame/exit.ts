@@ -170,9 +170,11 @@ function unknownFlags(error: ParserError): GrpError {
     first.split('=')[0] as string,
     known.map((name) => `--${name}`),
   );
+  const isText = !/^--?[a-z][\w-]*(?:=|$)/i.test(first);
+  const other = isText ? 'If this is a text or a name, write all flags first, then --, and then the text.' : undefined;
   return cliError('CLI_UNKNOWN_FLAG', {
     context: { flags: given.join(', ') },
-    hint: hintForForeignFlag(first, known) ?? (near === undefined ? undefined : `Did you mean ${near}?`),
+    hint: hintForForeignFlag(first, known) ?? (near === undefined ? other : `Did you mean ${near}?`),
   });
 }
 
@@ -241,8 +243,8 @@ export const translations: readonly Translation[] = [
 export function hintForForeignFlag(given: string, known: readonly string[]): string | undefined {
   const name = given.replace(/^--?/, '').split('=')[0]?.toLowerCase().replaceAll('_', '-') ?? '';
   if (['config-file', 'cluster-config'].includes(name) && !known.includes('cluster-config')) {
-    const settings = name === 'config-file' ? 'Use --config FILE. It has values for flags. ' : '';
-    return `${settings}${clusterFileHint(known)}`;
+    const settings = name === 'config-file' ? ' For a file with values for flags, use --config FILE.' : '';
+    return `${clusterFileHint(known)}${settings}`;
   }
   const { flags = [], takes = '' } = translations.find(({ names }) => names.includes(name)) ?? {};
   const flag = flags.find((one) => known.includes(one));

@@ -331,12 +331,10 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     args: { sides: argument('the parts, separated by /; nodes separated by commas') },
     async run({ args, flags }) {
       const result = await partition(dirOf(flags), parseGroups(args.sides));
-      return this.show(document('grp.cluster.partition/1', result), () => {
-        const cut = `Cut: ${result.sides.map((side) => side.join(',')).join(' | ')}`;
-        return result.skipped.length === 0
-          ? cut
-          : `${cut}\nNot told, since they do not run: ${result.skipped.join(', ')}`;
-      });
+      return this.show(
+        document('grp.cluster.partition/1', result),
+        () => `Cut: ${result.sides.map((side) => side.join(',')).join(' | ')}${skippedText(result)}`,
+      );
     },
   }),
   'cluster:heal': command(GrpCommand, {
@@ -345,7 +343,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     examples: { Heal: 'grp cluster heal', 'In a script': 'grp cluster heal --dir /tmp/lossy --json' },
     async run({ flags }) {
       const result = await heal(dirOf(flags));
-      return this.show(document('grp.cluster.heal/1', result), () => 'Healed.');
+      return this.show(document('grp.cluster.heal/1', result), () => `Healed.${skippedText(result)}`);
     },
   }),
   'cluster:logs': command(GrpCommand, {
@@ -407,4 +405,9 @@ Exit code 5: not reached within --timeout (30s).`,
 
 function nodeText({ id, pid, state }: { readonly id: string; readonly pid: number; readonly state: string }): string {
   return `${id} (process ${pid}): ${state}.`;
+}
+
+function skippedText({ skipped }: { readonly skipped: readonly string[] }): string {
+  if (skipped.length === 0) return '';
+  return `\nNot told, since they do not run: ${skipped.join(', ')}. Repeat this command after "cluster resume".`;
 }

@@ -37,7 +37,8 @@ export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Pro
     const { host, origin } = asked.headers;
     const isOwn =
       tryParseAddress(host ?? '', 80)?.host === '127.0.0.1' && (origin === undefined || origin === server.url);
-    const body = isOwn ? await readWhole(asked, bodyBytesMax) : undefined;
+    const body = isOwn ? await readWhole(asked.iterator({ destroyOnReturn: false }), bodyBytesMax) : undefined;
+    asked.resume(); // the rest of a refused body would block the connection
     if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
     if (page !== undefined && /^\/(?:$|[?]|assets\/)/.test(asked.url ?? '/')) return page(asked, reply);
 

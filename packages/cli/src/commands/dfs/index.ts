@@ -1,7 +1,7 @@
 import { stat } from 'node:fs/promises';
 import { join, posix } from 'node:path';
 import { fromUtf8 } from '@grp/core/wire';
-import { plural, problemOf, sanitizeText, shellWord } from '@grp/core';
+import { plural, problemOf, sanitizeText, shellWord, systemErrorCode } from '@grp/core';
 import { bytesText, dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/node/api';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
 import { command, dirOf } from '../../frame/base.ts';
@@ -151,6 +151,11 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
 /** One response of a node lists no more. */
 const versionsMax = 1_000;
 
+/** Cuts a name to the 255 bytes that file systems allow, between two characters. */
+function fittingName(name: string): string {
+  return name.slice(0, new TextEncoder().encodeInto(name, new Uint8Array(255)).read);
+}
+
 const DfsGetVersions = command(DfsCommand, {
   summary: 'Save the newest versions of a file into a directory',
   description: `Each version becomes a file such as 2-v17-report.pdf: the 2nd of the versions that the store keeps, which has the number 17.
@@ -177,13 +182,15 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     const kept = versions.filter(({ deleted }) => deleted !== true);
     const clients = await this.clients(flags);
     await makeFolder(folder, { isPlain: true }).catch((cause: unknown) => {
-      throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: folder, problem: problemOf(cause) }, cause });
+      const problem = systemErrorCode(cause) === 'EEXIST' ? 'it is not a directory' : problemOf(cause);
+      const hint = 'Name a directory in which you can write. Each version becomes a file in it.';
+      throw cliError('DFS_TARGET_UNWRITABLE', { context: { file: folder, problem }, hint, cause });
     });
     const leftover = () => ['some versions are not saved', `Those in ${folder} are whole. Get them again.`] as const;
     const saved: { order: number; version: number; bytes: number; sha256: string; path: string }[] = [];
     // The oldest one first, because a put deletes it first. Nodes of older releases do not say the order.
     for (const [index, { version, order = kept.length - index }] of [...kept.slice(0, count).entries()].toReversed()) {
-      const file = `${order}-v${version}-${posix.basename(name)}`;
+      const file = fittingName(`${order}-v${version}-${posix.basename(name)}`);
       const { result, path } = await transfer(
         this,
         { label: file, open: () => openTarget(join(folder, file), name, { isNameGiven: false }), leftover },
@@ -205,7 +212,7 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     }
     const lines = saved.map(
       ({ order, version, bytes, path }) =>
-        `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} version (number ${version}), ${bytesText(bytes)}`,
+        `${sanitizeText(path, { lengthMax: 4_096 })}: ${ordinal(order)} kept version (number ${version}), ${bytesText(bytes)}`,
     );
     if (saved.length < count) lines.push(`The store keeps only ${plural(saved.length, 'version')} of this file.`);
     const response = document('grp.dfs.get-versions/1', { name, folder, versions: saved, ...(local && { local }) });

@@ -465,7 +465,12 @@ async function indexOfSame(
 }
 
 function parseSettings({ attributes = '{}' }: StoredVersion): object {
-  const { createdAt: _createdAt, restored: _restored, ...settings } = parseRecord(attributes) ?? {};
+  const {
+    createdAt: _createdAt,
+    restored: _restored,
+    suspended: _suspended,
+    ...settings
+  } = parseRecord(attributes) ?? {};
   return settings;
 }
 

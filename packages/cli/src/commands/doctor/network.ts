@@ -111,8 +111,10 @@ export async function checkPorts(
   node?: { readonly name: string; readonly ports: readonly number[] },
 ): Promise<Finding> {
   if (base === 0) return ok('ports', 'Port 0 takes free ports.');
-  if (node?.ports.includes(base))
-    return ok('ports', `Port ${base} is in use by the node ${node.name}, which runs here.`);
+  // A node need not have a role at its base port.
+  const used = node?.ports.find((port) => port >= base && port < base + portsPerNode);
+  if (node !== undefined && used !== undefined)
+    return ok('ports', `Port ${used} is in use by the node ${node.name}, which runs here.`);
   if (!(await isHere(host))) return ok('ports', `${host} cannot be used here, so its ports are not checked.`);
   const taken = await takenPort(host, base);
   const range = `${base} to ${base + portsPerNode - 1}`;

@@ -450,7 +450,7 @@ export const kvCommands = {
           for await (const { changes } of kv.watch(keys, { fromRevision: flags.from, signal })) {
             for (const change of changes.slice(0, left)) {
               const { type, key } = change;
-              const entry = change.type === 'put' ? entryFields(change.entry) : { key };
+              const entry = change.type === 'put' ? entryFields(change.entry) : { key, revision: change.revision };
               if (this.jsonEnabled()) this.emit({ schema: 'grp.kv.watch/1', type, ...entry });
               else
                 this.print(
