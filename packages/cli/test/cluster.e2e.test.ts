@@ -79,6 +79,7 @@ describe('a detached cluster', () => {
   test('a paused node can continue', async () => {
     expect((await runGrp('cluster', 'pause', 'n2', ...here)).documents[0]).toMatchObject({ state: 'paused' });
     expect((await nodes())[1]?.state).toBe('paused');
+    expect(await startGrp(['cluster', 'heal', ...here]).line(/Not told/)).toContain('n2');
     expect((await runGrp('cluster', 'resume', 'n2', ...here)).code).toBe(0);
     expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '30s', ...here)).code).toBe(0);
   });

@@ -84,7 +84,11 @@ test.each([
 
 describe('ports', () => {
   const node = { name: 'ann', ports: [7_946, 7_953] };
-  test('that a node uses which runs here are well', async () => {
+  test('of a node without a role at its base port are no problem', async () => {
+    const found = await checkPorts('127.0.0.1', 7_946, { name: 'ann', ports: [8_001, 7_953] });
+    expect(found).toMatchObject({ status: 'ok', message: expect.stringContaining('7953 is in use by the node ann') });
+  });
+  test('of a node that runs here are no problem', async () => {
     expect(await checkPorts('127.0.0.1', 7_946, node)).toMatchObject({
       status: 'ok',
       message: expect.stringContaining('the node ann'),

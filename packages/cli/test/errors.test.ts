@@ -27,7 +27,7 @@ describe('errors', () => {
     [['node', 'start', '--replica-id=3'], 2, 'CLI_UNKNOWN_FLAG', 'Use --name NAME.'],
     [['node', 'start', '--listen', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
     [['node', 'start', '-p', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --bind HOST:PORT.'],
-    [['swim', 'members', '--config-file', 'x'], 2, 'CLI_UNKNOWN_FLAG', 'Use --config FILE.'],
+    [['swim', 'members', '--config-file', 'x'], 2, 'CLI_UNKNOWN_FLAG', 'reads no cluster file'],
     [['chat', 'send', 'tea', '- item'], 2, 'CLI_UNKNOWN_FLAG', 'then --, and then the text'],
     [['swim', 'members', '--port', '7946'], 2, 'CLI_UNKNOWN_FLAG', 'Use --node HOST:PORT.'],
     [['cluster', 'kill'], 2, 'CLI_ARGUMENT', '--help'],

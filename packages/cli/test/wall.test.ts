@@ -17,6 +17,9 @@ describe('the wall', () => {
     expect(wall.state.equal).toBeUndefined();
     wall.show('n2', at(1, '#000001'));
     expect(wall.state).toMatchObject({ equal: true, divergedAt: undefined });
+    expect(drawWall(wall, plain)).toContain('no worker responds');
+    wall.update('n1', { status: 'joined' });
+    expect(drawWall(wall, plain)).toContain('all equal');
   });
 
   test('does not end with all equal while a member of the same group is behind', () => {

@@ -33,6 +33,16 @@ describe('a node on loopback', () => {
     });
   });
 
+  test('needs --bind if the cluster file has no address for it', async () => {
+    const start = (name: string): Promise<void> =>
+      checkBind(
+        { given: { name }, seeds: ['far'], cluster: [{ id: 'a' }] } as unknown as ResolvedOptions,
+        peersOf(['far']),
+      );
+    await expect(start('a')).resolves.toBeUndefined();
+    await expect(start('b')).rejects.toMatchObject({ code: 'NODE_BIND_NEEDED' });
+  });
+
   test('starts if a seed may be on this host, or if the operator has chosen loopback', async () => {
     const starts = [check([]), check(['far', 'near']), check(['far', 'later']), check(['far'], '127.0.0.1')];
     await expect(Promise.all(starts)).resolves.toHaveLength(4);

@@ -1,6 +1,6 @@
 // What the chat commands have in common: they find the servers and the login, and print messages.
 import type { ChatClient, ChatMessage } from '@grp/chat';
-import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord } from '@grp/core';
+import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord, silentLogger } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 import type { Interfaces } from '@oclif/core';
 import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
@@ -86,6 +86,7 @@ export abstract class ChatCommand extends GrpCommand {
       servers: servers.all,
       token: login?.token,
       config: { timeoutMs },
+      logger: silentLogger, // the command says what it waits for
       ...(isSecure && { tls }),
     });
     try {

@@ -7,7 +7,7 @@ import { createInterface } from 'node:readline';
 import { type MembersDocument, bytesText, type RepairDocument, type ViewDocument } from '@grp/node/api';
 import { ChatClient, parseClusterFile } from '@grp/chat';
 import { connectKv, httpTransport, type Kv, type KvTransport } from '@grp/kv';
-import { formatAddress } from '@grp/core';
+import { formatAddress, silentLogger } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { NodeClient, type NodeEvent } from '../../client/http-client.ts';
 import { bringUp, untilLed } from '../cluster/up.ts';
@@ -412,7 +412,7 @@ function runJob(store: Kv, node: string, ticks: Tick[], end: AbortSignal): Promi
 export async function chatClient(dir: string, token?: string, ids?: readonly string[]): Promise<ChatClient> {
   const all = parseClusterFile(await readFile(join(dir, 'cluster_config.json'), 'utf8'));
   const servers = ids === undefined ? all : all.filter(({ id }) => ids.includes(id));
-  return new ChatClient({ servers: servers.map(({ client }) => client), token });
+  return new ChatClient({ servers: servers.map(({ client }) => client), token, logger: silentLogger });
 }
 
 /** Sends one message after the other until `signal`. `gapMs` is the longest time without a response. */

@@ -32,11 +32,11 @@ export async function exportFiles(options: ExportOptions) {
   const { prefix, dir, signal } = options;
   const clients = [...options.clients];
   await makeFolder(dir, { isPlain: true });
-  const local = await lacksMajority(clients, prefix);
+  const local = await lacksMajority(clients, prefix, signal);
   const done = { files: 0, bytes: 0 };
   const missing: { name: string; version: number; bytes: number; problem: string }[] = [];
   const places = exportPlaces(dir);
-  const files = listed(clients, prefix, local);
+  const files = listed(clients, prefix, local, signal);
   const work = async (): Promise<void> => {
     for await (const file of files) {
       signal.throwIfAborted();
@@ -62,18 +62,22 @@ export async function exportFiles(options: ExportOptions) {
 }
 
 /** The node that responds moves to the front of `clients`, so that a silent one delays the export only once. */
-function listPage(clients: NodeClient[], query: { prefix: string; limit: number; after?: string; local?: boolean }) {
+function listPage(
+  clients: NodeClient[],
+  query: { prefix: string; limit: number; after?: string; local?: boolean },
+  signal: AbortSignal,
+) {
   const ask = async (client: NodeClient): Promise<ListDocument> => {
-    const page = await client.ask(dfsApi.ls, query);
+    const page = await client.ask(dfsApi.ls, query, { signal });
     clients.unshift(...clients.splice(clients.indexOf(client), 1));
     return page;
   };
   return firstResponse(clients, ask, mayReadElsewhere);
 }
 
-async function lacksMajority(clients: NodeClient[], prefix: string): Promise<boolean> {
+async function lacksMajority(clients: NodeClient[], prefix: string, signal: AbortSignal): Promise<boolean> {
   try {
-    await listPage(clients, { prefix, limit: 1 });
+    await listPage(clients, { prefix, limit: 1 }, signal);
     return false;
   } catch (cause) {
     if (!mayReadElsewhere(cause)) throw cause;
@@ -84,13 +88,21 @@ async function lacksMajority(clients: NodeClient[], prefix: string): Promise<boo
 type ListedFile = ListDocument['files'][number];
 
 /** All workers share this generator. As in `dfs ls`, another form of the accents counts if the typed one has no files. */
-async function* listed(clients: NodeClient[], typed: string, local: boolean): AsyncGenerator<ListedFile> {
+async function* listed(
+  clients: NodeClient[],
+  typed: string,
+  local: boolean,
+  signal: AbortSignal,
+): AsyncGenerator<ListedFile> {
   for (const prefix of [typed, ...unicodeVariants(typed)]) {
     const query = { prefix, limit: pageFiles, ...(local && { local }) };
-    let page = await listPage(clients, query);
+    let page = await listPage(clients, query, signal);
     if (page.files.length === 0 && page.next === undefined) continue;
 
-    for (; page.next !== undefined; page = await listPage(clients, { ...query, after: page.next })) yield* page.files;
+    while (page.next !== undefined) {
+      yield* page.files;
+      page = await listPage(clients, { ...query, after: page.next }, signal);
+    }
     return yield* page.files;
   }
 }

@@ -42,8 +42,8 @@ const verifyMs = 60_000;
 const verifyBytesPerMs = 1_000;
 
 /** @throws GrpError if the node or its store does not respond */
-export async function targetAt(client: NodeClient): Promise<Target> {
-  const { servers } = await client.ask(dfsApi.repair, {});
+export async function targetAt(client: NodeClient, signal: AbortSignal): Promise<Target> {
+  const { servers } = await client.ask(dfsApi.repair, {}, { signal });
   const common = { client, serverCount: servers.filter(({ up }) => up).length };
   const found = await client.post<RestoreLookup>(lookupPath, { names: [] }).catch(unlessNotFound);
   if (found !== undefined) return { ...common, isOlder: false, hadKeys: found.hadKeys };

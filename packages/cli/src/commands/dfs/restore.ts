@@ -164,7 +164,7 @@ export async function restoreStore(options: StoreRestoreOptions) {
   const canRepeat = await isFile(path);
 
   const restoreAt = async (client: NodeClient): Promise<void> => {
-    const target = await targetAt(client);
+    const target = await targetAt(client, signal);
     if (hasBegun) {
       backup.close();
       backup = await openStoreBackup(path);

@@ -206,7 +206,7 @@ If this host loses the run, COMMAND and all that it has started get SIGTERM and 
         );
         const { output = '', error = '' } = runs.find(({ result }) => result !== undefined) ?? {};
         const outputLines = [output.trimEnd(), error].filter((text) => text !== '').flatMap((text) => text.split('\n'));
-        return outputLines.length === 0 ? lines : [lines, '', ...outputLines.map(entryText)].join('\n');
+        return outputLines.length === 0 ? lines : [lines, '', ...outputLines.map((line) => entryText(line))].join('\n');
       });
     },
   }),

@@ -18,7 +18,7 @@ import type { GetFound } from './get-run.ts';
 
 /** Options of `DfsClient`. */
 export interface DfsClientOptions extends OpenOptions {
-  /** The dfs addresses of some nodes, `host:port`. One of them must run. */
+  /** The dfs addresses of some nodes: `host:port`, or a host for port 7952. One of them must run. */
   readonly servers: readonly string[];
   /** The cluster's keys, as base64 or bytes. The first one encrypts. Default: no encryption. */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
