@@ -147,7 +147,7 @@ test.runIf(process.platform === 'linux')('two files whose names look alike stay 
 test('only the files that have begun try a node that has failed', async () => {
   const [client] = (await openClients(cluster)) as [NodeClient];
   let tries = 0;
-  const failed = NodeClient.local(client.url, 40_000);
+  const failed = NodeClient.local('http://127.0.0.1:1', 1_000);
   failed.upload = async () => {
     tries++;
     throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has crashed' } });
