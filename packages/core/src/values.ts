@@ -29,6 +29,9 @@ export function systemErrorCode(cause: unknown): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
+/** A format: nodes of all releases recognize the refusal of a peer by this text. */
+export const diskFullText = 'the disk is full';
+
 const problems: Readonly<Record<string, string>> = {
   ENOENT: 'there is no such file or directory',
   EACCES: 'permission denied',
@@ -36,7 +39,7 @@ const problems: Readonly<Record<string, string>> = {
   EISDIR: 'it is a directory',
   ENOTDIR: 'a part of the path is not a directory',
   EROFS: 'the file system is read-only',
-  ENOSPC: 'the disk is full',
+  ENOSPC: diskFullText,
   EDQUOT: 'the quota is used up',
   ENAMETOOLONG: 'the name is too long',
   EADDRNOTAVAIL: 'this host has no such address',
