@@ -1,6 +1,6 @@
 import { isIP } from 'node:net';
 import { ChatClient, type ChatClientOptions } from '@grp/chat';
-import { tryParseAddress, type Clock } from '@grp/core';
+import { silentLogger, tryParseAddress, type Clock } from '@grp/core';
 import { httpError } from '@grp/host/api';
 import type { PageSession } from './session.ts';
 
@@ -22,7 +22,8 @@ interface ChatAccessOptions {
  */
 const trustedMs = 10_000;
 const trustedMax = 10_000;
-const whoAmITimeoutMs = 2_000;
+/** Long enough for a slow failover. */
+const whoAmITimeoutMs = 7_000;
 
 export type ChatAccess = ReturnType<typeof createChatAccess>;
 
@@ -53,7 +54,7 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
     }
     if (shared === undefined) {
       if (known.length === 0) throw httpError('NODE_WEB_NO_CHAT');
-      shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock });
+      shared = new ChatClient({ servers: known, local: local(), tls: tls(), clock, logger: silentLogger });
       given = known;
     }
     if (ip === undefined) return shared.as(session?.token);
@@ -67,20 +68,14 @@ export function createChatAccess({ servers, local, tls, vouch, clock }: ChatAcce
   return {
     as,
     /**
-     * Returns the name of the account, because a user can change the one in the cookie.
+     * Returns the name of the account. It comes only from the chat, because a user can change the one in the cookie.
      * @throws GrpError CHAT_NOT_LOGGED_IN, CHAT_UNREACHABLE, …
      */
     async check(session: PageSession): Promise<string> {
       const now = clock.now();
       const known = trusted.get(session.token);
       if (known !== undefined && known.until > now && local()?.isReady() !== true) return known.name;
-      const client = as(session);
-      const name = await client.whoAmI({ timeoutMs: whoAmITimeoutMs }).catch(async (cause: unknown) => {
-        if ((cause as { readonly code?: unknown }).code !== 'CHAT_UNREACHABLE') throw cause;
-        // During an upgrade, there may be only servers of older releases, which do not know this request.
-        await client.users(session.name, changeOptions);
-        return session.name;
-      });
+      const name = await as(session).whoAmI({ timeoutMs: whoAmITimeoutMs });
       trusted.delete(session.token);
       trusted.set(session.token, { name, until: now + trustedMs });
       const [oldest] = trusted.keys();
