@@ -48,7 +48,9 @@ export interface XmlElement {
 const depthMax = 16;
 const tokens =
   /<\?[^>]*\?>|<!--[^]*?-->|<!\[CDATA\[([^]*?)\]\]>|<(\/?)([\w:.-]+)((?:\s+[\w:.-]+\s*=\s*(?:"[^"<]*"|'[^'<]*'))*)\s*(\/?)>|([^<]+)/y;
-const named: Readonly<Record<string, string>> = { amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" };
+const named: ReadonlyMap<string, string> = new Map(
+  Object.entries({ amp: '&', lt: '<', gt: '>', quot: '"', apos: "'" }),
+);
 
 /**
  * Reads a document of a client. Document types and entities of their own are refused, because they can make a small
@@ -85,15 +87,13 @@ export function parseXml(document: string): XmlElement {
 function unescaped(text: string): string {
   return text.replaceAll(
     /&(?:#(\d{1,7})|#x([\da-fA-F]{1,6})|(\w+));|&/g,
-    (_, decimal?: string, hex?: string, name = '') => {
+    (_, decimal?: string, hex?: string, name: string = '') => {
+      const entity = named.get(name);
+      if (entity !== undefined) return entity;
+
       const point = decimal === undefined ? Number.parseInt(hex ?? '', 16) : Number(decimal);
-      const char = Number.isNaN(point)
-        ? named[name as string]
-        : point <= 0x10_ffff
-          ? String.fromCodePoint(point)
-          : undefined;
-      if (char === undefined) throw malformed();
-      return char;
+      if (Number.isNaN(point) || point > 0x10_ffff) throw malformed();
+      return String.fromCodePoint(point);
     },
   );
 }
