@@ -191,6 +191,28 @@ export function dfsRoutes(app: FastifyInstance, part: DfsPart, context: RouteCon
   if (userOf === undefined) backupRoutes(app, { part, transfers, config, clock, logger });
 }
 
+/** All other parameters are for operators. For example, `keep` and `erase` would delete the versions of other people. */
+const userParameters: ReadonlySet<string> = new Set([
+  'name',
+  'prefix',
+  'after',
+  'before',
+  'limit',
+  'version',
+  'if-version',
+  'if-absent',
+  'replicas',
+  'request-id',
+]);
+
+/** @throws GrpError DFS_REQUEST_INVALID */
+function checkUserParameters({ query, body }: FastifyRequest): void {
+  for (const [name, value] of [...Object.entries(query ?? {}), ...Object.entries(body ?? {})]) {
+    if (userParameters.has(name) || value === false) continue;
+    throw dfsError('DFS_REQUEST_INVALID', { context: { problem: `only an operator can use the parameter ${name}` } });
+  }
+}
+
 /**
  * The account `bob` of the web page has the rights of the S3 user `@bob`. A program's key has no `@`, so nobody gets its rights by
  * registering its name.
@@ -201,8 +223,7 @@ function followRights(app: FastifyInstance, access: Access, accountOf: (request:
   app.addHook('preHandler', async (request) => {
     const [file, user, { version }] = [fileIn(request), userOf(request), request.query as { version?: number }];
     const right = request.method === 'GET' || request.method === 'HEAD' ? 'read' : 'write';
-    if ((request.query as { removed?: boolean }).removed)
-      throw dfsError('DFS_REQUEST_INVALID', { context: { problem: 'only an operator can list removed files' } });
+    checkUserParameters(request);
     if (!isList(request) && !(await access.allows(user, file, right, version)))
       throw httpError('NODE_BUCKET_DENIED', { context: { bucket: file.slice(0, file.indexOf('/')), user, right } });
   });

@@ -1,5 +1,5 @@
 // Every port and route of a node against every credential and network, before and after a rotation.
-// All tests share one node, because a credential that it has accepted before the rotation must fail afterwards.
+// Each group of tests has a node of its own, so the tests run in any order.
 /* oxlint-disable vitest/expect-expect -- `checkTokens` has the assertion */
 import { subscribe, unsubscribe } from 'node:diagnostics_channel';
 import { once } from 'node:events';
@@ -14,7 +14,7 @@ import { cert, key } from '@grp/testkit/certificate';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { signedHeaders, type Key } from '@grp/testkit/s3-client';
 import { appPair, serverPair, teamCa } from '@grp/testkit/team-certificates';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
+import { afterEach, beforeAll, beforeEach, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { createNode, type Node } from '../src/node.ts';
 import * as table from './support/access-table.ts';
 import { ask, grpcAsk, grpcCall, grpcSession, open, pageLogin, trusted } from './support/secure-clients.ts';
@@ -32,8 +32,8 @@ type Rights = Readonly<Partial<Record<keyof typeof secrets, table.Needed>>>;
 const before: Rights = { stays: 'all', removed: 'all', lowered: 'read', reader: 'read', scraper: 'metrics' };
 const after: Rights = { stays: 'all', added: 'all', lowered: 'metrics', reader: 'read', scraper: 'metrics' };
 
-const folder = mkdtempSync(join(tmpdir(), 'grp-access-'));
-const logger = recordingLogger();
+let folder: string;
+let logger: ReturnType<typeof recordingLogger>;
 let node: Node;
 let ports: Readonly<Record<'http' | 'kv' | 'chat' | 's3' | 'web', number>>;
 
@@ -95,7 +95,11 @@ function collectRoutes(message: unknown): void {
   );
 }
 
-beforeAll(async () => {
+/** Starts the node that the helpers use. Resolves with the function that stops it. */
+async function startNode(): Promise<() => Promise<void>> {
+  folder = mkdtempSync(join(tmpdir(), 'grp-access-'));
+  logger = recordingLogger();
+  servers.length = 0;
   mkdirSync(join(folder, 'page'));
   subscribe('fastify.initialization', collectRoutes);
   node = await createNode({
@@ -122,12 +126,13 @@ beforeAll(async () => {
   ports = node.status().ports as typeof ports;
   for (const name of ['ann', 'dan']) await operate('chat/create-account', { name, password });
   await operate('dfs/bucket', { name: 'photos', owner: 'backup', allow: { '@dan': 'read' } });
-});
+  await logPeopleIn();
 
-afterAll(async () => {
-  await node?.stop({ leave: false });
-  rmSync(folder, { recursive: true, force: true });
-});
+  return async () => {
+    await node.stop({ leave: false });
+    rmSync(folder, { recursive: true, force: true });
+  };
+}
 
 async function operate<Result>(path: string, body: object): Promise<Result> {
   const { status, text } = await ask(ports.http, `POST /v1/${path}`, { token: secrets.stays, body });
@@ -142,39 +147,43 @@ const sorted = (names: Iterable<string>): readonly string[] => [...new Set(names
 const invalidMessage = Buffer.from([0xff]);
 const unimplemented = '12';
 
-test('each port, HTTP route and method of the chat has a row', () => {
-  expect(sorted(Object.keys(node.status().ports))).toEqual(sorted(Object.keys(table.ports)));
-  expect(servers.map((routes) => sorted(routes.keys()))).toEqual(
-    [table.apiRoutes, table.pageRoutes].map((rows) => sorted(Object.keys(rows))),
-  );
-  expect(sorted(found(readSource('chat/proto/grp/chat/v1/chat.proto'), /^ *rpc (\w+)/gm))).toEqual(
-    sorted(Object.keys(table.chatMethods)),
-  );
-});
+describe('the table', () => {
+  beforeAll(startNode);
 
-// The server lists no methods. So the test asks it for each word of its source that could be one.
-test("each method and route that etcd's port serves has a row", async () => {
-  const session = grpcSession(ports.kv);
-  onTestFinished(() => session.destroy());
-  const token = secrets.stays;
-  const source = ['calls', 'server', 'gateway'].map((name) => readSource(`kv/src/etcd/${name}.ts`)).join('\n');
-  const names = sorted(found(source, /\b([A-Z]\w+)[(:']/g));
+  test('each port, HTTP route and method of the chat has a row', () => {
+    expect(sorted(Object.keys(node.status().ports))).toEqual(sorted(Object.keys(table.ports)));
+    expect(servers.map((routes) => sorted(routes.keys()))).toEqual(
+      [table.apiRoutes, table.pageRoutes].map((rows) => sorted(Object.keys(rows))),
+    );
+    expect(sorted(found(readSource('chat/proto/grp/chat/v1/chat.proto'), /^ *rpc (\w+)/gm))).toEqual(
+      sorted(Object.keys(table.chatMethods)),
+    );
+  });
 
-  const methods: string[] = [];
-  for (const service of sorted(found(source, /(\w+pb\.\w+)/g))) {
-    for (const path of names.map((name) => `/${service}/${name}`)) {
-      const trailers = await grpcAsk(session, path, { token }, invalidMessage);
-      if (trailers['grpc-status'] !== unimplemented) methods.push(path);
+  // The server lists no methods. So the test asks it for each word of its source that could be one.
+  test("each method and route that etcd's port serves has a row", async () => {
+    const session = grpcSession(ports.kv);
+    onTestFinished(() => session.destroy());
+    const token = secrets.stays;
+    const source = ['calls', 'server', 'gateway'].map((name) => readSource(`kv/src/etcd/${name}.ts`)).join('\n');
+    const names = sorted(found(source, /\b([A-Z]\w+)[(:']/g));
+
+    const methods: string[] = [];
+    for (const service of sorted(found(source, /(\w+pb\.\w+)/g))) {
+      for (const path of names.map((name) => `/${service}/${name}`)) {
+        const trailers = await grpcAsk(session, path, { token }, invalidMessage);
+        if (trailers['grpc-status'] !== unimplemented) methods.push(path);
+      }
     }
-  }
-  expect(sorted(methods)).toEqual(sorted(Object.keys(table.etcdMethods).map(etcdPath)));
+    expect(sorted(methods)).toEqual(sorted(Object.keys(table.etcdMethods).map(etcdPath)));
 
-  const routes: string[] = [];
-  for (const name of sorted(found(source, /'([a-z][a-z/]*)'/g))) {
-    const { status } = await ask(ports.kv, `POST /v3/${name}`, { headers: { authorization: token }, body: '{' });
-    if (status !== 404) routes.push(name);
-  }
-  expect(routes).toEqual(sorted(Object.keys(table.etcdRoutes)));
+    const routes: string[] = [];
+    for (const name of sorted(found(source, /'([a-z][a-z/]*)'/g))) {
+      const { status } = await ask(ports.kv, `POST /v3/${name}`, { headers: { authorization: token }, body: '{' });
+      if (status !== 404) routes.push(name);
+    }
+    expect(routes).toEqual(sorted(Object.keys(table.etcdRoutes)));
+  });
 });
 
 /** Whether a port keeps a connection until the client has done its part, or responds. */
@@ -246,10 +255,16 @@ function s3Status(signer: Key | undefined): Promise<number> {
   return ask(ports.s3, 'GET /photos', { headers }).then(({ status }) => status);
 }
 
-/** The credentials of the chat and of S3. After the rotation, Dan's account is closed. */
-const people = new Map<string, { readonly cookie: string; readonly session: string; readonly key: Key }>();
+interface Person {
+  readonly cookie: string;
+  readonly session: string;
+  readonly key: Key;
+}
 
-beforeAll(async () => {
+/** The credentials of the chat and of S3. After the rotation, Dan's account is closed. */
+const people = new Map<string, Person>();
+
+async function logPeopleIn(): Promise<void> {
   for (const [name, user] of [
     ['ann', 'backup'],
     ['dan', '@dan'],
@@ -258,7 +273,51 @@ beforeAll(async () => {
     const session = /=([\w-]+)\./.exec(cookie)?.[1] ?? '';
     people.set(name, { cookie, session, key: await operate<Key>('dfs/key', { user }) });
   }
-});
+}
+
+function expectNoSecretInLog(): void {
+  const log = JSON.stringify(logger.lines);
+  const ofPeople = [...people.values()].flatMap(({ session, key: signer }) => [session, signer.secret]);
+  for (const secret of [...Object.values(secrets), password, appPair.key, ...ofPeople])
+    expect(log).not.toContain(secret);
+}
+
+afterEach(expectNoSecretInLog);
+
+/** Uses each token and each person's credentials once on each port. */
+async function useCredentials(): Promise<void> {
+  for (const token of [undefined, ...Object.values(secrets)]) {
+    await ask(ports.http, 'POST /v1/kv/put', { token, body: '{' });
+    await ask(ports.kv, 'POST /v3/kv/put', { headers: token === undefined ? {} : { authorization: token }, body: '{' });
+  }
+  for (const person of people.values()) await servicesFor(person);
+}
+
+/** Whether the page, the chat and S3 serve a person. */
+async function servicesFor({ cookie, session, key: signer }: Person): Promise<readonly boolean[]> {
+  const chat = new ChatClient({ servers: [`localhost:${ports.chat}`], tls: trusted, token: session });
+  return [
+    (await ask(ports.web, 'GET /api/rooms', { headers: { cookie } })).status === 200,
+    await chat
+      .rooms()
+      .then(Boolean, () => false)
+      .finally(() => chat.close()),
+    (await s3Status(signer)) === 200,
+  ];
+}
+
+async function checkPorts(address: string, isAllowed: boolean): Promise<void> {
+  const all: Readonly<Record<string, number | undefined>> = { ...node.status().ports };
+  comeFrom(address);
+  const clients = { plain: undefined, anonymous: { ca: teamCa }, stranger: { ca: teamCa, cert, key }, trusted };
+  const admits = { certificate: ['trusted'], tls: ['anonymous', 'stranger', 'trusted'], nothing: ['plain'] };
+  for (const [name, needed] of Object.entries(table.ports)) {
+    if (needed === 'nodes') continue;
+    const admitted: string[] = [];
+    for (const [kind, tls] of Object.entries(clients)) if (await lets(all[name] as number, tls)) admitted.push(kind);
+    expect([name, admitted]).toEqual([name, isAllowed ? admits[needed] : []]);
+  }
+}
 
 function tables(rights: Rights, closed: readonly string[]): void {
   test.for([
@@ -268,18 +327,7 @@ function tables(rights: Rights, closed: readonly string[]): void {
     ['::ffff:10.1.2.3', true],
     ['10.2.0.1', false],
     ['2001:db8::1', false],
-  ] as const)('each port for clients lets %s in: %s', async ([address, isAllowed]) => {
-    const all: Readonly<Record<string, number | undefined>> = { ...node.status().ports };
-    comeFrom(address);
-    const clients = { plain: undefined, anonymous: { ca: teamCa }, stranger: { ca: teamCa, cert, key }, trusted };
-    const admits = { certificate: ['trusted'], tls: ['anonymous', 'stranger', 'trusted'], nothing: ['plain'] };
-    for (const [name, needed] of Object.entries(table.ports)) {
-      if (needed === 'nodes') continue;
-      const admitted: string[] = [];
-      for (const [kind, tls] of Object.entries(clients)) if (await lets(all[name] as number, tls)) admitted.push(kind);
-      expect([name, admitted]).toEqual([name, isAllowed ? admits[needed] : []]);
-    }
-  });
+  ] as const)('each port for clients lets %s in: %s', ([address, isAllowed]) => checkPorts(address, isAllowed));
 
   // An invalid body or condition stops each change after the check of the token.
   test('each route of the HTTP API needs its right', () =>
@@ -363,36 +411,29 @@ function tables(rights: Rights, closed: readonly string[]): void {
   });
 
   test('the page, the chat and S3 serve people whose account is open', async () => {
-    for (const [name, { cookie, session, key: signer }] of people) {
-      const chat = new ChatClient({ servers: [`localhost:${ports.chat}`], tls: trusted, token: session });
-      const got = [
-        (await ask(ports.web, 'GET /api/rooms', { headers: { cookie } })).status === 200,
-        await chat
-          .rooms()
-          .then(Boolean, () => false)
-          .finally(() => chat.close()),
-        (await s3Status(signer)) === 200,
-      ];
+    for (const [name, person] of people) {
+      const got = await servicesFor(person);
       expect([name, got]).toEqual([name, got.map(() => !closed.includes(name))]);
-      expect([await s3Status(undefined), await s3Status({ ...signer, secret: secrets.stays })]).toEqual([403, 403]);
+      expect([await s3Status(undefined), await s3Status({ ...person.key, secret: secrets.stays })]).toEqual([403, 403]);
     }
   });
 }
 
 describe('before the rotation', () => {
+  beforeAll(startNode);
   tables(before, []);
 });
 
-/** It happens once, so the test that watches it gets no second try. */
-let rotation: Promise<void> | undefined;
-
+/** A credential must fail afterwards, although the node has accepted it before. */
 async function rotate(): Promise<void> {
+  await useCredentials();
   tokenFile(after);
   await node.reload();
   expect(await operate('chat/close-account', { name: 'dan' })).toMatchObject({ keysEnded: true });
 }
 
-test('a rotation ends the streams that have lost their right, and no others', { retry: 0 }, async () => {
+test('a rotation ends the streams that have lost their right, and no others', async () => {
+  onTestFinished(await startNode());
   const session = grpcSession(ports.kv); // all calls share it
   onTestFinished(() => session.destroy());
   const ended: string[] = [];
@@ -416,7 +457,7 @@ test('a rotation ends the streams that have lost their right, and no others', { 
   for (const [name, { cookie }] of people)
     follow(`${name} page`, await open(ports.web, 'GET /api/stream?room=general', { headers: { cookie } }));
 
-  await (rotation ??= rotate());
+  await rotate();
   await operate('kv/put', { key: 'YQ==', value: Buffer.from('later').toString('base64') });
   const body = { room: 'general', text: 'later', id: 'b'.repeat(32) };
   await ask(ports.web, 'POST /api/messages', { headers: { cookie: people.get('ann')?.cookie ?? '' }, body });
@@ -433,92 +474,112 @@ test('a rotation ends the streams that have lost their right, and no others', { 
 });
 
 describe('after the rotation', () => {
-  beforeAll(() => (rotation ??= rotate()));
+  beforeAll(startNode);
+  beforeAll(rotate);
   tables(after, ['dan']);
 });
 
-test('with invitedOnly, an account needs an invitation, and its S3 keys end when its owner deletes it', async () => {
-  const chat = new ChatClient({ servers: [`localhost:${ports.chat}`], tls: trusted });
-  onTestFinished(() => chat.close());
-  await expect(chat.register('eve', password)).rejects.toMatchObject({ code: 'CHAT_INVITATION_NEEDED' });
-  await expect(chat.register('eve', password, { invitation: 'a' })).rejects.toMatchObject({
-    code: 'CHAT_INVITATION_ENDED',
+describe('on a new node', () => {
+  beforeEach(startNode);
+
+  test('with invitedOnly, an account needs an invitation, and its S3 keys end when its owner deletes it', async () => {
+    const chat = new ChatClient({ servers: [`localhost:${ports.chat}`], tls: trusted });
+    onTestFinished(() => chat.close());
+    await expect(chat.register('eve', password)).rejects.toMatchObject({ code: 'CHAT_INVITATION_NEEDED' });
+    await expect(chat.register('eve', password, { invitation: 'a' })).rejects.toMatchObject({
+      code: 'CHAT_INVITATION_ENDED',
+    });
+    const invitation = await chat.as(people.get('ann')?.session).invite('general', Date.now() + 60_000);
+    const body = { name: 'Eve', password, invitation };
+    expect(await ask(ports.web, 'POST /api/account', { body })).toMatchObject({ status: 200 });
+    await operate('dfs/bucket', { name: 'photos', allow: { '@eve': 'read' } });
+    const signer = await operate<Key>('dfs/key', { user: '@eve' });
+    expect(await s3Status(signer)).toBe(200);
+    await chat.login('eve', password);
+    await chat.deleteAccount(password);
+    await expect.poll(() => s3Status(signer)).toBe(403);
   });
-  const invitation = await chat.as(people.get('ann')?.session).invite('general', Date.now() + 60_000);
-  const body = { name: 'Eve', password, invitation };
-  expect(await ask(ports.web, 'POST /api/account', { body })).toMatchObject({ status: 200 });
-  await operate('dfs/bucket', { name: 'photos', allow: { '@eve': 'read' } });
-  const signer = await operate<Key>('dfs/key', { user: '@eve' });
-  expect(await s3Status(signer)).toBe(200);
-  await chat.login('eve', password);
-  await chat.deleteAccount(password);
-  await expect.poll(() => s3Status(signer)).toBe(403);
-});
 
-test('a right of a bucket is not taken from a name that only looks like its user', async () => {
-  await operate('dfs/bucket', { name: 'photos', allow: { '@ann': 'read' } });
-  const body = { name: 'photos', allow: { ANN: 'none' } };
-  const { status, text } = await ask(ports.http, 'POST /v1/dfs/bucket', { token: secrets.stays, body });
-  expect([status, text]).toEqual([400, expect.stringContaining('--allow @ann=none')]);
-});
+  test('a right of a bucket is not taken from a name that only looks like its user', async () => {
+    await operate('dfs/bucket', { name: 'photos', allow: { '@ann': 'read' } });
+    const body = { name: 'photos', allow: { ANN: 'none' } };
+    const { status, text } = await ask(ports.http, 'POST /v1/dfs/bucket', { token: secrets.stays, body });
+    expect([status, text]).toEqual([400, expect.stringContaining('--allow @ann=none')]);
+  });
 
-test('a token that may read gets no secret of an S3 key', async () => {
-  const { id, secret } = await operate<Key>('dfs/key', { user: 'backup' });
-  const name = encodeURIComponent(`/s3/key/${id}`);
-  const paths = [
-    `ls?prefix=${name}`,
-    `stat?name=${name}`,
-    `versions?name=${name}`,
-    `files/${name}`,
-    'store',
-    'buckets',
-  ];
-  const responses = await Promise.all(
-    paths.map((path) => ask(ports.http, `GET /v1/dfs/${path}`, { token: secrets.reader })),
-  );
+  test('a token that may read gets no secret of an S3 key', async () => {
+    const { id, secret } = await operate<Key>('dfs/key', { user: 'backup' });
+    const name = encodeURIComponent(`/s3/key/${id}`);
+    const paths = [
+      `ls?prefix=${name}`,
+      `stat?name=${name}`,
+      `versions?name=${name}`,
+      `files/${name}`,
+      'store',
+      'buckets',
+    ];
+    const responses = await Promise.all(
+      paths.map((path) => ask(ports.http, `GET /v1/dfs/${path}`, { token: secrets.reader })),
+    );
 
-  expect(responses.map(({ status }) => status)).toEqual([200, 400, 200, 403, 200, 200]);
-  expect(JSON.stringify(responses)).not.toContain(secret);
-});
+    expect(responses.map(({ status }) => status)).toEqual([200, 400, 200, 403, 200, 200]);
+    expect(JSON.stringify(responses)).not.toContain(secret);
+  });
 
-test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on etcd's port", async () => {
-  const socket = connectTls({ port: ports.kv, host: 'localhost', ...trusted, ALPNProtocols: ['h2', 'http/1.1'] });
-  onTestFinished(() => void socket.destroy());
-  await once(socket, 'secureConnect');
-  expect(socket.alpnProtocol).toBe('h2');
-});
+  test("a client that offers HTTP/2 and HTTP/1.1, as proxies do, gets HTTP/2 on etcd's port", async () => {
+    const socket = connectTls({ port: ports.kv, host: 'localhost', ...trusted, ALPNProtocols: ['h2', 'http/1.1'] });
+    onTestFinished(() => void socket.destroy());
+    await once(socket, 'secureConnect');
+    expect(socket.alpnProtocol).toBe('h2');
+  });
 
-// This test comes last, and cannot run alone: it reads the traces of all the others.
-test('refusals are counted, changes name their token, and the log has no secret', async () => {
-  const { text } = await ask(ports.http, 'GET /metrics', { token: secrets.scraper });
-  const counted = found(text, /^grp_node_clients_refused_total\{(.*)\}/gm).map((labels) =>
-    found(labels, /"(.*?)"/g).join(' '),
-  );
-  const each = (reason: string, names: string): string[] => names.split(' ').map((name) => `${name} ${reason}`);
-  expect(sorted(counted)).toEqual(
-    sorted([
-      ...each('network', 'http kv chat s3 web tracker listened own'),
-      ...each('tls', 'http kv chat s3 web listened'),
-      ...each('certificate', 'http kv chat listened'),
-      ...['no-token', 'wrong-token', 'right'].flatMap((reason) => each(reason, 'http kv')),
-      ...each('denied', 'chat s3 web'),
-    ]),
-  );
-  expect(logger.lines).toEqual(
-    expect.arrayContaining([
-      expect.objectContaining({ event: 'client.refused', port: 'http', reason: 'certificate', address: '127.0.0.1' }),
-      expect.objectContaining({ event: 'node.reloaded', withdrawn: 'removed,lowered' }),
-      expect.objectContaining({
-        event: 'client.changed',
-        request: 'POST /v1/chat/close-account',
-        values: '{"name":"dan"}',
-        token: 'stays',
-        certificate: 'app',
-      }),
-    ]),
-  );
-  const log = JSON.stringify(logger.lines);
-  const ofPeople = [...people.values()].flatMap(({ session, key: signer }) => [session, signer.secret]);
-  for (const secret of [...Object.values(secrets), password, appPair.key, ...ofPeople])
-    expect(log).not.toContain(secret);
+  test('an account of the page cannot use the parameters of an operator', async () => {
+    const headers = { cookie: people.get('ann')?.cookie ?? '' };
+    const put = (query: string) => ask(ports.web, `PUT /v1/dfs/files/plan?${query}`, { headers, body: 'the plan' });
+    expect(await put('if-absent=true&request-id=1')).toMatchObject({ status: 201 });
+
+    const refusal = { status: 400, text: expect.stringContaining('only an operator') };
+    expect(await put('keep=1')).toMatchObject(refusal);
+    for (const route of [
+      'DELETE /v1/dfs/files/plan?erase=true',
+      'GET /v1/dfs/files/plan?local=true',
+      'GET /v1/dfs/files?removed=true',
+    ])
+      expect(await ask(ports.web, route, { headers })).toMatchObject(refusal);
+  });
+
+  test('refusals are counted, and changes name their token', async () => {
+    await rotate();
+    await useCredentials();
+    await checkPorts('10.2.0.1', false);
+    await checkPorts('127.0.0.1', true);
+
+    const { text } = await ask(ports.http, 'GET /metrics', { token: secrets.scraper });
+    const counted = found(text, /^grp_node_clients_refused_total\{(.*)\}/gm).map((labels) =>
+      found(labels, /"(.*?)"/g).join(' '),
+    );
+    const each = (reason: string, names: string): string[] => names.split(' ').map((name) => `${name} ${reason}`);
+    expect(sorted(counted)).toEqual(
+      sorted([
+        ...each('network', 'http kv chat s3 web tracker listened own'),
+        ...each('tls', 'http kv chat s3 web listened'),
+        ...each('certificate', 'http kv chat listened'),
+        ...['no-token', 'wrong-token', 'right'].flatMap((reason) => each(reason, 'http kv')),
+        ...each('denied', 'chat s3 web'),
+      ]),
+    );
+    expect(logger.lines).toEqual(
+      expect.arrayContaining([
+        expect.objectContaining({ event: 'client.refused', port: 'http', reason: 'certificate', address: '127.0.0.1' }),
+        expect.objectContaining({ event: 'node.reloaded', withdrawn: 'removed,lowered' }),
+        expect.objectContaining({
+          event: 'client.changed',
+          request: 'POST /v1/chat/close-account',
+          values: '{"name":"dan"}',
+          token: 'stays',
+          certificate: 'app',
+        }),
+      ]),
+    );
+  });
 });
