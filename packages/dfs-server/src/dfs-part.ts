@@ -337,8 +337,12 @@ export class DfsPart {
 
   #openObjectStore(): ReturnType<typeof objectStore> {
     const differs = (): boolean => this.group.consistency.check.isAside;
+    const isCurrent = (): boolean => {
+      const status = this.group.serving ? this.group.raft.status() : undefined;
+      return status?.leader !== undefined && status.isCaughtUp;
+    };
     const { meta, replicas } = this;
-    return objectStore({ ...this.objects, meta, differs, replicas, clock: this.#context.clock });
+    return objectStore({ ...this.objects, meta, differs, isCurrent, replicas, clock: this.#context.clock });
   }
 
   #openLocalClient(): DfsClient {

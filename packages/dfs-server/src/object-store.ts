@@ -17,6 +17,11 @@ interface StoreOptions extends DfsSource {
   readonly meta: DfsMeta;
   /** Whether that replica differs from the majority's. Then the leader is asked instead. */
   readonly differs?: () => boolean;
+  /**
+   * Whether that replica follows a leader and has caught up (default true). Otherwise, it may still have a key or a right
+   * that was revoked while this node was stopped or cut off.
+   */
+  readonly isCurrent?: () => boolean;
   /** Without them, the client reads all content. */
   readonly replicas?: OwnReplicas;
   readonly clock: Clock;
@@ -24,7 +29,7 @@ interface StoreOptions extends DfsSource {
 
 /** The file store as the S3 server needs it. */
 export function objectStore(options: StoreOptions): ObjectStore {
-  const { client, clock, differs = () => false } = options;
+  const { client, clock, differs = () => false, isCurrent = () => true } = options;
   /** The responses from which versions were made, so that a read needs no lookup of its own. */
   const responses = new WeakMap<StoredVersion, FoundReply>();
   const ask = async (request: MetaRequest & { readonly kind: 'lookup' | 'stat' }) => {
@@ -49,7 +54,7 @@ export function objectStore(options: StoreOptions): ObjectStore {
     },
     async find(name, { version, isRead = false, mayLag = false } = {}) {
       const { state } = options.meta;
-      if (mayLag && !differs()) {
+      if (mayLag && !differs() && isCurrent()) {
         const newest = state.newest(name);
         return newest && storedVersion(state.manifest(name, newest));
       }
