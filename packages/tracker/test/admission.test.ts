@@ -4,6 +4,7 @@ import { hostOfPattern } from '../src/hosts.ts';
 import type { CommandName, ResultOf } from '../src/index.ts';
 import { admissionOf } from '../src/server/admission.ts';
 import type { Group, Person } from '../src/server/state.ts';
+import { shortKey } from '../src/wire/messages.ts';
 import { nicks, signerOf, story, trackerWorld, type Chatter, type TrackerWorldOptions } from './support/world.ts';
 
 /** Ann owns the group, and Bob is a member. */
@@ -83,6 +84,37 @@ test('a banned moderator is out, and cannot lift the ban', async () => {
   ]);
 });
 
+test.each(['has quit', 'was kicked', 'has lost the nick to a member', 'has lost the nick to a visitor'])(
+  'the owner takes the role of a moderator who %s',
+  async (how) => {
+    const { ann, bob, ask, add, settle, cutPower } = await meet();
+    await ask(ann, 'role', { nick: 'bob', role: 'moderator' });
+    if (how === 'was kicked') await ask(ann, 'kick', { nick: 'bob' });
+    await settle(bob.client.close());
+    expect(await ask(ann, 'role', { nick: 'bob', role: 'owner' })).toBe('TRACKER_MEMBER_UNKNOWN');
+    if (how.includes('nick')) {
+      const eve = await add('eve', { nick: 'bob' });
+      await ask(eve, 'join');
+      expect(await ask(eve, 'role', { nick: 'bob', role: 'member' })).toBe('TRACKER_NOT_ALLOWED');
+      if (how.includes('visitor')) await ask(eve, 'leave');
+    }
+    await cutPower();
+
+    expect(await ask(ann, 'role', { nick: 'bob', role: 'member' })).toBe('done');
+    const renamed = await add('joe', { signer: signerOf('bob') });
+    expect(await ask(renamed, 'ban', { nick: 'mia' })).toBe('TRACKER_NOT_MEMBER');
+  },
+);
+
+test('the tracker remembers across a restart who has created a group', async () => {
+  const { ask, add, execute, cutPower } = await meet();
+  await execute('policy', { access: 'allow', allow: ['mia'] });
+  await cutPower();
+  expect(await ask(await add('mia'), 'join', { back: true, access: 'invite', members: [] })).toBe(
+    'TRACKER_GROUP_TAKEN',
+  );
+});
+
 test('a ban covers the key of somebody who has quit, also after a ban of the next user of the nick', async () => {
   const { bob, ask, add, execute, settle } = await meet();
   await settle(bob.client.close());
@@ -134,13 +166,14 @@ describe('after a restart without a disk', () => {
     await ask(ann, 'policy', { key: 'old' });
     await ask(bob, 'join', { key: 'old' });
 
-    async function restart(first: string): Promise<void> {
+    async function restart(first: string, meanwhile?: () => Promise<unknown>): Promise<void> {
       world.crash('tracker', 'host');
       await world.run(10_000);
       world.network.heal();
       world.network.partition(['tracker', first]);
       world.restart('tracker');
       await world.run(10_000);
+      await meanwhile?.();
       world.network.heal();
       await world.run(10_000);
     }
@@ -172,6 +205,60 @@ describe('after a restart without a disk', () => {
     expect(tracker().groups()).toMatchObject([{ access: 'invite', secret: true }]);
     expect(await ask(await add('eve'), 'join', { key: 'old' })).toBe('TRACKER_GROUP_UNKNOWN');
     expect(nicks(bob, 'tea')).toEqual(members);
+  });
+
+  test.each([
+    ['is open', {}],
+    ['has another key', { key: 'other' }],
+    ['is invite-only', { access: 'invite' }],
+    ['names them as its members', { access: 'invite', back: true, after: 99_000 }],
+  ])('invited members stay out of a group of a newcomer that %s', async (_, rules) => {
+    const { ann, bob, ask, add, restart } = await meetWithKey();
+    const members = ann.client.group('tea')?.view.members.map(({ key }) => shortKey(key));
+    const eve = await add('eve');
+    await restart('eve', async () => {
+      await ask(eve, 'join', { create: true, members, ...rules });
+      for (const nick of ['ann', 'bob']) await ask(eve, 'invite', { nick });
+    });
+    expect(nicks(eve, 'tea')).toEqual(['eve']);
+    for (const { events } of [ann, bob])
+      expect(events.at(-1)).toMatchObject({ type: 'removed', text: expect.stringContaining('Strangers may be in it') });
+  });
+
+  test.each([
+    ['a newcomer has the key', 'key', { key: 'old' }],
+    ['it was open', 'open', {}],
+  ])('members return into the group of a newcomer if %s', async (_, access, rules) => {
+    const { ann, ask, add, restart } = await meetWithKey();
+    await ask(ann, 'policy', { access });
+    const eve = await add('eve');
+    await restart('eve', () => ask(eve, 'join', { create: true, ...rules }));
+    expect(nicks(eve, 'tea').toSorted()).toEqual(['ann', 'bob', 'eve']);
+  });
+
+  test('members return into a closed group that the operator has created', async () => {
+    const { ann, add, execute, restart } = await meetWithKey();
+    await add('eve');
+    await restart('eve', () => execute('create', { access: 'allow', allow: ['ann', 'bob'] }));
+    expect(nicks(ann, 'tea').toSorted()).toEqual(['ann', 'bob']);
+  });
+
+  test('a member stays out if the first one has missed that the group was closed', async () => {
+    const { ann, bob, ask, world, restart } = await meetWithKey();
+    await ask(ann, 'policy', { access: 'open' });
+    await ask(bob, 'topic');
+    world.network.partition(['bob']);
+    await ask(ann, 'policy', { access: 'invite' });
+    await restart('bob');
+    expect(nicks(bob, 'tea')).toEqual(['bob']);
+  });
+
+  test('the limit stays, and keeps no member out', async () => {
+    const { ann, bob, ask, tracker, restart } = await meetWithKey();
+    await ask(ann, 'policy', { limit: 1 });
+    await ask(bob, 'topic');
+    await restart('bob');
+    expect(tracker().groups()).toMatchObject([{ limit: 1, members: 2 }]);
   });
 
   test('a stranger neither returns nor changes a rule', async () => {

@@ -101,7 +101,8 @@ function isAllowed(channel: Channel, by: string, action: Action): boolean {
       return isModerator && rank > rankOf(channel, action.nick) && (action.do === 'ban' || members.has(action.nick));
     case 'role': {
       const isForOwners = Math.max(ranks[action.role], rankOf(channel, action.nick)) >= ranks.moderator;
-      return members.has(action.nick) && (isForOwners ? rank >= ranks.owner : isModerator);
+      const isDemotion = ranks[action.role] < rankOf(channel, action.nick);
+      return (members.has(action.nick) || isDemotion) && (isForOwners ? rank >= ranks.owner : isModerator);
     }
     default:
       return rank >= ranks.owner;
@@ -144,9 +145,13 @@ function changeSettings(model: Model, channel: Channel, by: string, change: Part
 }
 
 /** The tracker has lost its data, and this member returns first. */
-export function recreate(model: Model, { members, settings: { access, secret } }: Channel, first: string): void {
+export function recreate(model: Model, { members, settings: { access, secret, limit } }: Channel, first: string): void {
   const key = members.get(first);
   model.channel = newChannel(first, key);
-  Object.assign(model.channel.settings, { secret, access: access === 'key' && key === undefined ? 'invite' : access });
+  Object.assign(model.channel.settings, {
+    secret,
+    limit,
+    access: access === 'key' && key === undefined ? 'invite' : access,
+  });
   for (const [nick, own] of members) model.channel.members.set(nick, own === key ? own : undefined);
 }

@@ -112,8 +112,8 @@ export interface ClientGroup extends JoinedGroup {
   info: GroupInfo;
   view: TrackerView;
   ticket: string | undefined;
-  /** The limit with which this client would have created the group. */
-  limit: number | undefined;
+  /** The members that agreements have removed since the tracker's last view. They may only be cut off. */
+  unreached: readonly TrackerMember[];
   /** The group's present key, if this client has it. */
   key: string | undefined;
   /** The parts so far of a view that arrives in several lines. */
@@ -146,16 +146,16 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
   const info = { group, order, access, moderated: false, secret: false, limit: 0, members: 0, topic: '' };
   const view = { number: 0, members: [] };
   const fresh = { info, view, ticket: undefined, parts: undefined, successions: [], isJoined: false };
-  const known = groups.get(folded) ?? { ...fresh, limit: request.limit, key: undefined };
+  const known = groups.get(folded) ?? { ...fresh, unreached: [], key: undefined };
   groups.set(folded, known);
   return known;
 }
 
 /** The command to join a group again with a new session. View numbers continue above the known ones. */
-export function rejoinOf({ key, limit, view, info }: ClientGroup): CommandBody<'join'> {
-  const { group, order, isis, secret, keyChanges } = info;
+export function rejoinOf({ key, view, unreached, info }: ClientGroup): CommandBody<'join'> {
+  const { group, order, isis, secret, keyChanges, limit } = info;
   const access = info.access === 'key' && key === undefined ? 'invite' : info.access;
-  const members = view.members.slice(0, namedMembersMax).map((member) => shortKey(member.key));
+  const members = [...view.members, ...unreached].slice(0, namedMembersMax).map((member) => shortKey(member.key));
   const rules = { order, access, secret, ...defined({ isis, key, keyChanges, limit }) };
   return { group, ...rules, members, after: view.number, back: true };
 }
@@ -234,10 +234,12 @@ function refreshMembers(held: ClientGroup, members: readonly TrackerMember[]): r
 /** Uses a valid succession. */
 export function succeed(held: ClientGroup, succession: Succession): TrackerEvent {
   const { successions } = held;
+  const unreached = [...held.unreached, ...held.view.members.filter(({ id }) => succession.removed.includes(id))];
   const left = succession.removed.map((id) => ({ id, nick: '', reason: 'agreed' as const }));
   const event = follow(held, { number: succession.number, joined: [], left });
   // The tracker needs all successions since its own last view, one after the other.
   held.successions = [...successions, succession];
+  held.unreached = unreached;
   return event;
 }
 
@@ -250,6 +252,7 @@ function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'
   if (++found.next < parts) return [];
   held.parts = undefined;
   held.view = { number, members: found.members };
+  held.unreached = [];
   held.successions = held.successions.filter((succession) => succession.number > number);
   const missing = (from: TrackerView, other: TrackerView): readonly TrackerMember[] => {
     const ids = new Set(other.members.map(({ id }) => id));
@@ -273,6 +276,7 @@ function follow(
   const changed = new Set([...gone, ...came].map(({ member }) => member.id));
   const stayed = members.filter(({ id }) => !changed.has(id));
   held.view = { number, members: [...stayed, ...came.map(({ member }) => member)] };
+  held.unreached = [];
   held.parts = undefined;
   // Numbers of the tracker are above those that members can use.
   held.successions = held.successions.filter((succession) => succession.number >= number);

@@ -1,6 +1,6 @@
 // Who may be in a group. These functions change nothing.
 import { hostOfPattern } from '../hosts.ts';
-import type { GroupRole } from '../wire/messages.ts';
+import { namedMembersMax, type CommandBody, type GroupRole } from '../wire/messages.ts';
 import type { Group, Person } from './state.ts';
 
 export const ranks: Readonly<Record<GroupRole, number>> = { member: 0, voice: 1, moderator: 2, owner: 3 };
@@ -31,13 +31,39 @@ export function admissionOf(group: Group, person: Person, given: Credentials, me
   if (isNewcomer ? isBanned(group, person) || isListed(deny, person) : isTargetOfBan(group, person))
     return 'TRACKER_BANNED';
 
-  const places = isNewcomer ? limit : limit <= orderedMembersMax ? orderedMembersMax : membersMax;
+  const placesOfMembers = limit <= orderedMembersMax ? orderedMembersMax : membersMax;
+  const places = isNewcomer && given.isExpected !== true ? limit : placesOfMembers;
   if (group.members.size + group.joining.size >= Math.min(places, membersMax)) return 'TRACKER_GROUP_FULL';
 
   if (!isNewcomer || access === 'open' || group.invited.has(person.folded)) return 'admitted';
   if (given.isExpected === true) return 'admitted';
   if (access === 'key') return given.hasKey ? 'admitted' : 'TRACKER_GROUP_KEY';
   return access === 'allow' && isListed(allow, person) ? 'admitted' : 'TRACKER_INVITE_ONLY';
+}
+
+/**
+ * Whether a client would return from a closed group into another one that has only the same name.
+ *
+ * Invariant: a return never brings the history and the messages of a closed group to a stranger. Example: the tracker
+ * restarts without a disk, and Eve creates the group first. Ann stays out, even if Eve closes the group and invites her.
+ */
+export function isForeignGroup(
+  group: Group,
+  person: Person,
+  given: Credentials,
+  command: CommandBody<'join'>,
+): boolean {
+  const { back, access = 'open', members } = command;
+  if (back !== true || access === 'open') return false;
+  if (given.isMember || group.roles.has(person.key)) return false;
+  if (group.policy.access === 'open') return true;
+
+  if (access === 'key' && given.hasKey) return false;
+  if (group.founder === undefined || members?.includes(group.founder) === true) return false;
+
+  // Clients up to 0.5.0 name no members, and the list of a large group is cut. Then the founder's list must do.
+  const namesAll = members !== undefined && members.length < namedMembersMax;
+  return namesAll || given.isExpected !== true;
 }
 
 /** A ban covers nick, key and host. Moderators are exempt from the bans of other people. */

@@ -2,7 +2,14 @@ import { defined, GrpError, sanitizeText, type NodeId } from '@grp/core';
 import { trackerError } from '../errors.ts';
 import { checkName, foldName } from '../names.ts';
 import { checkSuccession } from '../succession.ts';
-import { shownLimits, textLimits, type CommandBody, type GroupRole, type PolicyChange } from '../wire/messages.ts';
+import {
+  shortKey,
+  shownLimits,
+  textLimits,
+  type CommandBody,
+  type GroupRole,
+  type PolicyChange,
+} from '../wire/messages.ts';
 import { isTrackerHost } from '../hosts.ts';
 import { isBanned, isTargetOfBan, rankOf, ranks } from './admission.ts';
 import {
@@ -225,11 +232,31 @@ export function topic(tracker: TrackerState, actor: Actor, { group: name, text }
 
 export function role(tracker: TrackerState, actor: Actor, command: CommandBody<'role'>): Reply {
   const group = findGroup(tracker, actor, command.group);
-  const target = findMember(tracker, group, command.nick);
-  const isForOwners = Math.max(ranks[command.role], rankOf(group, target)) >= ranks.moderator;
-  requireRole(group, actor, isForOwners ? 'owner' : 'moderator');
-  setRole(tracker, group, target.key, command.role);
+  const targets = targetsOfRole(tracker, group, command);
+  const highestRank = Math.max(ranks[command.role], ...targets.map((target) => rankOf(group, target)));
+  requireRole(group, actor, highestRank >= ranks.moderator ? 'owner' : 'moderator');
+  for (const key of new Set(targets.map((target) => target.key))) setRole(tracker, group, key, command.role);
   return {};
+}
+
+/**
+ * Only a member can get a higher role, but a role can also be taken from those who have had this nick. Example: the
+ * moderator Bob quits, and somebody else joins as Bob. The role `member` for Bob then means the first one.
+ * @throws GrpError TRACKER_MEMBER_UNKNOWN
+ */
+function targetsOfRole(
+  tracker: TrackerState,
+  group: Group,
+  { nick, role: to }: CommandBody<'role'>,
+): readonly Person[] {
+  const folded = foldNick(nick);
+  const hasNick = (person: Person): boolean => person.folded === folded;
+  const member = peopleOf(tracker, group).findLast(hasNick);
+  if (member !== undefined && (to !== 'member' || group.roles.has(member.key))) return [member];
+
+  const users = [...departuresOf(tracker, group).filter(hasNick), lastUserOf(tracker, group, nick)];
+  const demoted = users.filter((person) => rankOf(group, person) > ranks[to]);
+  return demoted.length > 0 ? demoted : [findMember(tracker, group, nick)];
 }
 
 export function kick(tracker: TrackerState, actor: Actor, command: CommandBody<'kick'>): Reply {
@@ -392,6 +419,7 @@ function makeGroup(
     order,
     isis,
     ownerHash: tracker.hashOf(ownerToken),
+    founder: isAdmin || session === undefined ? undefined : shortKey(session.key),
     policy: { access: 'open', allow: [], deny: [], limit, moderated: false, secret: false },
     topic: safeTopic(text),
     roles: new Map(session === undefined ? [] : [[session.key, 'owner']]),

@@ -1,9 +1,9 @@
 // The way into a group and the ways out. A membership outlasts its session: see `Departure`.
-import type { GrpError } from '@grp/core';
+import { GrpError } from '@grp/core';
 import { toWire, trackerError } from '../errors.ts';
 import { viewStride } from '../succession.ts';
 import { shortKey, type CommandBody } from '../wire/messages.ts';
-import { admissionOf, isTargetOfBan } from './admission.ts';
+import { admissionOf, isForeignGroup, isTargetOfBan } from './admission.ts';
 import { departureKey, forgetDeparture, saveDeparture, saveGroup, saveSession } from './records.ts';
 import {
   groupInfo,
@@ -45,13 +45,7 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
     throw trackerError('TRACKER_LIMIT', { max, what: 'channels at a time' });
 
   const isExpected = takeExpected(tracker, group, session, command);
-
-  // Members learn whether their key is right, too, so their attempts count as well.
-  const bucket = tracker.bucketOf(`guess/${session.host}`, guesses.burst);
-  const retryAfterMs = bucket.wait(tracker.now, guesses);
-  const keyHash = key === undefined || retryAfterMs > 0 ? '' : hashGroupKey(tracker, group.folded, key);
-  const hasKey = keyHash === group.policy.keyHash;
-  if (!hasKey && key !== undefined && group.policy.keyHash !== undefined) bucket.take(tracker.now, guesses);
+  const { keyHash, hasKey, retryAfterMs } = tryKey(tracker, group, session, key);
 
   const respond = (refusal?: GrpError): void => {
     const lacksKey = key !== undefined && keyHash !== group.policy.keyHash;
@@ -68,17 +62,38 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
 
   const departure = tracker.departures.get(departureKey(group.folded, session));
   const isMember = session.groups.has(group.folded) || (isReturn && departure !== undefined && isAbsent(departure));
-  const admission = admissionOf(group, session, { isMember, hasKey, isExpected }, groupMembersMax);
+  const credentials = { isMember, hasKey, isExpected };
+  const admission = admissionOf(group, session, credentials, groupMembersMax);
   if (admission === 'TRACKER_GROUP_KEY' && retryAfterMs > 0)
     throw trackerError('TRACKER_RATE', { what: 'wrong keys', retryAfterMs });
   if (admission !== 'admitted') {
     if (isMember && isReturn) saveDeparture(tracker, group, session, { reason: 'leave' });
     throw trackerError(admission, { group: group.name });
   }
+  if (isForeignGroup(group, session, credentials, command)) throw foreignGroupError(group);
 
   skipForgottenViews(tracker, group, command.after ?? 0);
   addMember(tracker, group, { session, isBack: false, isReturn, done: [respond] });
   return 'later';
+}
+
+/** Members learn whether their key is right, too, so their attempts count as well. */
+function tryKey(tracker: TrackerState, group: Group, { host }: Person, key: string | undefined) {
+  const bucket = tracker.bucketOf(`guess/${host}`, guesses.burst);
+  const retryAfterMs = bucket.wait(tracker.now, guesses);
+  const keyHash = key === undefined || retryAfterMs > 0 ? '' : hashGroupKey(tracker, group.folded, key);
+  const hasKey = keyHash === group.policy.keyHash;
+  if (!hasKey && key !== undefined && group.policy.keyHash !== undefined) bucket.take(tracker.now, guesses);
+  return { keyHash, hasKey, retryAfterMs };
+}
+
+function foreignGroupError({ name }: Group): GrpError {
+  return new GrpError({
+    code: 'TRACKER_GROUP_TAKEN',
+    kind: 'conflict',
+    message: `The channel ${name} was closed, but now it is open or belongs to somebody else. Strangers may be in it.`,
+    hint: 'Check its members before you join it again, or use another name.',
+  });
 }
 
 /** Brings a session back into the view of one of its groups, or tells it that it is out. */

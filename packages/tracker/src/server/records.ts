@@ -77,6 +77,7 @@ const groupShape = {
   order: orderField,
   isis: optional(flag),
   ownerHash: secretField,
+  founder: optional(text(64)),
   firstNumber: whole(),
   topic: text(1_000),
   ...policyFields,
@@ -110,7 +111,7 @@ export function saveNick(tracker: TrackerState, folded: string, { nick, reserved
 }
 
 export function saveGroup(tracker: TrackerState, group: Group): void {
-  const { name, folded, order, isis, ownerHash, firstNumber, topic, policy, bans, emptySince } = group;
+  const { name, folded, order, isis, ownerHash, founder, firstNumber, topic, policy, bans, emptySince } = group;
   const { roles, invited } = group;
   const lists = { bans, roles: [...roles], invited: [...invited.keys()], invitations: [...invited.values()] };
   const times = { emptySince: emptySince?.wallMs, emptySinceRun: emptySince?.runMs };
@@ -119,6 +120,7 @@ export function saveGroup(tracker: TrackerState, group: Group): void {
     order,
     ...(isis && { isis }),
     ownerHash,
+    founder,
     firstNumber,
     topic,
     ...policy,
@@ -140,9 +142,9 @@ export function saveDeparture(
   forgetDeparture(tracker, recordKey); // the new one comes last, also in the journal
   // A script can come with a new key each time. A ban needs only the last one.
   for (const old of hasLeft(departure) ? departures.values() : [])
-    if (old.folded === folded && old.group === group.folded && hasLeft(old))
+    if (old.folded === folded && old.group === group.folded && isDispensable(tracker, old))
       forgetDeparture(tracker, departureKey(old.group, old));
-  if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeeded(departures));
+  if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeeded(tracker));
 
   departures.set(recordKey, departure);
   tracker.persist(recordKey, departure);
@@ -153,7 +155,14 @@ function hasLeft({ reason }: Departure): boolean {
   return reason === 'leave' || reason === 'quit';
 }
 
-function leastNeeded(departures: TrackerState['departures']): string {
+/** A role belongs to a key. To take it from somebody who has left, a command needs the nick of that key. */
+function isDispensable({ groups }: TrackerState, departure: Departure): boolean {
+  return hasLeft(departure) && groups.get(departure.group)?.roles.has(departure.key) !== true;
+}
+
+function leastNeeded(tracker: TrackerState): string {
+  const { departures } = tracker;
+  for (const [key, departure] of departures) if (isDispensable(tracker, departure)) return key;
   for (const [key, departure] of departures) if (hasLeft(departure)) return key;
   return departures.keys().next().value ?? '';
 }
@@ -256,12 +265,12 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
 }
 
 function groupOf(folded: string, read: ValueOf<typeof groupShape>, stampOf: ReturnType<typeof restoreRunTime>): Group {
-  const { name, order, isis = false, ownerHash, firstNumber, topic, ...rest } = read;
+  const { name, order, isis = false, ownerHash, founder, firstNumber, topic, ...rest } = read;
   const { roles, bans, invited, invitations, emptySince: wallMs, emptySinceRun, ...policy } = rest;
   const emptySince = wallMs === undefined ? undefined : stampOf(wallMs, emptySinceRun);
   const guests = invited.map((nick, index) => [nick, invitations?.[index] ?? { nick }] as const);
   const lists = { bans, roles: new Map(roles), invited: new Map(guests) };
-  return newGroup({ name, folded, order, isis, ownerHash, firstNumber, topic, policy, emptySince, ...lists });
+  return newGroup({ name, folded, order, isis, ownerHash, founder, firstNumber, topic, policy, emptySince, ...lists });
 }
 
 /**

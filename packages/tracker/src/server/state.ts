@@ -353,6 +353,8 @@ export interface Group {
   readonly order: GroupOrder;
   readonly isis: boolean;
   readonly ownerHash: string;
+  /** The short key of the client that has created it. Undefined: an administrator has, or a release up to 0.6.0. */
+  readonly founder?: string | undefined;
   policy: ValueOf<typeof policyFields>;
   topic: string;
   /** By public key, so that a role belongs to a person, not to a nick. */
