@@ -5,6 +5,7 @@ import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { RaftNetwork } from '../src/index.ts';
 import { decodeHello, encodeHello, frameBytesMax } from '../src/network/frames.ts';
+import { isFromMuteServer, wasConnected } from '../src/network/peer-requests.ts';
 import { PayloadCodec } from '../src/protocol/payload.ts';
 import { group, hosts, message, port, server } from './support/servers.ts';
 
@@ -162,3 +163,28 @@ test('a stream that does not say who it is ends after three seconds', async () =
   await world.run(1_000);
   expect(closed).toEqual(['reset']);
 });
+
+test.each([true, false])(
+  'a closed request shows a mute server only while that one runs (admitted: %s)',
+  async (isAdmitted) => {
+    const world = hosts('a', 'b');
+    const groupId = { greeting: () => '', admits: () => isAdmitted, mayServe: () => true };
+    const a = server(world.host('a'), { groupId, names: { 'b.example:1': world.address('b', port) } });
+    const ask = async () => {
+      await world.run(5_000);
+      const failure = a.network.requests.ask('b.example:1', Uint8Array.of(1)).catch((cause: unknown) => cause);
+      await world.run(100);
+      return { isClosed: wasConnected(await failure), isMute: isFromMuteServer(await failure) };
+    };
+    server(world.host('b'), { peers: { a: world.address('a', port) } });
+    expect(await ask()).toEqual({ isClosed: true, isMute: true });
+
+    // Only a forwarder is left.
+    world.restart('b');
+    world
+      .host('b')
+      .streams(port)
+      .onAccept((stream) => ({ onData: () => stream.abort() }));
+    expect(await ask()).toEqual({ isClosed: true, isMute: false });
+  },
+);

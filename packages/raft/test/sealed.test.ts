@@ -93,3 +93,23 @@ test('on a slow line, a long message shows progress before its first record can 
   await world.run(500);
   expect(senders).toEqual(['a', 'a', 'a']);
 });
+
+test('when the phase loses its reason, open unencrypted streams end', async () => {
+  const world = hosts('a', 'b');
+  const peers = { a: world.address('a', port), b: world.address('b', port) };
+  const phase = { hasReason: true, endings: 0 };
+  const a = server(world.host('a'), {
+    peers,
+    keys,
+    plaintextEnded: () => phase.endings++,
+    plaintextContinues: () => phase.hasReason,
+  });
+  const b = server(world.host('b'), { peers });
+  for (phase.hasReason of [true, false]) {
+    await world.run(2_000);
+    b.peers.send('a', message);
+    await world.run(100);
+    expect(a.received).toEqual(['b']);
+  }
+  expect(phase.endings).toBe(1);
+});

@@ -2,7 +2,7 @@
 import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
-import { wasConnected } from '../network/peer-requests.ts';
+import { isFromMuteServer, wasConnected } from '../network/peer-requests.ts';
 import type { MembershipStep } from '../protocol/effects.ts';
 import type { Raft } from '../server/api.ts';
 import type { GroupManager } from './group/manager.ts';
@@ -111,7 +111,7 @@ async function askLeader(
     return await server.ask(address, request, timeoutMs);
   } catch (cause) {
     // The leader's release does not accept this from other servers, so the caller must ask it directly.
-    if (wasConnected(cause))
+    if (isFromMuteServer(cause))
       throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
     // The leader has crashed, and this server has not noticed it yet.
     if (cause instanceof GrpError && cause.context['isConnected'] === false)

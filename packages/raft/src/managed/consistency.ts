@@ -15,7 +15,7 @@ import { GroupVersion, type VersionedState } from './level/group-version.ts';
 import type { LevelFacts, LevelQuestion, LeveledState } from './level/rules.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import type { ReplicaGuard, GuardedServer } from '../server/api.ts';
-import { wasConnected } from '../network/peer-requests.ts';
+import { isFromMuteServer } from '../network/peer-requests.ts';
 import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { ServerId } from '../protocol/types.ts';
@@ -149,7 +149,7 @@ export class ReplicaConsistency implements ReplicaGuard {
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
       // The oldest release closes the stream without a response; so does a starting server.
-      return wasConnected(cause) && request.check === undefined ? {} : undefined;
+      return isFromMuteServer(cause) && request.check === undefined ? {} : undefined;
     }
   }
 

@@ -53,7 +53,9 @@ export function dialer(
     // A function of the program may also throw at once, or return something else.
     (async () => [...(await resolve(to))])().then(connect, () => connect([]));
     return {
-      peer: to as Address,
+      get peer() {
+        return stream?.peer ?? (to as Address);
+      },
       write(bytes) {
         if (stream !== undefined) return stream.write(bytes);
         const copy = new Uint8Array(bytes);

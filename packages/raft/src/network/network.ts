@@ -44,6 +44,8 @@ export interface PlaintextPhase {
   readonly streams: Streams;
   /** Whether unencrypted streams of this group are still accepted. */
   accepts(group: string): boolean;
+  /** Called twice a second during the phase, with the servers that have not proved the key. False ends the phase. */
+  continues?(group: string, unproven: readonly string[]): boolean;
   /**
    * All other servers of the group have proved that they have the key. From now on, unencrypted streams are refused.
    */
@@ -109,7 +111,9 @@ export class RaftNetwork {
     const ports = checkOptions('new RaftNetwork', given, portChecks);
     this.#ports = { ...ports, logger: guardedLogger(ports.logger) };
     this.#dial = dialer(ports, ports.resolve);
-    this.requests = new PeerRequests({ dial: this.#dial, clock: ports.clock });
+    const hearsFrom = (address: string): boolean =>
+      [...this.#groups.values()].some((group) => group.hearsFrom(address));
+    this.requests = new PeerRequests({ dial: this.#dial, clock: ports.clock, hearsFrom });
     this.#cancel = ports.streams.onAccept((stream) => this.#accept(stream));
     // Older servers may connect before the first group has joined. They are refused, and connect again.
     this.#hearPlaintext();
@@ -185,7 +189,8 @@ export class RaftNetwork {
       this.#endPlaintext(group);
       plaintext.ended(group);
     };
-    return { dial: dialer({ streams: plaintext.streams, clock }, resolve), ended };
+    const continues = (unproven: readonly ServerId[]): boolean => plaintext.continues?.(group, unproven) !== false;
+    return { dial: dialer({ streams: plaintext.streams, clock }, resolve), continues, ended };
   }
 
   #hearPlaintext(): void {
@@ -350,7 +355,13 @@ interface GroupPorts {
   readonly self: string;
   readonly dial: Dial;
   /** For servers of a version without encryption. Undefined: there is no key, or unencrypted streams are refused. */
-  readonly plaintext: { readonly dial: Dial; readonly ended: () => void } | undefined;
+  readonly plaintext:
+    | {
+        readonly dial: Dial;
+        readonly continues: (unproven: readonly ServerId[]) => boolean;
+        readonly ended: () => void;
+      }
+    | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly drop: () => void;
@@ -375,6 +386,8 @@ class Group {
   readonly #links = new Map<ServerId, Link>();
   readonly #addresses = new Map<ServerId, PeerAddresses>();
   readonly #accepted = new Map<ByteStream, Accepted>();
+  /** The servers whose hello `admits` has refused lately. They run, and call again twice a second. */
+  readonly #refused = new Map<ServerId, Pick<Accepted, 'from' | 'address' | 'silentTicks'>>();
   /** The streams of clients, and the client if it wants the addresses of the servers. */
   readonly #clients = new Map<ByteStream, ReturnType<typeof serveStream> | undefined>();
   readonly #entries: EntriesCodec;
@@ -423,6 +436,12 @@ class Group {
     return this.#links.get(id)?.address ?? this.#addresses.get(id)?.all[0];
   }
 
+  /** Whether a server at this address sends raft's messages now. A forwarder in front of a stopped server sends none. */
+  hearsFrom(address: string): boolean {
+    const callers = [...this.#accepted.values(), ...this.#refused.values()];
+    return callers.some((one) => one.address === address || this.#addresses.get(one.from)?.all.includes(address));
+  }
+
   send(to: ServerId, message: Message): void {
     const isSent = this.#links.get(to)?.send((writer) => writeMessage(writer, message, this.#entries)) === true;
     if (!isSent) this.#ports.drop();
@@ -437,8 +456,14 @@ class Group {
    * use the key, or belongs to another group.
    */
   accepted(stream: ByteStream, { from, address, groupId = '', label }: Hello, isPlain: boolean): Joined | undefined {
-    if (this.#isOtherLabel(label) || this.#options.groupId?.admits(from, groupId) === false) return undefined;
+    if (this.#isOtherLabel(label)) return undefined;
     if (isPlain && this.#unproven?.has(from) !== true) return undefined;
+    this.#refused.delete(from);
+    if (this.#options.groupId?.admits(from, groupId) === false) {
+      if (this.#refused.size < addressBooksMax) this.#refused.set(from, { from, address, silentTicks: 0 });
+      return undefined;
+    }
+
     const accepted: Accepted = { from, address, isPlain, sendsKeepalives: false, silentTicks: 0 };
     this.#accepted.set(stream, accepted);
     if (!isPlain) {
@@ -481,6 +506,8 @@ class Group {
   /** Called at equal intervals: sends keep-alives, and closes streams whose peer sends none. */
   tick(): void {
     for (const link of this.#links.values()) link.tick();
+    for (const [id, refused] of this.#refused) if (++refused.silentTicks > silentTicksMax) this.#refused.delete(id);
+    this.#checkPlaintext();
     const calling = new Set<ServerId>();
     for (const [stream, accepted] of this.#accepted) {
       calling.add(accepted.from);
@@ -528,6 +555,12 @@ class Group {
   #servers(): readonly string[] {
     const { address = this.#ports.self } = this.#options;
     return [...this.#configured].flatMap((id) => (id === this.self ? address : (this.addressOf(id) ?? [])));
+  }
+
+  #checkPlaintext(): void {
+    const unproven = [...(this.#unproven ?? [])];
+    if (unproven.length === 0 || this.#ports.plaintext?.continues(unproven) !== false) return;
+    for (const id of unproven) this.#proved(id);
   }
 
   /** Refuses unencrypted streams of this server from now on. False: they were refused already. */

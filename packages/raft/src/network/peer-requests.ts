@@ -33,6 +33,13 @@ export interface AcceptedRequest {
   close(): void;
 }
 
+interface RequestPorts {
+  readonly dial: Dial;
+  readonly clock: Clock;
+  /** Whether a server at this address sends raft's messages to this node (default: none does). */
+  readonly hearsFrom?: (address: string) => boolean;
+}
+
 /** Sends a request on an open stream. */
 type Ask = (request: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<Uint8Array>;
 
@@ -46,6 +53,7 @@ type Ask = (request: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<
 export class PeerRequests {
   readonly #dial: Dial;
   readonly #clock: Clock;
+  readonly #hearsFrom: (address: string) => boolean;
   /** Open streams without a request, by address, the most recently used one last. */
   readonly #idle = new Map<string, Ask[]>();
   /** Streams whose request has timed out, with their address. */
@@ -55,7 +63,8 @@ export class PeerRequests {
   /** Absent: requests are refused. */
   answer: AnswerRequest | undefined;
 
-  constructor({ dial, clock }: { readonly dial: Dial; readonly clock: Clock }) {
+  constructor({ dial, clock, hearsFrom = () => false }: RequestPorts) {
+    this.#hearsFrom = hearsFrom;
     this.#dial = dial;
     this.#clock = clock;
   }
@@ -131,8 +140,11 @@ export class PeerRequests {
       cancel();
       cancel = this.#clock.wakeAt(this.#clock.now() + ms, action);
     };
-    const reject = (problem: string): void =>
-      waiting?.reject(raftError('RAFT_PEER_SILENT', { context: { address: to, problem, isConnected } }));
+    const reject = (problem: string): void => {
+      if (waiting === undefined) return;
+      const isHeard = isConnected && (this.#hearsFrom(to) || this.#hearsFrom(stream.peer));
+      waiting.reject(raftError('RAFT_PEER_SILENT', { context: { address: to, problem, isConnected, isHeard } }));
+    };
     const fail = (problem: string): void => {
       reject(problem);
       waiting = undefined;
@@ -155,7 +167,7 @@ export class PeerRequests {
         after(idleMs, () => stream.abort());
       } else if (frame.length === 0) this.#rest(to, stream, ask);
     };
-    const stream = this.#dial(
+    const stream: ByteStream = this.#dial(
       to,
       {
         onOpen: () => {
@@ -212,8 +224,18 @@ function decodeRequest(frame: Uint8Array): Uint8Array | undefined {
   return reader.isBroken || request.length > requestBytesMax ? undefined : request;
 }
 
-/** Whether the other side accepted the connection and then closed it, as nodes of earlier versions do. */
+/** Whether the other side accepted the connection and then closed it. That alone proves no server: see `isFromMuteServer`. */
 export function wasConnected(cause: unknown): boolean {
   if (!(cause instanceof GrpError) || cause.code !== 'RAFT_PEER_SILENT') return false;
   return cause.context['isConnected'] === true && cause.context['problem'] !== 'timeout';
+}
+
+/**
+ * Whether a running server has closed the request, as those of the oldest release and of `createRaft` do.
+ *
+ * Invariant: no rule is relaxed for a server that does not run. Example: a TCP forwarder accepts the connection, and closes
+ * it because its server is stopped. No messages of raft come from there, so this counts as silence.
+ */
+export function isFromMuteServer(cause: unknown): boolean {
+  return wasConnected(cause) && (cause as GrpError).context['isHeard'] === true;
 }

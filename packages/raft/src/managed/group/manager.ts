@@ -5,7 +5,7 @@ import type { MembershipStep } from '../../protocol/effects.ts';
 import { changeRefused } from '../../errors.ts';
 import type { WaitOptions } from '../../server/node.ts';
 import type { Raft } from '../../server/api.ts';
-import { wasConnected } from '../../network/peer-requests.ts';
+import { isFromMuteServer, wasConnected } from '../../network/peer-requests.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -473,6 +473,13 @@ export class GroupManager {
     await this.#saves;
   }
 
+  /** An empty server sends no messages of raft before it is added, so its node's announcement shows that it runs. */
+  #failureOf(to: string, cause: unknown): 'refused' | 'silent' {
+    if (isFromMuteServer(cause)) return 'refused';
+    const isAnnounced = this.#state.surroundings.announced.some(({ address }) => address === to);
+    return isAnnounced && wasConnected(cause) ? 'refused' : 'silent';
+  }
+
   #perform(effect: GroupEffect): void {
     const { ask, learn, startOver } = this.#ports;
     switch (effect.type) {
@@ -480,7 +487,7 @@ export class GroupManager {
         return this.notice();
       case 'ask':
         return void ask(effect.to, effect.request)
-          .catch((cause: unknown) => (wasConnected(cause) ? ('refused' as const) : ('silent' as const)))
+          .catch((cause: unknown) => this.#failureOf(effect.to, cause))
           .then((response) => this.#report({ type: 'answered', from: effect.to, response }));
       case 'save':
         return this.#saveWhenSpace(effect.memory);

@@ -2,7 +2,7 @@ import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Log
 import { newestLevel } from '@grp/storage';
 import type { RaftNetwork } from '../../network/network.ts';
 import type { Raft } from '../../server/api.ts';
-import { wasConnected } from '../../network/peer-requests.ts';
+import { isFromMuteServer } from '../../network/peer-requests.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -316,7 +316,7 @@ export class GroupLevel {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, timeoutMs);
       return { id, reads: facts?.id === id ? levelReadBy(facts) : undefined, isHeld: facts?.isLevelHeld === true };
     } catch (cause) {
-      return { id, reads: wasConnected(cause) ? 1 : undefined }; // the oldest release does not respond to requests
+      return { id, reads: isFromMuteServer(cause) ? 1 : undefined }; // the oldest release does not respond to requests
     }
   }
 
