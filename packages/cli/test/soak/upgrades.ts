@@ -2,7 +2,7 @@
 // down, and with an emptied node. After each step, every node that serves must give every message and byte, and refuse the
 // private room to a non-member. From 0.1.0 on, no node may find the replicas of two releases different.
 //
-//   npm run soak -- upgrades [--pair OLDER,NEWER]… [--checkout NAME=FOLDER]… [--cache FOLDER] [--base-port N]
+//   npm run soak -- upgrades [--pair OLDER,NEWER]… [--checkout NAME=FOLDER]… [--cache FOLDER] [--base-port N] [--key]
 //
 // The releases are packed from the git history, which takes some minutes the first time. --checkout runs one from its sources.
 import assert from 'node:assert/strict';

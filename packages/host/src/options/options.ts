@@ -114,7 +114,7 @@ export interface CommonOptions extends OpenOptions {
   readonly bootstrap?: boolean | undefined;
   /**
    * Whether this node accepts the unencrypted streams of raft servers of earlier versions, although it has a key
-   * (default `auto`: until each has proved the key once).
+   * (default `auto`: only with the log of a preview, until each has proved the key once).
    */
   readonly raftPlaintext?: RaftPlaintext | undefined;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */

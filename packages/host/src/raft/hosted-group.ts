@@ -26,7 +26,7 @@ import { foreignServerWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
 import { restoreDrafts } from './new-groups.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
-import { beginSealed } from './sealing.ts';
+import { sealUnlessPreview } from './sealing.ts';
 import { ownAddresses, ServerDirectory, type ServerAddresses } from './server-directory.ts';
 import { ServerShortcuts } from './server-shortcuts.ts';
 
@@ -48,6 +48,7 @@ export class HostedGroup extends ServerShortcuts {
   readonly #state: Readiness;
   readonly #running = withResolvers<void>();
   #isStopped = false;
+  #isUnsealedPreview = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   /** The addresses of the other servers that its directory named at the start. */
   remembered: readonly string[] = [];
@@ -149,6 +150,11 @@ export class HostedGroup extends ServerShortcuts {
     return this.#running.promise;
   }
 
+  /** Whether another server may run preview 1, which cannot encrypt. It takes no part above format level 1. */
+  get mayHavePreview(): boolean {
+    return this.#isUnsealedPreview && this.consistency.level.required === 1;
+  }
+
   /** Why the server cannot serve now; undefined: it can. */
   notReady(): Unready | undefined {
     return notReady(this.#state);
@@ -200,7 +206,11 @@ export class HostedGroup extends ServerShortcuts {
     const { path: folder } = this.#folder;
     await makeFolder(folder);
     await finishSwap(this.#folder);
-    beginSealed(group, { keyring: options.keyring, folder: dataDir.folder, logger });
+    this.#isUnsealedPreview = await sealUnlessPreview(this.#folder, {
+      keyring: options.keyring,
+      folder: dataDir.folder,
+      logger,
+    });
     const founder = await openFounder(this.#parts, { group, folder, requests: this.#network.requests, manager });
     this.#state.founder = founder;
     // A server that was started without `expect` by mistake looks for the group at the next start with it.

@@ -49,6 +49,7 @@ export class RaftHost {
       handshakes,
       folder: context.dataDir?.folder,
       plaintext: options.given.raftPlaintext,
+      mayHavePreview: (group: string) => this.#groups.get(group)?.mayHavePreview === true,
       clock,
       logger,
     };

@@ -86,6 +86,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'raft.majority-away': '$group has no majority, because these servers do not respond: $missing.',
   'raft.memory-low': 'The state of $group has little memory left.',
   'raft.other-group': '$node has another Raft group $group.',
+  'raft.plaintext-accepted': 'The Raft group $group accepts unencrypted messages from $servers.',
   'raft.plaintext-not-noted': 'This node could not record that $group is encrypted: $problem',
   'raft.query-failed': 'A query to the Raft server $id has failed: $problem',
   'raft.removed': 'This server was removed from $group.',

@@ -1,6 +1,7 @@
 // Three real nodes, each of which can run another release.
 import assert from 'node:assert/strict';
 import { spawn, type ChildProcess } from 'node:child_process';
+import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -14,6 +15,7 @@ export const { values } = parseArgs({
   options: {
     pair: { type: 'string', multiple: true },
     checkout: { type: 'string', multiple: true, default: [] },
+    key: { type: 'boolean', default: false },
     cache: { type: 'string', default: join(tmpdir(), 'grp-releases') },
     'base-port': { type: 'string', default: '21600' },
   },
@@ -56,6 +58,7 @@ export class Cluster {
 
   constructor(roles: string, needsFile = false) {
     this.#roles = roles;
+    if (values.key) writeFileSync(join(this.folder, 'key'), randomBytes(32).toString('base64'), { mode: 0o600 });
     if (!needsFile) return;
     const servers = nodes.map((name) => [name, { client: addressOf(name, 'chat'), peer: addressOf(name, 'raft') }]);
     const file = join(this.folder, 'cluster.json');
@@ -78,6 +81,7 @@ export class Cluster {
       ...place,
       ...this.#founding,
       ...s3,
+      ...(values.key ? ['--key-file', join(this.folder, 'key')] : []),
     ];
     const log = openSync(join(this.folder, `${name}.log`), 'a');
     const child = spawn(program, args, { cwd: this.folder, stdio: ['ignore', log, log] });
