@@ -19,13 +19,23 @@ export function takesForwarded({ keyring, hostOf }: Pick<RoleContext['options'],
 export function admitForwarded(server: ChatServer, command: Uint8Array): Promise<string> | undefined {
   return server.admit?.(command)?.then((refusal) => {
     if (refusal === undefined) throw new Error('the command must be checked again');
-    return `${refusal.message} (${refusal.code}, ${refusal.kind})`;
+    return encodeRefusal(refusal);
   });
 }
 
-/** The refusal of `admitForwarded` in an error of Raft. */
-function parseRefusal({ context }: GrpError): GrpError | undefined {
-  const [, message = '', code, kind] = /^(.+) \((CHAT_\w+), ([\w-]+)\)$/.exec(String(context['problem'])) ?? [];
+/**
+ * The wire format of a refusal, which released servers write and read: `MESSAGE (CODE, KIND)`. Raft carries only a text.
+ * The message may have any wording, but the rest must not change.
+ */
+const refusalFormat = /^(?<message>.+) \((?<code>CHAT_\w+), (?<kind>[\w-]+)\)$/s;
+
+export function encodeRefusal({ message, code, kind }: GrpError): string {
+  return `${message} (${code}, ${kind})`;
+}
+
+/** Undefined: the text is no refusal of the chat. */
+export function decodeRefusal(text: string): GrpError | undefined {
+  const { message = '', code, kind } = refusalFormat.exec(text)?.groups ?? {};
   return code === undefined ? undefined : new GrpError({ code, kind: kind as ErrorKind, message });
 }
 
@@ -55,7 +65,7 @@ export function forwardingLog(
         return result;
       } catch (cause) {
         if (!(cause instanceof GrpError)) throw cause;
-        if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw parseRefusal(cause) ?? cause;
+        if (cause.code !== 'RAFT_CLIENTS_REFUSED') throw decodeRefusal(String(cause.context['problem'])) ?? cause;
         refused = { term: group.raft.status().term, until: clock.now() + refusedMs };
         return own.propose(command, options); // its error sends the caller to the leader
       }
