@@ -1,6 +1,6 @@
 // Exports and imports the chat as lines of JSON: everything in `ChatState` except sessions and the ids of old requests.
 import { ChatMachine } from './chat-machine.ts';
-import { isDeleted, isName, parseRoom } from './names.ts';
+import { deletedHash, isDeleted, isName, parseRoom } from './names.ts';
 import { ByteRange, keyOf, utf8 } from './fields.ts';
 import type { Account, Room } from './model.ts';
 import { captureState } from './snapshot.ts';
@@ -91,8 +91,8 @@ type Fields = Readonly<Record<string, unknown>>;
 export class ArchiveReader {
   readonly #state = new ChatState();
   readonly #accounts = new Map<number, Account>();
-  /** Accounts without a password hash. Nobody could log in, so their names are free again, but their messages stay. */
-  readonly #without = new Set<number>();
+  /** Accounts without a password hash. They become closed ones, because rights in the file store go by name. */
+  readonly #without = new Map<number, Account>();
   readonly #ids = new Set<string>();
   readonly #counts: Counts = { accounts: 0, rooms: 0, members: 0, messages: 0 };
   #lineNumber = 0;
@@ -138,6 +138,9 @@ export class ArchiveReader {
   /** Returns the chat as a state machine, and the index of its last entry. @throws GrpError CHAT_ARCHIVE_INCOMPLETE */
   finish(): { readonly machine: ChatMachine; readonly index: number } {
     if (!this.#isEnded) throw archiveError('CHAT_ARCHIVE_INCOMPLETE', { context: { line: this.#lineNumber } });
+    for (const closed of this.#without.values())
+      if (this.#state.account(closed.name) === undefined) this.#state.restoreAccount(closed);
+
     const machine = new ChatMachine();
     let held: Uint8Array | undefined;
     let isFirst = true;
@@ -170,7 +173,11 @@ export class ArchiveReader {
     const index = this.#whole(fields, 'index', 1, this.#index);
     if (this.#accounts.has(index) || this.#without.has(index) || this.#state.account(name) !== undefined)
       throw this.#invalid('the account is there twice');
-    if (passwordHash === undefined) return void this.#without.add(index);
+    if (passwordHash === undefined) {
+      const createdAtMs = fields['createdAt'] === undefined ? 0 : this.#time(fields, 'createdAt');
+      this.#without.set(index, { name, passwordHash: deletedHash, index, passwordIndex: index, createdAtMs });
+      return;
+    }
     if (typeof passwordHash !== 'string' || !/^\$[!-~]{1,500}$/.test(passwordHash))
       throw this.#invalid('passwordHash is not a valid hash');
     const passwordIndex = this.#whole(fields, 'passwordIndex', index, this.#index);

@@ -39,6 +39,13 @@ export class ByteRange {
   }
 }
 
+export function hasSameBytes(one: ByteRange, other: ByteRange): boolean {
+  const { length } = one;
+  if (length !== other.length) return false;
+  for (let at = 0; at < length; at++) if (one.bytes[one.from + at] !== other.bytes[other.from + at]) return false;
+  return true;
+}
+
 const nothing = new ByteRange(new Uint8Array(0));
 
 /** Encodes a text as UTF-8. A lone surrogate becomes U+FFFD. */

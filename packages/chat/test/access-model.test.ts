@@ -8,7 +8,7 @@ import type { ChatClient, ChatServer } from '../src/index.ts';
 import { after, visibleTo, type Model, type Request } from './access-model.ts';
 import { SimulatedChat } from './simulated-chat.ts';
 
-type Kind = Exclude<Request['kind'], 'endLinks'>;
+type Kind = Exclude<Request['kind'], 'endLinks' | 'addLink' | 'acceptOwn'>;
 
 /** The requests of a round are about one account, or about one room. */
 const accountKinds: readonly Kind[] = [
@@ -173,10 +173,19 @@ function stepsOf(requests: readonly Request[], results: readonly boolean[]): rea
     // Nobody has the token of a refused login.
     ...steps
       .filter(({ request, isDone }) => isDone || request.kind !== 'login')
-      .map((step) => ({ ...step, isDone: (step.isDone && sure.indexOf(step) < 1) || undefined })),
+      .map((step) => ({ ...step, isDone: (step.isDone && sure.indexOf(step) < 1) || undefined }))
+      .flatMap(splitInvitation),
     ...closings
       .slice(0, 1)
       .map(({ request }): Step => ({ request: { ...request, kind: 'endLinks' }, isDone: undefined })),
+  ];
+}
+
+function splitInvitation({ request, isDone }: Step): readonly Step[] {
+  if (request.kind !== 'invite') return [{ request, isDone }];
+  return [
+    { request: { ...request, kind: 'addLink' }, isDone },
+    { request: { ...request, kind: 'acceptOwn' }, isDone: undefined },
   ];
 }
 

@@ -101,6 +101,12 @@ function asOwner(rule: (model: Model, request: Request, room: Room) => void): Ru
   });
 }
 
+function addLink(model: Model, request: Request, self: string): false | void {
+  if (model.deletedPrivate.has(request.room)) return false;
+  const { isPrivate, members } = open(model, request);
+  return (!isPrivate || members[0] === self) && void model.links.set(request.id, { from: self, room: request.room });
+}
+
 const rules = {
   login: ((model, { id, name, password }) =>
     model.passwords.get(name) === password && void model.sessions.set(id, name)) as Rule,
@@ -125,10 +131,16 @@ const rules = {
     exit(room, request.name);
     drop(links, (link) => link.room === request.room);
   }),
+  /** The first step of an invitation. In the second one, its author accepts it if the room has no owner. */
+  addLink: asPerson(addLink),
   invite: asPerson((model, request, self) => {
-    if (model.deletedPrivate.has(request.room)) return false;
-    const { isPrivate, members } = open(model, request);
-    return (!isPrivate || members[0] === self) && void model.links.set(request.id, { from: self, room: request.room });
+    if (addLink(model, request, self) === false) return false;
+    const room = open(model, request);
+    return room.members.length === 0 ? enter(room, self) : undefined;
+  }),
+  acceptOwn: asPerson(({ rooms, links }, { id }, self) => {
+    const room = rooms.get(links.get(id)?.room ?? '');
+    return room?.isPrivate === false && enter(room, self);
   }),
   accept: asPerson(({ rooms, links }, { link }, self) => {
     const room = rooms.get(links.get(link)?.room ?? '');

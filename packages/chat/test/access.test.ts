@@ -270,3 +270,71 @@ describe('the count of unread messages', () => {
     expect(counts).toEqual([1, 1, 1, 1, roomMax + 1 - roomMin]);
   });
 });
+
+describe('an invitation', () => {
+  test.each([0, 1, 2, 3, 4, 5])('makes its author the owner of a new room (seed %i)', async (seed) => {
+    const { chat, ann, bob } = await open({ seed });
+    await bob.join('', { invitation: await chat.withFaults(() => ann.invite('#team', never)) });
+    await expect(bob.deleteRoom('team')).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
+    await ann.deleteRoom('team');
+  });
+
+  test('does not bring its author into the room of somebody else', async () => {
+    const { ann, bob } = await open();
+    await bob.join('team');
+    await ann.invite('team', never);
+    expect((await bob.describeRoom('team')).members).toEqual(['bob']);
+  });
+
+  test.each([1, 20, 31])('outlasts others that are made %i at a time, and expire', async (count) => {
+    const { chat, ann } = await open();
+    await ann.deleteRoom('plans'); // from now on, the state keeps expired invitations
+    const link = await ann.invite('team', never);
+    for (let made = 0; made < 40; made += count) {
+      await Promise.all(Array.from({ length: count }, () => ann.invite('team', chat.clock.wallMs() + 10)));
+      chat.clock.advanceSync(20);
+    }
+    expect(await ann.findInvitation(link)).toMatchObject({ room: 'team' });
+  });
+
+  test('at the limit gives way to an open one, but not to one that ends in the past', async () => {
+    const { chat, ann } = await open();
+    const link = await ann.invite('plans', never);
+    for (let count = 1; count < 32; count++) await ann.invite('plans', never);
+    await expect(ann.invite('plans', chat.clock.wallMs())).rejects.toThrow('ends in the past');
+    await ann.findInvitation(link);
+    await ann.invite('plans', never);
+    await expect(ann.findInvitation(link)).rejects.toMatchObject({ code: 'CHAT_INVITATION_ENDED' });
+  });
+});
+
+describe('a known request id', () => {
+  const same = { requestId: new Uint8Array(16).fill(7) };
+
+  test.each([
+    ['plans', 'plans', 'bye'],
+    ['plans', 'general', 'hey'],
+    ['plans', '@bob', 'hey'],
+    ['@bob', '@ann', 'hey'],
+    ['@bob', '@nobody', 'hey'],
+  ])('of "hey" to %s is refused for %s and %j', async (first, room, text) => {
+    const { ann } = await open();
+    expect(await Promise.allSettled([ann.send(first, 'hey', same), ann.send(room, text, same)])).toMatchObject([
+      { value: { sequence: 1 } },
+      { reason: { code: 'CHAT_REQUEST_INVALID' } },
+    ]);
+  });
+
+  test.each([
+    ['plans', '#plans'],
+    ['@bob', '@BOB'],
+  ])('of a message to %s is a repeat for %s, also after a deletion', async (first, again) => {
+    const { ann } = await open();
+    const text = '\uFEFFhé 茶';
+    const { incarnation } = await ann.describeRoom(first, { identity: true });
+    await ann.send(first, text, { ...same, incarnation });
+    expect(await ann.send(again, text, same)).toMatchObject({ sequence: 1 });
+    await ann.deleteMessage(first, 1);
+    expect(await ann.send(again, text, same)).toMatchObject({ sequence: 1 });
+  });
+});

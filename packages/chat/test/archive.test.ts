@@ -72,13 +72,19 @@ describe('an export of the chat', () => {
     expect(machine.view.account('eve')?.index).toBe(index + 1);
   });
 
-  test('without hashes keeps what people wrote, and frees their names', () => {
+  test('without hashes keeps what people wrote, and reserves their names', () => {
     const lines = linesOf(story(), false);
     expect(lines.join('\n')).not.toContain('argon2id');
     const { machine, counts } = imported(lines);
     expect(counts).toMatchObject({ accounts: 1, withoutPassword: 1 });
-    expect(machine.view.account('ann')).toBeUndefined();
+    expect(machine.view.isReserved('ann')).toBe(true);
     expect(machine.view.room('general')?.messages.length).toBe(8);
+  });
+
+  test('without hashes reserves the name of somebody who has written nothing', () => {
+    const state = new ChatState();
+    new Script(state).do({ case: 'register', value: { name: 'eve', passwordHash: '$x' } });
+    expect(imported(linesOf(state, false)).machine.view.isReserved('Eve')).toBe(true);
   });
 
   test('is incomplete wherever it is cut off', () => {

@@ -1,3 +1,4 @@
+import crypto from 'node:crypto';
 import { describe, expect, test } from 'vitest';
 import { createPasswordHasher, deriveInWasm } from '../src/server/passwords.ts';
 
@@ -22,5 +23,31 @@ describe('the hash of a password', () => {
   test('is refused with a message, not called wrong, when another scheme made it', async () => {
     const foreign = '$scrypt$ln=17,r=8,p=1$BwcHBwcHBwcHBwcHBwcHBw$BwcHBwcHBwcHBwcHBwcHBw';
     await expect(createPasswordHasher().verify(password, foreign)).rejects.toMatchObject({ code: 'CHAT_HASH_UNKNOWN' });
+  });
+});
+
+describe('without argon2 in Node.js', () => {
+  function hasherInWasm() {
+    const native: unknown = Reflect.get(crypto, 'argon2');
+    Reflect.set(crypto, 'argon2', undefined);
+    const hasher = createPasswordHasher();
+    Reflect.set(crypto, 'argon2', native);
+    return hasher;
+  }
+
+  test('timers run between waiting hashes', async () => {
+    const hasher = hasherInWasm();
+    const steps: string[] = [];
+    const verify = async (): Promise<void> => {
+      await hasher.verify(password, undefined);
+      steps.push('hash');
+      setTimeout(() => steps.push('timer'), 0);
+    };
+    await Promise.all([verify(), verify(), verify()]);
+    expect(steps).toEqual(['hash', 'timer', 'hash', 'timer', 'hash']);
+  });
+
+  test('an empty password is wrong', async () => {
+    expect(await hasherInWasm().verify('', undefined)).toBe(false);
   });
 });

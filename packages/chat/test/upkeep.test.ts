@@ -266,6 +266,21 @@ describe('a room', () => {
     expect(view().room(room)).toBeUndefined();
   });
 
+  test('without members is deleted when its last link expires, but not when the clock jumps', async () => {
+    const { world, clock, view, chat, id, login, pass } = open();
+    const ann = await login('ann');
+    await chat.setRetention(undefined, yearMs, signal); // raises the format level
+    await chat.change(id(), { case: 'createRoom', value: { room } }, ann);
+    await chat.invite(id(), { room, token: 'x'.repeat(22), expiresAtMs: clock.wallMs() + hourMs }, ann);
+    await chat.change(id(), { case: 'leave', value: { room } }, ann);
+    world.aheadMs = dayMs;
+    await pass(2 * minuteMs);
+    expect(view().room(room)).toBeDefined();
+    world.aheadMs = 0;
+    await pass(hourMs);
+    expect(view().room(room)).toBeUndefined();
+  });
+
   test('keeps its retention, its sequences and its id in an export', async () => {
     const { view, chat, id, login, pass } = open();
     const ann = await login('ann');

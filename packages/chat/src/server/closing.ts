@@ -6,6 +6,7 @@ import { bytesOfKey } from '../fields.ts';
 import type { Account, Invitation } from '../model.ts';
 import { deletedHash, isDeleted } from '../names.ts';
 import type { ChatView } from '../view.ts';
+import { uninvite } from './invitations.ts';
 import { hashOf, newToken, requireToken, type Caller, type Proposer } from './proposer.ts';
 
 /** The life of a session that a server opens for itself. */
@@ -86,17 +87,12 @@ async function endLink(proposer: Proposer, { hash, from, room: name }: Invitatio
   const author = view.accountAt(from) ?? (room && view.accountAt(view.ownerOf(room) ?? 0));
   if (author === undefined) return;
 
-  const uninvite = (tokenHash: Uint8Array): Promise<void> =>
-    proposer
-      .propose(randomBytes(16), { case: 'uninvite', value: { tokenHash, invitation: bytesOfKey(hash) } }, caller)
-      .catch((cause: GrpError) => {
-        if (cause.code !== 'CHAT_INVITATION_ENDED') throw cause;
-      });
+  const end = (tokenHash: Uint8Array) => uninvite(proposer, { tokenHash, invitation: bytesOfKey(hash) }, caller);
   const nowMs = Math.max(view.nowMs, proposer.nowMs());
   const session = [...view.sessions()].findLast((one) => one.account === author && one.expiresAtMs > nowMs);
   await (session === undefined
-    ? actAs(proposer, { ...author }, caller, (own) => uninvite(hashOf(requireToken(own))))
-    : uninvite(bytesOfKey(session.tokenHash)));
+    ? actAs(proposer, { ...author }, caller, (own) => end(hashOf(requireToken(own))))
+    : end(bytesOfKey(session.tokenHash)));
 }
 
 function setHash(

@@ -2,7 +2,7 @@ import { isGranted } from '@grp/core';
 import { randomBytes } from 'node:crypto';
 import { foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
-import { ByteRange, keyOf, decodeText, utf8 } from '../fields.ts';
+import { ByteRange, hasSameBytes, keyOf, decodeText, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
 import type { Command } from '../log-messages.ts';
 import type { ResponseOf } from '../messages.ts';
@@ -24,6 +24,7 @@ import { invitedVersion, newestVersion } from '../state.ts';
 import type { ChatView } from '../view.ts';
 import { incarnationOf, isHonoured, roomNameOf } from './access.ts';
 import { closeAccount, closeByName, resetPassword } from './closing.ts';
+import { invite } from './invitations.ts';
 import { formerConversation, isFormer, labelOf, otherSide } from './labels.ts';
 import {
   checkRequestId,
@@ -303,7 +304,7 @@ export class ChatOperations {
       return this.#proposer.submit(
         { command: encodeSend(asked, { atMs, tokenHash, incarnation }), intent, caller },
         atMs,
-        this.#sent,
+        (done) => sentMessage(this.#options.view(), asked, room, done),
       );
     } catch (cause) {
       return Promise.reject(cause);
@@ -353,7 +354,13 @@ export class ChatOperations {
     caller: Caller,
   ): Promise<void> {
     if (!/^[\w-]{22,128}$/.test(token)) throw invalid('the token of an invitation has 22 to 128 letters and digits');
-    await this.change(requestId, { case: 'invite', value: { room, invitation: hashOf(token), expiresAtMs } }, caller);
+    await this.#raiseForPrivateRooms(caller);
+    // A repeated request gets its first response, even if its session has ended.
+    await this.#authenticate(caller).catch((cause: unknown) => {
+      if (!this.#hasTakenEffect(requestId)) throw cause;
+    });
+    const value = { tokenHash: hashOf(requireToken(caller)), room, invitation: hashOf(token), expiresAtMs };
+    await invite(this.#proposer, requestId, value, caller);
   }
 
   /** Returns the invitation with this token. It needs no session. @throws GrpError CHAT_INVITATION_ENDED */
@@ -586,18 +593,37 @@ export class ChatOperations {
     return hash;
   }
 
-  readonly #sent = ({ room = '', sequence = 0 }: Success): MessageRecord => {
-    const message = this.#options.view().room(room)?.messages.record(sequence);
-    if (message === undefined) throw chatError('CHAT_MESSAGE_UNKNOWN');
-    return message;
-  };
-
   #checkPassword(password: string): void {
     const { passwordBytesMin: min, passwordBytesMax: max } = this.#options.config;
     const size = Buffer.byteLength(password);
     const context = { min, max, size: size < min ? 'short' : 'long' };
     if (size < min || size > max) throw chatError('CHAT_PASSWORD_SIZE', { context });
   }
+}
+
+/**
+ * The message that a `send` has stored. For a known request id, the state responds with the earlier message, so this
+ * compares the two. Of a deleted message, only the room is left to compare.
+ * @param wanted the name of the room; undefined for a conversation
+ * @throws GrpError CHAT_REQUEST_INVALID, CHAT_MESSAGE_UNKNOWN
+ */
+function sentMessage(view: ChatView, asked: AskedSend, wanted: string | undefined, done: Success): MessageRecord {
+  const { room = '', sequence = 0 } = done;
+  if (sequence === 0) throw invalid('its request id belongs to another request');
+  const message = view.room(room)?.messages.record(sequence);
+  if (message === undefined) throw chatError('CHAT_MESSAGE_UNKNOWN');
+
+  const isSameRoom = room === (wanted ?? conversationOf(view, message, asked));
+  const isSameText = message.deleted || hasSameBytes(message.text, asked.text);
+  if (!isSameRoom || !isSameText) throw invalid('its request id belongs to another message');
+  return message;
+}
+
+/** The state's name for the conversation that the author of a message has asked for. */
+function conversationOf(view: ChatView, { from }: MessageRecord, { room }: AskedSend): string | undefined {
+  const author = view.account(decodeText(from) ?? '');
+  const resolved = author && view.resolveRoom(author, decodeText(room) ?? '');
+  return resolved !== undefined && 'name' in resolved ? resolved.name : undefined;
 }
 
 /** The room that loses a member or a link by a change, so that it may be abandoned afterwards. */

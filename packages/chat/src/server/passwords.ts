@@ -1,6 +1,7 @@
 // Imported as a whole, because versions of Node.js without this function (before 24.7) would otherwise not load the
 // module.
 import crypto, { randomBytes, timingSafeEqual } from 'node:crypto';
+import { setTimeout as pause } from 'node:timers/promises';
 import { checkOptions, is } from '@grp/core/edge';
 import { argon2id } from 'hash-wasm';
 import { chatError } from '../errors.ts';
@@ -49,8 +50,18 @@ export const deriveInWasm: Derive = (password, salt) =>
     outputType: 'binary',
   });
 
-const { argon2 } = crypto as { readonly argon2?: Argon2 };
-const derive = argon2 === undefined ? deriveInWasm : deriveWith(argon2);
+/** Long enough for the timers, and for a heartbeat with its response. */
+const pauseMs = 10;
+
+/** Hashes in WebAssembly, one password at a time. Without the pauses, all waiting hashes would run before any timer. */
+function deriveWithPauses(): Derive {
+  let last: Promise<unknown> = Promise.resolve();
+  return (password, salt) => {
+    const derived = last.then(() => pause(pauseMs)).then(() => deriveInWasm(password, salt));
+    last = derived.catch(() => {});
+    return derived;
+  };
+}
 
 /** Creates a password hasher. Hashes are the same on all supported versions of Node.js. */
 export function createPasswordHasher(options: PasswordHasherOptions = {}): PasswordHasher {
@@ -58,6 +69,8 @@ export function createPasswordHasher(options: PasswordHasherOptions = {}): Passw
     concurrencyMax: is.whole({ max: Infinity }),
     queueMax: is.whole({ max: Infinity }),
   });
+  const { argon2 } = crypto as { readonly argon2?: Argon2 };
+  const derive = argon2 === undefined ? deriveWithPauses() : deriveWith(argon2);
   // For a missing user, this hash is compared. It takes the same time, and no password matches it.
   const nobody = { salt: randomBytes(saltBytes), hash: randomBytes(hashBytes) };
   const waiting: (() => void)[] = [];
@@ -86,6 +99,8 @@ export function createPasswordHasher(options: PasswordHasherOptions = {}): Passw
     verify: (password, hash) =>
       turn(async () => {
         const { salt, hash: wanted } = hash === undefined ? nobody : parse(hash);
+        // WebAssembly cannot hash the empty password, and no account has it.
+        if (password === '' && argon2 === undefined) return false;
         const found = await derive(password, salt);
         return timingSafeEqual(found, wanted) && hash !== undefined;
       }),

@@ -1,4 +1,4 @@
-import { utf8, type ByteRange } from '../fields.ts';
+import { hasSameBytes, utf8 } from '../fields.ts';
 import type { Account, MessageList } from '../model.ts';
 
 /** Messages that are read to count the unread ones: in one room, in one response, and in each room after that. */
@@ -20,12 +20,8 @@ export function unreadCounter(account: Account): CountUnread {
     let count = after;
     for (let back = 0; back < checked; back++) {
       const message = messages.record(messages.length - back);
-      if (message !== undefined && (message.deleted || isSame(message.from, own))) count--;
+      if (message !== undefined && (message.deleted || hasSameBytes(message.from, own))) count--;
     }
     return count;
   };
-}
-
-function isSame(one: ByteRange, other: ByteRange): boolean {
-  return one.length === other.length && Buffer.compare(one.view(), other.view()) === 0;
 }

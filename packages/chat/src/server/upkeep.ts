@@ -148,12 +148,23 @@ export class Upkeep {
 
   async #round(): Promise<void> {
     const { log, view } = this.#options;
-    this.steadyMs(); // otherwise it could save up for a jump
+    const steadyMs = this.steadyMs(); // in each round, or it could save up for a jump
+    if (log.serving && this.has(newestVersion)) await this.#deleteAbandoned(steadyMs);
     if (!log.serving || view().version < newestVersion) return;
     const sessionsEndMs = this.#sessionsEnd();
     if (view().retention.ages.size === 0 && sessionsEndMs === 0) return;
     await this.#upkeep({ elapsedMs: roundMs, sessionsEndMs });
     await this.forgetOld();
+  }
+
+  /** Deletes the private rooms without members whose last invitation has expired. */
+  async #deleteAbandoned(nowMs: number): Promise<void> {
+    const view = this.#options.view();
+    const expired = [...view.invitations()].filter(({ expiresAtMs }) => expiresAtMs <= nowMs);
+    for (const name of new Set(expired.map(({ room }) => room))) {
+      const room = view.room(name);
+      if (room !== undefined && view.isAbandoned(room, nowMs)) await this.freeName(name);
+    }
   }
 
   /** The latest end of a session, if a clock that was ahead has made longer ones. Otherwise 0. */

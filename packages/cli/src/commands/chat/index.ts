@@ -144,7 +144,7 @@ For backups use "raft backup", which is faster and keeps people logged in.`,
 const ChatImport = command(GrpCommand, {
   summary: 'Start a new chat from a file of "chat export"',
   description: `Writes rooms, authors, times and messages into the empty data directory of one server. Start this server afterwards; other servers join with empty directories.
-People log in with their old passwords. Accounts without a password hash are imported as deleted ones: their messages stay, and their names are free.`,
+People log in with their old passwords. Accounts without a password hash are imported as deleted ones: their messages stay, and nobody can use their names again, because rights go by name.`,
   examples: {
     'Restore; the output shows the next command': 'grp chat import chat.jsonl --data-dir /var/lib/grp --name server1',
     'For a program': 'grp chat import chat.jsonl --data-dir data1 --name server1 --json',
@@ -170,7 +170,7 @@ People log in with their old passwords. Accounts without a password hash are imp
         `${dataDir} holds a chat with ${accounts - withoutPassword} accounts, ${rooms} rooms, ${messages} messages.`,
         ...(withoutPassword === 0
           ? []
-          : [`${withoutPassword} accounts had no hash of a password: their names are free.`]),
+          : [`${withoutPassword} accounts had no password hash. They are closed, and their names stay reserved.`]),
         steps,
       ].join('\n'),
     );
@@ -509,7 +509,7 @@ With --local, the server in --node responds from its own replica. This works wit
         const isNew = await isMissingRoom(client, room);
         const invitation = await client.invite(room, expiresAt);
         if (isNew) warnOfNewRoom(room);
-        // Otherwise, the first guest would own a new room, and could delete it.
+        // Servers up to 0.6.0 do not do this, so the first guest would own a new room.
         if ((await client.describeRoom(room)).members.length === 0) await client.join(room);
         return invitation;
       });
