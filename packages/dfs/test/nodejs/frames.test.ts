@@ -3,14 +3,8 @@ import { describe, expect, test } from 'vitest';
 import { frameBytes } from '../../src/nodejs/store/config.ts';
 import { blockBytes, FrameBuffers, type FrameBuffer } from '../../src/nodejs/store/frame-buffers.ts';
 import { memoryOf, storable } from '../../src/nodejs/net/budget.ts';
-import {
-  encodeDataHead,
-  encodeFrameHeader,
-  FrameReader,
-  kinds,
-  split,
-  type WireFrame,
-} from '../../src/nodejs/net/frames.ts';
+import { encodeDataHead, encodeFrameHeader, kinds, split, type WireFrame } from '../../src/nodejs/net/frames.ts';
+import { FrameReader } from '../../src/nodejs/net/frame-reader.ts';
 
 /** Data frames of these lengths, each filled with its number, as they come over a connection. */
 function stream(lengths: readonly number[]): Buffer {

@@ -8,12 +8,10 @@ import {
   encodeCluster,
   encodeFrameHeader,
   encodeHello,
-  FrameReader,
   joined,
   kinds,
   namingVersion,
   protocolVersion,
-  type FrameReaderOptions,
   type Hello,
   type Kind,
   type Progress,
@@ -21,6 +19,7 @@ import {
 } from './frames.ts';
 import { isOtherCluster, type ClusterCheck, type ClusterName } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
+import { FrameReader, type FrameReaderOptions } from './frame-reader.ts';
 import { frameProgress } from './progress.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 
