@@ -115,7 +115,7 @@ export const trackerApi = {
     summary: 'Remove a member from a channel',
     logs: ['group', 'nick'],
     description:
-      'Also ends its invitation. The other members are told. The member can join again; to prevent this, use "tracker ban".',
+      'Also ends its invitation. The other members are told. Unless the channel needs an invitation, the member can join again; to prevent this, use "tracker ban".',
     examples: {
       'Remove eve from the channel tea': 'grp tracker kick tea eve --reason "too loud"',
       'Without a reason': 'grp tracker kick tea eve',

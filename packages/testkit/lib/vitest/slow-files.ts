@@ -10,8 +10,9 @@ export const slowFiles: readonly string[] = [
   'packages/kv/test/faults.test.ts',
   'packages/storage/test/crash.test.ts',
   'packages/chat/test/access-model.test.ts',
+  'scripts/test/state-machines.test.ts',
   // Whole Raft groups in long stories
-  'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check}.test.ts',
+  'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check,slow-server}.test.ts',
   // Large content, many files, many watches, and inputs at their limits
   'packages/dfs/test/{objects,master-bad-data}.test.ts',
   'packages/dfs/test/nodejs/{chain,slow-clients,slow-lines}.test.ts',
