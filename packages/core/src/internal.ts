@@ -18,3 +18,4 @@ export { ClientStore, type ClientStorePorts } from './client-store.ts';
 export type { KnownStore, StoreName } from './store-identity.ts';
 export { Advances, Arrival, GrpcReads, patienceAfter, stillMoving } from './progress.ts';
 export { asPassed } from './edge/guard.ts';
+export { diskFullText } from './values.ts';
