@@ -122,35 +122,61 @@ export class BackupDecoder {
     throw storageError('STORAGE_BACKUP_INCOMPLETE', { context });
   }
 
-  /** Yields each part, or undefined when it needs more bytes. */
+  /**
+   * Yields each part, or undefined when it needs more bytes.
+   *
+   * Invariant: a part is yielded only with a right checksum, and a backup ends only with a part that counts all others. So
+   * a file that is cut between two parts is incomplete, although all its checksums are right.
+   */
   *#read(): Generator<BackupPart | undefined, undefined> {
     this.#checkPreamble(yield* this.#take(preambleBytes));
     this.#offset = preambleBytes;
+
     let contentBytes = 0;
-    for (let count = 0; ; count++) {
-      const head = yield* this.#take(headBytes);
-      const view = viewOf(head);
-      const length = view.getUint32(4, true);
-      if (length > backupPartBytesMax) throw this.#damaged('the length of a part is impossible');
-      const kind = view.getUint32(0, true);
-      const skipped = kind === kinds.bytes && this.#skipsContent ? length : 0;
-      const body = yield* this.#take(length - skipped);
-      const checksum = yield* this.#skip(skipped, checksumOf(head, body, count, this.#crc));
-      if (view.getUint32(8, true) !== checksum) throw this.#damaged('a checksum does not match');
-      if (kind === kinds.facts) yield { type: 'facts', facts: this.#parsed(body) };
-      else if (kind === kinds.bytes) {
-        contentBytes += length;
-        if (!this.#skipsContent) yield { type: 'bytes', bytes: body };
-      } else if (kind !== kinds.end || length !== endBytes) throw this.#damaged('a part is of an unknown kind');
-      else if (getUint53(viewOf(body), 0) !== count || getUint53(viewOf(body), 8) !== contentBytes)
-        throw this.#damaged('parts are missing');
-      else break;
+    for (let count = 0; !this.#isEnded; count++) {
+      const { kind, length, body } = yield* this.#checkedPart(count);
+      switch (kind) {
+        case kinds.facts:
+          yield { type: 'facts', facts: this.#parsed(body) };
+          break;
+        case kinds.bytes:
+          contentBytes += length;
+          if (!this.#skipsContent) yield { type: 'bytes', bytes: body };
+          break;
+        case kinds.end:
+          this.#checkEnd(body, { count, contentBytes });
+          this.#isEnded = true;
+          break;
+        default:
+          throw this.#damaged('a part is of an unknown kind');
+      }
       this.#offset += headBytes + length;
     }
-    this.#offset += headBytes + endBytes;
-    this.#isEnded = true;
+
     yield* this.#take(1);
     throw this.#damaged('something follows its end');
+  }
+
+  /** Reads the part with this number. The body of skipped content is empty. */
+  *#checkedPart(number: number): Generator<undefined, { kind: number; length: number; body: Uint8Array }> {
+    const head = yield* this.#take(headBytes);
+    const view = viewOf(head);
+    const kind = view.getUint32(0, true);
+    const length = view.getUint32(4, true);
+    if (length > backupPartBytesMax) throw this.#damaged('the length of a part is impossible');
+
+    const skipped = kind === kinds.bytes && this.#skipsContent ? length : 0;
+    const body = yield* this.#take(length - skipped);
+    const checksum = yield* this.#skip(skipped, checksumOf(head, body, number, this.#crc));
+    if (view.getUint32(8, true) !== checksum) throw this.#damaged('a checksum does not match');
+    return { kind, length, body };
+  }
+
+  #checkEnd(body: Uint8Array, read: { readonly count: number; readonly contentBytes: number }): void {
+    if (body.length !== endBytes) throw this.#damaged('a part is of an unknown kind');
+    const view = viewOf(body);
+    const isAllRead = getUint53(view, 0) === read.count && getUint53(view, 8) === read.contentBytes;
+    if (!isAllRead) throw this.#damaged('parts are missing');
   }
 
   /** Each byte is copied once, and each result has memory of its own. */

@@ -37,28 +37,26 @@ export class LogImage {
     return index === this.#base.index ? this.#base.term : undefined;
   }
 
+  /**
+   * Invariant: each frame except a repair says where the log ends, so one valid frame tells how many entries were lost
+   * before it. Example: after entry 7 comes a corrupt part, and then a mark with index 9. So 8 and 9 are corrupt entries.
+   */
   apply(frame: FrameContent, position: Position): void {
     const { type, index, term, payload } = frame;
-    if (type === frameTypes.entry) {
-      if (index <= this.compacted.index) return;
-      this.#endAt({ index: index - 1, term: 0 });
-      this.index.push(term, position.segment, position.offset, position.bytes);
-    } else if (type === frameTypes.repair) {
-      // The segment with the corrupt entry may be gone.
-      if (index > this.compacted.index && index < this.index.first) this.completeFront();
-      if (this.index.has(index)) this.index.replace(index, term, position);
-    } else if (type === frameTypes.truncate) this.#endAt({ index: index - 1, term });
-    else if (type === frameTypes.reset) this.#resetTo({ index, term });
-    else {
-      if (type === frameTypes.start) this.#begin({ index, term }, payload);
-      else this.#endAt({ index, term });
-      if (type === frameTypes.hardState && payload.length >= 8) {
-        this.hardState = { sequence: getUint53(viewOf(payload), 0), bytes: payload.slice(8) };
-        if (this.unsettled?.isHardStateSuspect === true)
-          this.unsettled = { ...this.unsettled, isHardStateSuspect: false };
-      } else if (type === frameTypes.mark && payload.length >= 8) this.commitHint = getUint53(viewOf(payload), 0);
-      else if (type === frameTypes.compact && payload.length >= 16) this.#compact(pointAt(payload));
-      else if (type === frameTypes.settle) this.#settle();
+    switch (type) {
+      case frameTypes.entry:
+        return this.#append(frame, position);
+      case frameTypes.repair:
+        return this.#repair(frame, position);
+      case frameTypes.truncate:
+        return this.#endAt({ index: index - 1, term });
+      case frameTypes.reset:
+        return this.#resetTo({ index, term });
+      case frameTypes.start:
+        return this.#begin({ index, term }, payload);
+      default:
+        this.#endAt({ index, term });
+        return this.#applyControl(frame);
     }
   }
 
@@ -118,6 +116,42 @@ export class LogImage {
     for (let count = 0; count < missing; count++)
       index.pushHole(index.last + 1 === this.#base.index ? this.#base.term : 0);
     for (const { term, position } of kept) index.push(term, position.segment, position.offset, position.bytes);
+  }
+
+  #append({ index, term }: LogPoint, position: Position): void {
+    if (index <= this.compacted.index) return;
+    this.#endAt({ index: index - 1, term: 0 });
+    this.index.push(term, position.segment, position.offset, position.bytes);
+  }
+
+  #repair({ index, term }: LogPoint, position: Position): void {
+    // The segment with the corrupt entry may be gone.
+    if (index > this.compacted.index && index < this.index.first) this.completeFront();
+    if (this.index.has(index)) this.index.replace(index, term, position);
+  }
+
+  // No writer makes a payload that is too short for its numbers. It is skipped, so that no bytes can crash the recovery.
+  #applyControl({ type, payload }: FrameContent): void {
+    switch (type) {
+      case frameTypes.hardState:
+        if (payload.length >= 8) this.#setHardState(payload);
+        break;
+      case frameTypes.mark:
+        if (payload.length >= 8) this.commitHint = getUint53(viewOf(payload), 0);
+        break;
+      case frameTypes.compact:
+        if (payload.length >= 16) this.#compact(pointAt(payload));
+        break;
+      case frameTypes.settle:
+        this.#settle();
+        break;
+      default: // a seal concerns only the scan
+    }
+  }
+
+  #setHardState(payload: Uint8Array): void {
+    this.hardState = { sequence: getUint53(viewOf(payload), 0), bytes: payload.slice(8) };
+    if (this.unsettled?.isHardStateSuspect === true) this.unsettled = { ...this.unsettled, isHardStateSuspect: false };
   }
 
   #begin(point: LogPoint, payload: Uint8Array): void {

@@ -82,44 +82,69 @@ interface Candidate extends SegmentFile {
 
 /**
  * Reads the log and finds its corruption. Changes nothing on disk.
+ *
+ * Invariant: the end of the log counts as certain only if the frames, the segment files and the state file agree on it.
+ * Example: the frames end cleanly after entry 7, but the state file says that more was synced. Then the log is uncertain
+ * from entry 8 on, which may have been acknowledged.
  * @throws GrpError STORAGE_NEWER, and errors of the disk
  */
 export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
   const { disk, folder, logger, state, snapshot } = options;
   const files = await disk.list(`${folder}/`);
   const found = await state.read(files);
+  const activeId = found.record?.activeId ?? 0;
   const candidates = await readCandidates(disk, folder, files);
-  const { used, unused } = sortOut(candidates, found.record?.activeId ?? 0);
-  const spares: SegmentFile[] = [...unused];
+  const { used, unused } = sortOut(candidates, activeId);
+  const { image, scan, ends } = await scanSegments(disk, used);
+  const { tail, isSealed, damageCount } = scan;
+
+  const isShort = endsEarly(tail, used, found, image.index.last);
+  const isUncertain = isShort || scan.isUncertain || lacksSuccessor({ used, unused, isSealed, found });
+  judge(image, { found, snapshot, isUncertain });
+
+  const isEndMarked = files.includes(lostEndFile(folder));
+  const sites = sitesOf(options, { scan, image, used, activeId, isShort, isEndMarked });
+  noteLostLast(image, found, sites);
+  if (damageCount > 0 || isUncertain)
+    logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
+
+  const spares = [...unused, ...(await readSpares(disk, folder, files))];
+  const idMax = Math.max(activeId, ...candidates.map(({ id }) => id));
+  return { image, segments: used, ends, spares, tail, previous: previousOf(tail, used), idMax, sites, isEndMarked };
+}
+
+// Each segment names the one before it, and says where that one ends. So only the newest has to find its end itself.
+async function scanSegments(disk: Disk, used: readonly Candidate[]) {
   const image = new LogImage();
   const scan = new Scan(disk, image);
   const ends = new Map<number, number>();
   for (const [position, segment] of used.entries()) {
-    const next = used[position + 1];
+    const before = used[position - 1];
     const previousId = segment.start?.previousId ?? 0;
-    if (position > 0 && previousId > (used[position - 1] as Candidate).id) scan.missing(previousId);
-    const end = used.find(({ start }) => start?.previousId === segment.id)?.start?.previousEnd;
-    await scan.read({ ...segment, end, isLast: next === undefined });
+    if (before !== undefined && previousId > before.id) scan.missing(previousId);
+
+    const successor = used.find(({ start }) => start?.previousId === segment.id);
+    const end = successor?.start?.previousEnd;
+    await scan.read({ ...segment, end, isLast: position === used.length - 1 });
     if (end !== undefined) ends.set(segment.id, end);
   }
   if (!ends.has(scan.tail.segment)) ends.set(scan.tail.segment, scan.tail.end + frameHeaderBytes);
-  const isShort = endsEarly(scan.tail, used, found, image.index.last);
-  const isUncertain = isShort || scan.isUncertain || lacksSuccessor({ used, unused, isSealed: scan.isSealed, found });
-  judge(image, { found, snapshot, isUncertain });
-  const { damageCount } = scan;
-  const isEndMarked = files.includes(lostEndFile(folder));
-  const sites = sitesOf(options, { scan, image, used, activeId: found.record?.activeId ?? 0, isShort, isEndMarked });
-  const syncedLast = found.record?.syncedLast;
-  if ((sites.isEndLost || image.last.term === 0) && syncedLast?.index !== 0) image.lostLast = syncedLast;
-  if (damageCount > 0 || isUncertain)
-    logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
-  const idMax = Math.max(0, found.record?.activeId ?? 0, ...candidates.map(({ id }) => id));
+  return { image, scan, ends };
+}
+
+// If the last entries or their terms are gone, only the state file knows how far the log went.
+function noteLostLast(image: LogImage, { record }: StateFound, { isEndLost }: DamageSites): void {
+  if (record === undefined || record.syncedLast.index === 0) return;
+  if (isEndLost || image.last.term === 0) image.lostLast = record.syncedLast;
+}
+
+async function readSpares(disk: Disk, folder: string, files: readonly string[]): Promise<readonly SegmentFile[]> {
+  const spares: SegmentFile[] = [];
   for (const file of files) {
     const id = segmentIdOf(folder, file, 'spare');
     if (id !== undefined) spares.push({ id, file, sizeBytes: await disk.size(file) });
   }
-  const { tail } = scan;
-  return { image, segments: used, ends, spares, tail, previous: previousOf(tail, used), idMax, sites, isEndMarked };
+  return spares;
 }
 
 interface Traces {
@@ -133,20 +158,29 @@ interface Traces {
   readonly isEndMarked: boolean;
 }
 
-function sitesOf(
-  { folder, snapshot }: RecoverOptions,
-  { scan, image, used, activeId, isShort, isEndMarked }: Traces,
-): DamageSites {
-  const { index, unsettled } = image;
-  const isActiveMissing = activeId > (used.at(-1)?.id ?? 0);
+function sitesOf({ folder, snapshot }: RecoverOptions, traces: Traces): DamageSites {
+  const { scan, image, isShort, isEndMarked } = traces;
+  const { snapshotLost = 0, uncertainFrom = 0 } = image.unsettled ?? {};
+  const files = [...damagedSegments(traces).map((id) => segmentName(folder, id)), ...snapshot.damaged];
+  if (snapshotLost > 0 && snapshot.damaged.length === 0) files.push(`${folder}/*.snapshot`);
+
+  const isMoreThanTorn = isActiveMissing(traces) || isShort || scan.isCut || isEndMarked;
+  return { files, isEndLost: uncertainFrom > 0 && isMoreThanTorn };
+}
+
+function damagedSegments(traces: Traces): readonly number[] {
+  const { scan, image, used, activeId, isShort } = traces;
   const ids = [...scan.damagedIds];
-  if (isActiveMissing || (isShort && !ids.includes(activeId))) ids.push(activeId);
-  const firstId = used[0]?.start?.previousId ?? 0;
-  if (firstId > 0 && ids.length === 0 && index.holeCount > 0) ids.push(firstId);
-  const files = [...ids.map((id) => segmentName(folder, id)), ...snapshot.damaged];
-  if ((unsettled?.snapshotLost ?? 0) > 0 && snapshot.damaged.length === 0) files.push(`${folder}/*.snapshot`);
-  const isUncertain = (unsettled?.uncertainFrom ?? 0) > 0;
-  return { files, isEndLost: isUncertain && (isActiveMissing || isShort || scan.isCut || isEndMarked) };
+  if (isActiveMissing(traces) || (isShort && !ids.includes(activeId))) ids.push(activeId);
+  if (ids.length > 0 || image.index.holeCount === 0) return ids;
+
+  // Entries are missing although all segments are whole, so they were in the one before the first.
+  const previousId = used[0]?.start?.previousId ?? 0;
+  return previousId > 0 ? [previousId] : [];
+}
+
+function isActiveMissing({ used, activeId }: Traces): boolean {
+  return activeId > (used.at(-1)?.id ?? 0);
 }
 
 // The last batch is written again in the next segment. If a segment contains nothing else, it is not needed.
@@ -269,20 +303,28 @@ interface Evidence {
 
 // Combines the data of the frames, the state file and the snapshot.
 function judge(image: LogImage, { found, snapshot, isUncertain }: Evidence): void {
-  const { record, isWhole } = found;
-  if (record !== undefined && record.compacted.index > image.compacted.index) image.startAfter(record.compacted);
   const { info, lost } = snapshot;
-  if (info !== undefined && info.index >= image.index.first - 1 && image.index.first > image.compacted.index + 1)
-    image.startAfter(info);
-  image.completeFront(info);
+  findFront(image, found, info);
   if (isUncertain) noteUncertainEnd(image);
-  if ((record?.hardState?.sequence ?? 0) > (image.hardState?.sequence ?? 0)) image.hardState = record?.hardState;
-  // An intact state file has every acknowledged hard state.
-  if (isWhole && image.unsettled !== undefined) image.unsettled = { ...image.unsettled, isHardStateSuspect: false };
+  mergeHardState(image, found);
   if (info !== undefined && needsSnapshot(image, info)) image.startAfter(info);
   const missing = Math.max(lost ?? 0, image.compacted.index);
   if (missing > (info?.index ?? 0)) noteLostSnapshot(image, missing);
   image.unsettled = normalized(image.unsettled, image);
+}
+
+// Entries before the first one are compacted, or in the snapshot, or else corrupt.
+function findFront(image: LogImage, { record }: StateFound, snapshot: SnapshotInfo | undefined): void {
+  if (record !== undefined && record.compacted.index > image.compacted.index) image.startAfter(record.compacted);
+  const hasGap = image.index.first > image.compacted.index + 1;
+  if (hasGap && snapshot !== undefined && snapshot.index >= image.index.first - 1) image.startAfter(snapshot);
+  image.completeFront(snapshot);
+}
+
+function mergeHardState(image: LogImage, { record, isWhole }: StateFound): void {
+  if ((record?.hardState?.sequence ?? 0) > (image.hardState?.sequence ?? 0)) image.hardState = record?.hardState;
+  // An intact state file has every acknowledged hard state.
+  if (isWhole && image.unsettled !== undefined) image.unsettled = { ...image.unsettled, isHardStateSuspect: false };
 }
 
 // Whether entries are missing that the snapshot replaces.
