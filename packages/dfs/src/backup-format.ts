@@ -134,67 +134,138 @@ interface Cursor {
   gapAt?: number;
 }
 
-/** The versions in the decoded pieces of a backup. Each content has the length that its facts state. */
+/** The state of `savedVersions`, which it shares with the content of each version. */
+interface Reader extends Required<Reading> {
+  readonly pieces: AsyncIterator<Piece>;
+  /** The next piece. It stays here until somebody has used it up. */
+  next: Promise<IteratorResult<Piece>> | undefined;
+  /** The version whose content may be read. */
+  current: VersionFacts | undefined;
+  cursor: Cursor;
+}
+
+/**
+ * The versions in the decoded pieces of a backup. Each content has the length that its facts state.
+ *
+ * Invariant: each piece is used up once. A content takes only bytes, and this loop all the rest. So if the caller reads half
+ * of a content, the loop counts the other half, and the next version is the same as after a whole read.
+ */
 export async function* savedVersions(
   pieces: AsyncIterator<Piece>,
-  { onMissing, corruption = { versions: [], gaps: [] }, invalid }: Reading,
+  { onMissing = () => {}, corruption = { versions: [], gaps: [] }, invalid }: Reading,
 ): AsyncGenerator<SavedVersion> {
-  // Both loops look at this piece. Whichever uses it up asks for the next one.
-  let next: Promise<IteratorResult<Piece>> | undefined;
-  let current: VersionFacts | undefined;
-  let cursor = cursorAt(undefined);
-
-  async function* readContent({ name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
-    for (;;) {
-      const { done, value } = await (next ??= pieces.next());
-      if (current !== facts || (done !== true && recordIn(value)?.type === 'discard')) throw new Discarded();
-      if (done === true || value.type !== 'bytes') {
-        if (cursor.left > 0) throw done !== true && value.type === 'gap' ? new Discarded() : invalid(name);
-        return;
-      }
-
-      next = undefined;
-      cursor.left -= value.bytes.length;
-      if (cursor.left < 0) throw invalid(name);
-      if (value.bytes.length > 0) yield value.bytes;
-    }
-  }
-
+  const reader: Reader = {
+    pieces,
+    onMissing,
+    corruption,
+    invalid,
+    next: undefined,
+    current: undefined,
+    cursor: cursorAt(undefined),
+  };
   for (;;) {
-    const { done, value } = await (next ??= pieces.next());
-    const record = done === true ? undefined : recordIn(value);
-    if (done === true || record?.type === 'file') checkGap(cursor, corruption);
-    else if (record?.type === 'version') checkGap(cursor, corruption, record.index);
-    if (done === true) return noteSkipped(cursor, corruption);
-    next = undefined;
+    const { done, value } = await peek(reader);
+    if (done === true) return endFile(reader);
+    reader.next = undefined;
 
-    const { file, parts, isAfterGap } = cursor;
-    if (value.type === 'bytes') cursor.left -= value.bytes.length;
-    else if (value.type === 'gap') passGap(cursor, corruption, value);
-    // After a gap, this record may belong to another file.
-    else if (record?.type === 'discard' && !isAfterGap) cursor.left = 0;
-    else if (record?.type === 'missing') onMissing?.(record);
-    else if (record?.type === 'file') {
-      noteSkipped(cursor, corruption);
-      const gap = corruption.gaps.at(-1);
-      if (gap !== undefined) gap.before ??= record.name;
-      cursor = cursorAt(record);
-    } else if (file === undefined && isAfterGap) continue;
-    else if (record?.type === 'parts') {
-      if (!Array.isArray(record.parts) || parts.length + record.parts.length > partsMax) throw invalid(`${file?.name}`);
-      parts.push(...(record.parts as PartFacts[]));
-    } else if (record?.type === 'version') {
-      const facts = file?.versions?.[record.index];
-      // Without the description of its parts, a version returns in one piece.
-      const described = isAfterGap && !isDescribed(facts, parts) ? [] : parts;
-      if (typeof file?.name !== 'string' || !isDescribed(facts, described)) throw invalid(`${file?.name}`);
-      noteSkipped(cursor, corruption, record.index);
-
-      [current, cursor] = [facts, { ...cursorAt(file), begun: record.index + 1, left: lengthOf(facts) }];
-      yield { file, facts, parts: described, content: readContent(file, facts) };
-      current = undefined;
-    }
+    const version = takePiece(reader, value);
+    if (version === undefined) continue;
+    reader.current = version.facts;
+    yield version;
+    reader.current = undefined;
   }
+}
+
+function peek(reader: Reader): Promise<IteratorResult<Piece>> {
+  reader.next ??= reader.pieces.next();
+  return reader.next;
+}
+
+/** Returns the version that begins with this piece. */
+function takePiece(reader: Reader, piece: Piece): SavedVersion | undefined {
+  const { cursor, corruption } = reader;
+  if (piece.type === 'bytes') cursor.left -= piece.bytes.length;
+  if (piece.type === 'gap') passGap(cursor, corruption, piece);
+
+  const record = recordIn(piece);
+  switch (record?.type) {
+    case 'file':
+      endFile(reader);
+      beginFile(reader, record);
+      break;
+    case 'parts':
+      addParts(reader, record.parts);
+      break;
+    case 'version':
+      return beginVersion(reader, record.index);
+    case 'discard':
+      // After a gap, this record may belong to another file.
+      if (!cursor.isAfterGap) cursor.left = 0;
+      break;
+    case 'missing':
+      reader.onMissing(record);
+      break;
+    default: // no record, or one of a newer release
+  }
+  return undefined;
+}
+
+function endFile({ cursor, corruption }: Reader): void {
+  checkGap(cursor, corruption);
+  noteSkipped(cursor, corruption);
+}
+
+function beginFile(reader: Reader, file: FileFacts): void {
+  const gap = reader.corruption.gaps.at(-1);
+  if (gap !== undefined) gap.before ??= file.name;
+  reader.cursor = cursorAt(file);
+}
+
+function addParts({ cursor, invalid }: Reader, parts: readonly PartFacts[]): void {
+  if (isFileUnknown(cursor)) return;
+  if (!Array.isArray(parts) || cursor.parts.length + parts.length > partsMax) throw invalid(`${cursor.file?.name}`);
+  cursor.parts.push(...(parts as PartFacts[]));
+}
+
+function beginVersion(reader: Reader, index: number): SavedVersion | undefined {
+  const { cursor, corruption, invalid } = reader;
+  checkGap(cursor, corruption, index);
+  if (isFileUnknown(cursor)) return undefined;
+
+  const { file } = cursor;
+  const facts = file?.versions?.[index];
+  // Without the description of its parts, a version returns in one piece.
+  const parts = cursor.isAfterGap && !isDescribed(facts, cursor.parts) ? [] : cursor.parts;
+  if (typeof file?.name !== 'string' || !isDescribed(facts, parts)) throw invalid(`${file?.name}`);
+  noteSkipped(cursor, corruption, index);
+
+  reader.cursor = { ...cursorAt(file), begun: index + 1, left: lengthOf(facts) };
+  return { file, facts, parts, content: readContent(reader, file, facts) };
+}
+
+async function* readContent(reader: Reader, { name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
+  for (;;) {
+    const { done, value } = await peek(reader);
+    if (reader.current !== facts) throw new Discarded();
+    const piece = done === true ? undefined : value;
+    if (piece?.type !== 'bytes') return checkContentEnd(reader, name, piece);
+
+    reader.next = undefined;
+    reader.cursor.left -= piece.bytes.length;
+    if (reader.cursor.left < 0) throw reader.invalid(name);
+    if (piece.bytes.length > 0) yield piece.bytes;
+  }
+}
+
+/** @param following undefined: the backup ends */
+function checkContentEnd({ cursor, invalid }: Reader, name: string, following: Piece | undefined): void {
+  if (following !== undefined && recordIn(following)?.type === 'discard') throw new Discarded();
+  if (cursor.left > 0) throw following?.type === 'gap' ? new Discarded() : invalid(name);
+}
+
+/** A gap may have taken the record of the file to which the next pieces belong. */
+function isFileUnknown({ file, isAfterGap }: Cursor): boolean {
+  return file === undefined && isAfterGap;
 }
 
 function cursorAt(file: FileFacts | undefined): Cursor {
@@ -211,7 +282,7 @@ function lengthOf({ deleted, bytes }: VersionFacts): number {
  */
 function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extract<Piece, { type: 'gap' }>): void {
   const { file, begun, left, isAfterGap } = cursor;
-  if (file === undefined && isAfterGap) return;
+  if (isFileUnknown(cursor)) return;
   const cut = left > 0 && !isAfterGap ? file?.versions[begun - 1] : undefined;
   if (file !== undefined && cut !== undefined) corruption.versions.push({ name: file.name, version: cut.version });
   cursor.gapAt = at;
