@@ -13,23 +13,21 @@ const readBytes = 1_048_576;
 
 /**
  * What this start has found, and what an earlier one has noted before it removed the corrupt entries.
+ *
+ * Invariant: a restart forgets nothing that is noted. Example: the log went to entry 9, and the last start has cut it back
+ * to 5. It looks whole now, but the server must still vote as one that has held entry 9.
  * @param usable the last entry before the first corrupt one
  */
 export async function readDamage(log: LogInspection, usable: LogPosition): Promise<Damage> {
-  const { damage, compacted, commitHint, hardState, lastIndex } = log.recovered;
-  const noted = decodeHardState(hardState).damage;
-  const isEndUncertain = damage?.uncertainFrom !== undefined;
-  const found = {
-    log:
-      isEndUncertain || (damage?.corrupt.length ?? 0) > 0 || damage?.snapshotLost !== undefined || noted?.log === true,
-    hardState: damage?.hardState === 'suspect' || noted?.hardState === true,
-  };
-  const isEndKnown = (noted === undefined || noted.isEndKnown === true) && !isEndUncertain && !found.hardState;
-  if (lossOf(log) === undefined && noted?.committed === undefined) return found.log ? { ...found, isEndKnown } : found;
+  const noted = decodeHardState(log.recovered.hardState).damage;
+  const { isEndKnown, ...found } = findingsOf(log, noted);
+  const hasLoss = lossOf(log) !== undefined || noted?.committed !== undefined;
+  if (!hasLoss) return found.log ? { ...found, isEndKnown } : found;
 
+  const { compacted, commitHint, lastIndex } = log.recovered;
   const history = historyOf(log);
-  const stored = { index: history.at(-1)?.to ?? 0, term: history.at(-1)?.term ?? 0 };
-  const held = [stored, log.lostLast ?? stored, noted?.held ?? stored].toSorted(comparePositions).at(-1) as LogPosition;
+  const stored = endOf(history);
+  const held = newestOf(stored, log.lostLast, noted?.held);
   const configuration = await readNewestConfiguration(log);
   return {
     ...found,
@@ -40,6 +38,31 @@ export async function readDamage(log: LogInspection, usable: LogPosition): Promi
     history,
     ...(compacted.index > usable.index && { gapAfter: usable.index }),
   };
+}
+
+/** Which parts are corrupt, and whether the server knows how far its log went. */
+function findingsOf({ recovered: { damage } }: LogInspection, noted: Damage | undefined) {
+  const isEndUncertain = damage?.uncertainFrom !== undefined;
+  const lacksEntries = damage !== undefined && (damage.corrupt.length > 0 || damage.snapshotLost !== undefined);
+  const hardState = damage?.hardState === 'suspect' || noted?.hardState === true;
+  const wasEndKnown = noted === undefined || noted.isEndKnown === true;
+  return {
+    log: isEndUncertain || lacksEntries || noted?.log === true,
+    hardState,
+    // A lost hard state may have had a note of a later end.
+    isEndKnown: wasEndKnown && !isEndUncertain && !hardState,
+  };
+}
+
+function endOf(history: History): LogPosition {
+  const last = history.at(-1);
+  return last === undefined ? { index: 0, term: 0 } : { index: last.to, term: last.term };
+}
+
+function newestOf(first: LogPosition, ...others: readonly (LogPosition | undefined)[]): LogPosition {
+  let newest = first;
+  for (const other of others) if (other !== undefined && comparePositions(other, newest) > 0) newest = other;
+  return newest;
 }
 
 /** The terms that the log still knows. */

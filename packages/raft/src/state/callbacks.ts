@@ -193,9 +193,9 @@ function copied(value: unknown, known: Map<object, unknown>): unknown {
   const keep = <Copy>(copy: Copy): Copy => (known.set(value, copy), copy);
   const tag = tagOf(value);
   const prototype = Object.getPrototypeOf(value) as object | null;
-  const isBuiltInArray = ArrayBuffer.isView(value) && tag !== 'DataView' && prototype?.constructor.name === tag;
-  if (tag === 'Uint8Array' || isBuiltInArray) return keep(copyOfBytes(value as Uint8Array));
-  if (prototype !== null && (prototype.constructor?.name !== tag || !copiedTags.has(tag))) return value;
+  if (isCopiedArray(value, tag, prototype)) return keep(copyOfBytes(value as Uint8Array));
+  if (!isCopiedObject(tag, prototype)) return value;
+
   if (tag === 'Date') return keep(new (value.constructor as DateConstructor)(value as Date));
   if (tag === 'Array') {
     const items = keep<unknown[]>([]);
@@ -220,6 +220,16 @@ function copied(value: unknown, known: Map<object, unknown>): unknown {
 }
 
 const copiedTags = new Set(['Object', 'Array', 'Map', 'Set', 'Date']);
+
+function isCopiedObject(tag: string, prototype: object | null): boolean {
+  return prototype === null || (prototype.constructor?.name === tag && copiedTags.has(tag));
+}
+
+/** Any `Uint8Array`, such as a `Buffer`, and the other typed arrays unless they are of a subclass. */
+function isCopiedArray(value: object, tag: string, prototype: object | null): boolean {
+  if (tag === 'Uint8Array') return true;
+  return ArrayBuffer.isView(value) && tag !== 'DataView' && prototype?.constructor.name === tag;
+}
 
 /** Waits for a function of a read that has returned a promise. */
 export function resultWithin<Value>(result: Value, wait: WaitOptions, clock: Clock): Value | Promise<Value> {

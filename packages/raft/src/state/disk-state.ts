@@ -124,13 +124,20 @@ export class DiskState {
     if (index > last && !(mayRefetch && restored?.damage.log === true))
       throw unfit(index, last === 0 ? 'the log of the server is empty' : `the log of the server ends at entry ${last}`);
 
+    this.#continueAfter(index, restored, index <= last);
+    if (snapshot !== undefined) await this.#restoreOwn(machine, snapshot, snapshotIndex);
+  }
+
+  #continueAfter(index: LogIndex, restored: Stored['restored'], isInLog: boolean): void {
     this.#through = index;
-    const isInLog = index <= last;
+    const snapshotIndex = restored?.snapshot?.index ?? 0;
     const until = isInLog ? lastVersionChange(restored?.log.tail ?? [], index) : index;
     if (until > snapshotIndex) this.#replay = { ...withResolvers<void>(), isInLog, until };
-    if (snapshot === undefined) return;
+  }
 
-    const own = { index: snapshotIndex, isNeeded: true };
+  /** Reads the server's own snapshot until `keepsState` finds that the rest is not needed. */
+  async #restoreOwn(machine: Restorable, snapshot: NonNullable<Stored['snapshot']>, index: LogIndex): Promise<void> {
+    const own = { index, isNeeded: true };
     this.#own = own;
     const needed = async function* (): AsyncGenerator<Uint8Array> {
       for await (const piece of snapshot) {

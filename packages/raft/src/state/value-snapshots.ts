@@ -16,7 +16,7 @@ import { raftError } from '../errors.ts';
 import type { GroupLevel } from '../managed/level/group-level.ts';
 import type { DiskState } from './disk-state.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
-import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts } from './state-parts.ts';
+import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts, type PartsHeader } from './state-parts.ts';
 
 /** What a snapshot has besides the state. */
 export interface Numbers {
@@ -135,21 +135,15 @@ export class ValueSnapshots {
   }
 
   #read(piece: Uint8Array, { isFirst, isLast }: PiecePlace): unknown {
-    const { codec, restore, onDisk } = this.#ports;
-    if (isFirst) {
-      this.#feed?.abandon();
-      [this.#reader, this.#values, this.#feed] = [new PartsReader(), [], undefined];
-      this.#levelRead = extendedLevel;
-      this.#isKept = false;
-    }
+    const { onDisk } = this.#ports;
+    if (isFirst) this.#begin();
     if (this.#isKept) return undefined;
 
     const values = this.#reader.push(piece, isLast);
     const { header, applied } = this.#reader;
     if (header === undefined) return isLast ? this.#readPlain(values[0] as Uint8Array) : undefined;
     checkKnown(header.version, this.#numbers);
-    const decode = (bytes: Uint8Array): unknown =>
-      codec === jsonCodec ? decodeState(bytes).state : decoded(bytes, codec);
+
     this.#levelRead = values.reduce(
       (level, bytes) => Math.max(level, this.#levelOf(bytes)),
       Math.max(this.#levelRead, header.level ?? 1),
@@ -158,23 +152,43 @@ export class ValueSnapshots {
     const isFed = header.isInParts && this.#readsOneByOne;
     if (isFed || isLast || this.#isKept)
       Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
+    if (this.#isKept) return undefined;
+
     // The frame with the applied index may be in the next piece.
-    if (this.#isKept || (onDisk !== undefined && values.length === 0 && !isLast)) return undefined;
-    if (isFed) {
-      this.#feed ??= new PartsFeed(restore, decode);
-      return this.#feed.give(values, isLast);
-    }
-    for (const bytes of values) this.#values.push(decode(bytes));
+    if (onDisk !== undefined && values.length === 0 && !isLast) return undefined;
+    return isFed ? this.#passOn(values, isLast) : this.#collect(values, isLast, header);
+  }
+
+  #begin(): void {
+    this.#feed?.abandon();
+    this.#feed = undefined;
+    this.#reader = new PartsReader();
+    this.#values = [];
+    this.#levelRead = extendedLevel;
+    this.#isKept = false;
+  }
+
+  #passOn(values: readonly Uint8Array[], isLast: boolean): Promise<void> {
+    this.#feed ??= new PartsFeed(this.#ports.restore, (bytes) => this.#decode(bytes));
+    return this.#feed.give(values, isLast);
+  }
+
+  #collect(values: readonly Uint8Array[], isLast: boolean, { isInParts }: PartsHeader): unknown {
+    for (const bytes of values) this.#values.push(this.#decode(bytes));
     if (!isLast) return undefined;
     const all = this.#values.splice(0);
-    return restore(header.isInParts ? all : all[0]);
+    return this.#ports.restore(isInParts ? all : all[0]);
+  }
+
+  #decode(bytes: Uint8Array): unknown {
+    const { codec } = this.#ports;
+    return codec === jsonCodec ? decodeState(bytes).state : decoded(bytes, codec);
   }
 
   #readPlain(bytes: Uint8Array): unknown {
-    const { codec, restore } = this.#ports;
-    const { state, level } = codec === jsonCodec ? decodeState(bytes) : { state: decoded(bytes, codec), level: 1 };
-    Object.assign(this.#numbers, { level, version: 1 });
-    return restore(state);
+    const state = this.#decode(bytes);
+    Object.assign(this.#numbers, { level: this.#levelOf(bytes), version: 1 });
+    return this.#ports.restore(state);
   }
 
   #finish(): void {
