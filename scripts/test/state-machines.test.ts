@@ -239,7 +239,7 @@ async function checkRun<Step>(subject: Subject<Step>, run: Run<Step>): Promise<n
     first.apply(entryOf(last));
   }
 
-  const snapshot = Buffer.concat(await Array.fromAsync(first.snapshot()));
+  const snapshot = Buffer.concat(await Readable.from(first.snapshot()).toArray());
   await second.restore(Readable.from(cut(snapshot, Math.max(run.pieceBytes, snapshot.length >> 5))));
   expect(copy.facts()).toEqual(original.facts());
 
