@@ -6,7 +6,7 @@ import { bytesText } from '@grp/node/api';
 import { hasRaft, isAlive, readState } from '../cluster/state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { argument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
+import { pathArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import type { Backup, OtherRun } from './directory.ts';
@@ -73,7 +73,7 @@ Exit code 1: the backup lacks something or does not load, and the command says w
     'Each night, for the cluster of the node on this host': 'grp backup /var/backups/grp --keep 7',
     'Roles that run on different nodes': 'grp backup backups --node db1,files1 --token-file token',
   },
-  args: { dir: argument('directory to write to; created if it does not exist') },
+  args: { dir: pathArgument('directory to write to; created if it does not exist') },
   flags: { keep: whole('keep the last N complete backups of this cluster (default: 1)', 1, 1_000) },
   async run({ args: { dir }, flags }) {
     const { saveCluster } = await import('./save.ts');
@@ -134,7 +134,7 @@ Exit code 1: the backup is corrupt, does not load, or lacks something.`,
     'Restore the newest backup in a directory': 'grp restore /var/backups/grp --data-dir /var/lib/grp --name server1',
     'Check it': 'grp restore /var/backups/grp --check',
   },
-  args: { dir: argument('a directory that "backup" wrote, or one of its subdirectories') },
+  args: { dir: pathArgument('a directory that "backup" wrote, or one of its subdirectories') },
   flags: {
     check: toggle('only compare the checksums, and try to load each state'),
     'data-dir': verbatim('data directory of the first node of the new cluster', 'DIR'),

@@ -5,6 +5,7 @@ import { defined, GrpError } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { checkedBackup, raftFactsOf } from '@grp/node';
 import { unreachable } from '../../client/failure.ts';
+import { firstResponse } from '../../client/group-client.ts';
 import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { saveFiles } from '../dfs/backup.ts';
 import type { GrpCommand } from '../../frame/base.ts';
@@ -64,18 +65,16 @@ export async function saveGroup(grp: GrpCommand, { client, group, file, timeoutM
 
 /** Any server of a group has its whole state, so the next one is asked if one cannot give it. Returns the one that did. */
 async function saveFromAny(grp: GrpCommand, holders: readonly AskedNode[], backup: Omit<GroupBackup, 'client'>) {
-  let problem: unknown;
-  for (const holder of holders) {
-    try {
-      await saveGroup(grp, { ...backup, client: holder.client });
-      return holder;
-    } catch (cause) {
-      const isLocal = cause instanceof GrpError && cause.code === 'DFS_TARGET_UNWRITABLE';
-      if (isLocal || grp.interruption?.signal.aborted === true) throw cause;
-      problem = cause;
-    }
-  }
-  throw problem;
+  const movesOn = (cause: unknown): boolean => {
+    const isLocal = cause instanceof GrpError && cause.code === 'DFS_TARGET_UNWRITABLE';
+    return !isLocal && grp.interruption?.signal.aborted !== true;
+  };
+  const save = async (holder: AskedNode): Promise<AskedNode> => {
+    await saveGroup(grp, { ...backup, client: holder.client });
+    return holder;
+  };
+  const nodes = holders.map((holder) => ({ ...holder, url: holder.client.url }));
+  return firstResponse(nodes, save, movesOn);
 }
 
 /** The id of a group that was saved from these nodes; undefined unless they name only one, before and after. */

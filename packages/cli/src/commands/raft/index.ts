@@ -8,8 +8,9 @@ import { backupTimeoutMs } from '../backup/index.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { argument, optionalArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { TransferProgress } from '../../frame/transfer.ts';
-import { document, openProgress } from '../../frame/output.ts';
+import { document, entryText, openProgress } from '../../frame/output.ts';
 import { buildCommand } from '../../frame/route-command.ts';
+import { withDefaultPort } from '../../frame/values.ts';
 import { nodeFiles, requireNode, requireState } from '../cluster/state.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import { groupFlag, groupsLeftOut, RaftCommand, sayLeftOut, type RaftFlagValues } from './base.ts';
@@ -292,7 +293,6 @@ const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
 
 const RaftMap = command(GrpCommand, {
   summary: 'Read or change the small replicated map of the role raft',
-  hidden: true,
   description:
     'The map shows Raft at work; applications use "grp kv". A change needs the HTTP API of the leader. Exit code 3: get found no value. Exit code 6: compare-and-set found another value.',
   examples: {
@@ -321,8 +321,7 @@ const RaftMap = command(GrpCommand, {
     const isMissing = type === 'get' && response.value === null;
     const isRefused = type === 'compare-and-set' && !response.holds;
     if (isMissing || isRefused) process.exitCode = exitCodes[isMissing ? 'not-found' : 'conflict'];
-    const found =
-      response.value === null ? 'The key has no value.' : sanitizeText(response.value, { lengthMax: 60_000 });
+    const found = response.value === null ? 'The key has no value.' : entryText(response.value, 60_000);
     return this.show(response, () => (type === 'get' ? found : isRefused ? 'The key has another value.' : 'Done.'));
   },
 });
@@ -359,7 +358,7 @@ export const raftCommands = {
     flags: { ...groupFlag, address: text('address for other servers (known for local nodes)', 'H:P') },
     async run({ args, flags }) {
       const { id, address } = await this.serverOf(args.id, flags);
-      const reached = flags.address ?? address;
+      const reached = flags.address === undefined ? address : withDefaultPort(flags.address, 'raft');
       if (reached === undefined) throw usageError(`Say where ${id} is: --address.`);
       const status = await this.request(raftApi.add, { id, address: reached, group: flags.group }, flags);
       return this.show(status, () => raftStatusText(status));
@@ -398,7 +397,7 @@ export const raftCommands = {
       }
       for await (const entry of entries(from, from + limit - 1)) {
         if (this.jsonEnabled()) this.emit(document('grp.raft.entry/1', entry));
-        else this.print(entryText(entry));
+        else this.print(logLine(entry));
       }
     },
   }),
@@ -411,12 +410,12 @@ async function localData(flags: RaftFlagValues): Promise<string> {
   return nodeFiles(dir, flags.node === undefined ? 'n1' : requireNode(state, flags.node).id).data;
 }
 
-function entryText({ index, term, type, bytes, voters, learners, session, sequence }: LoggedEntry): string {
+function logLine({ index, term, type, bytes, voters, learners, session, sequence }: LoggedEntry): string {
   const facts = [
     voters === undefined ? '' : `voters ${voters.join(', ')}`,
     learners === undefined || learners.length === 0 ? '' : `learners ${learners.join(', ')}`,
     session === undefined ? '' : `session ${session}, command ${sequence}`,
   ].filter(Boolean);
   const row = `${String(index).padStart(9)}  term ${String(term).padStart(4)}  ${type.padEnd(13)} ${bytes} bytes`;
-  return sanitizeText([row, ...facts].join('  '), { lengthMax: 2_000 });
+  return entryText([row, ...facts].join('  '), 2_000);
 }
