@@ -4,6 +4,7 @@ import type { Socket } from 'node:net';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { causeText, defined, GrpError, type Cancel, type Clock, type Logger } from '@grp/core';
+import { diskFullText } from '@grp/core/internal';
 import { withResolvers } from '@grp/core/compat';
 import type { ByteRange, ConditionalRequest, Validators } from '@grp/core/edge';
 import { dfsError, type Manifest } from '@grp/dfs';
@@ -277,10 +278,6 @@ async function removeFile(ask: Ask<'delete'>): Promise<object> {
   const isKept = ask.takesObjects && headerOf(request, 'grp-keeps-all') === 'true';
   const marker = isKept ? { attributes, at, keep: keepsAll } : {};
   const { 'request-id': requestId, erase = false } = request.query;
-  if (erase && ask.userOf !== undefined)
-    throw dfsError('DFS_REQUEST_INVALID', {
-      context: { problem: 'only an operator can erase the versions of a file' },
-    });
   const options = defined({ signal: timeout.signal, requestId, ...(erase ? { erase: 0 } : marker) });
   // If the file does not exist, the log reports this, unless the file was created meanwhile.
   const { client } = ask.takesObjects ? part.objects : part;
@@ -473,7 +470,7 @@ function noQuorumOr({ group }: DfsPart, cause: unknown): unknown {
   if (!(cause instanceof GrpError) || cause.code !== 'DFS_META_UNREACHABLE') return cause;
   if (!hasLeader(group)) return noQuorum(group, cause);
   const { context } = cause;
-  const isFull = String(context['problem']).endsWith('the disk is full');
+  const isFull = String(context['problem']).endsWith(diskFullText);
   return isFull ? dfsError('DFS_META_UNREACHABLE', { context, cause, hint: fullDiskHint }) : cause;
 }
 
