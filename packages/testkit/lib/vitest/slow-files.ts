@@ -6,11 +6,13 @@ export const slowFiles: readonly string[] = [
   // Many seeds of random faults
   'packages/lab/test/{seeds,dfs-seeds,gms-seeds,raft-seeds,ordering,lease,kv-reads}.test.ts',
   'packages/dfs/test/nodejs/{store-seeds,failing-calls}.test.ts',
-  'packages/gms/test/{second-faults,socket-io-gaps,founding,load,deploys,churn}.test.ts',
+  'packages/gms/test/{second-faults,socket-io-gaps,founding,load,deploys,churn,endings,kept-state,slow-members}.test.ts',
   'packages/kv/test/faults.test.ts',
   'packages/storage/test/crash.test.ts',
   'packages/chat/test/access-model.test.ts',
   'scripts/test/state-machines.test.ts',
+  'packages/{messenger,ordering}/test/endings.test.ts',
+  'packages/messenger/test/slow-line.test.ts',
   // Whole Raft groups in long stories
   'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check,slow-server}.test.ts',
   // Large content, many files, many watches, and inputs at their limits
