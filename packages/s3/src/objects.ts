@@ -313,19 +313,26 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
     ...foundHeader(bucket, version),
     ...(part !== undefined && info.partCount !== undefined && { 'x-amz-mp-parts-count': String(part.count) }),
     ...(parseChoice(call, 'x-amz-checksum-mode', ['ENABLED']) && checksumHeaders(checksum)),
+    ...headersFromQuery(call),
   };
-  for (const name of replacedHeaders) {
-    const value = query.get(`response-${name}`);
-    if (value === undefined) continue;
-    if (user === '') throw new S3Error('InvalidRequest', 'Only signed requests can replace headers.');
-    headers[name] = headerValue(value);
-  }
   headers['content-length'] = String(range?.length ?? bytes);
   // A part can be empty, but HTTP has no range without bytes.
   const isPartial = range !== undefined && range.length > 0;
   if (isPartial) headers['content-range'] = `bytes ${range.offset}-${range.offset + range.length - 1}/${bytes}`;
   const status = isPartial ? 206 : 200;
   return { status, headers, ...(isRead && { body: await s3.store.read(version, range, signal) }) };
+}
+
+/** The headers that parameters such as `response-content-type` replace. */
+function headersFromQuery({ query, user }: Call): Record<string, string> {
+  const headers: Record<string, string> = {};
+  for (const name of replacedHeaders) {
+    const value = query.get(`response-${name}`);
+    if (value === undefined) continue;
+    if (user === '') throw new S3Error('InvalidRequest', 'Only signed requests can replace headers.');
+    headers[name] = headerValue(value);
+  }
+  return headers;
 }
 
 interface Deleted {

@@ -378,12 +378,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
     checkKey(target.key);
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
-    const isSecure = this.#listener?.isSecure ?? this.#hasTls;
-    const scheme = isSecure || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
     const call: Call = {
       method,
       ...target,
-      url: `${scheme}://${headers.host ?? 'localhost'}${path}`,
+      url: this.#originOf(headers) + path,
       query: parametersFor(sent, authorization),
       headers,
       payload,
@@ -392,12 +390,24 @@ export class S3Server implements Closable, Listenable<S3Event> {
       nowMs,
       signal,
     };
+    return this.#run(call, accessKey);
+  }
+
+  /** The scheme and the host that the client has used, also behind a proxy. */
+  #originOf(headers: IncomingMessage['headers']): string {
+    const isSecure = this.#listener?.isSecure ?? this.#hasTls;
+    const scheme = isSecure || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
+    return `${scheme}://${headers.host ?? 'localhost'}`;
+  }
+
+  async #run(call: Call, accessKey: AccessKey | undefined): Promise<S3Response> {
     const operation = resolveOperation(call);
     if (accessKey?.readOnly === true && !isRead(call))
       throw new S3Error('AccessDenied', `The key ${accessKey.id} can only read.`);
-    if (operation.hasContent !== true && !isRead(call)) await payload.expectNothing();
+    if (operation.hasContent !== true && !isRead(call)) await call.payload.expectNothing();
+
     const reply = await operation.run(this.#s3, call);
-    payload.free();
+    call.payload.free();
     return reply;
   }
 
