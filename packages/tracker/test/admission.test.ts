@@ -4,6 +4,7 @@ import { hostOfPattern } from '../src/hosts.ts';
 import type { CommandName, ResultOf } from '../src/index.ts';
 import { admissionOf } from '../src/server/admission.ts';
 import type { Group, Person } from '../src/server/state.ts';
+import { signSuccession } from '../src/succession.ts';
 import { shortKey } from '../src/wire/messages.ts';
 import { nicks, signerOf, story, trackerWorld, type Chatter, type TrackerWorldOptions } from './support/world.ts';
 
@@ -251,6 +252,19 @@ describe('after a restart without a disk', () => {
     await ask(ann, 'policy', { access: 'invite' });
     await restart('bob');
     expect(nicks(bob, 'tea')).toEqual(['bob']);
+  });
+
+  test('a member returns to a first one that an agreement has removed during the outage', async () => {
+    const { ann, bob, ask, world, restart } = await meetWithKey();
+    await ask(ann, 'policy', { access: 'invite' });
+    await ask(bob, 'topic');
+    world.network.partition(['tracker']);
+    const { number: base = 0, members = [] } = ann.client.group('tea')?.view ?? {};
+    const said = { group: 'tea', base, number: base + 1, removed: members.slice(1).map(({ id }) => id), round: 0 };
+    const signatures = members.map(({ id, nick }) => [id, signSuccession(said, signerOf(nick))] as const);
+    expect(ann.client.adopt({ ...said, signatures })).toBe(true);
+    await restart('bob');
+    expect(nicks(ann, 'tea')).toEqual(['bob', 'ann']);
   });
 
   test('the limit stays, and keeps no member out', async () => {
