@@ -9,17 +9,20 @@
 export { runCli, type CliOptions } from './main.ts';
 export { COMMANDS } from './commands.ts';
 export { bringUp, type UpOptions, type UpProgress } from './commands/cluster/up.ts';
-export { bringDown, type DownOptions } from './commands/cluster/control.ts';
 export {
+  bringDown,
   heal,
   killNode,
   partition,
   pauseNode,
   restartNode,
   resumeNode,
+  type ClusterDocument,
+  type DownOptions,
+  type NodeState,
+  type ObservedNode,
   type PartitionResult,
   type RestartOptions,
 } from './commands/cluster/control.ts';
-export type { ClusterDocument, NodeState, ObservedNode } from './commands/cluster/control.ts';
 export { NodeClient } from './client/http-client.ts';
 export type { NodeClientOptions, NodeEvent } from './client/http-client.ts';

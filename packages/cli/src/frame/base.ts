@@ -56,6 +56,14 @@ type ArgOutput = Interfaces.OutputArgs<Interfaces.ArgInput>;
 /** The global flags of a parsed command line. */
 export type GlobalFlags = Interfaces.InferredFlags<typeof globalFlags>;
 
+interface Untyped {
+  readonly config: ConfigTable | undefined;
+  readonly environment: NodeJS.ProcessEnv;
+  /** The flags that take no value from a variable or `GRP_CONFIG`. */
+  readonly unshared: readonly string[];
+  readonly isFirst: boolean;
+}
+
 /**
  * The base of all commands. It handles the global flags, the order flags > `GRP_*` > config file > default, the choice
  * of JSON or text, and the client for a node. A command returns its document. Text is printed only without `--json`.
@@ -115,18 +123,7 @@ export abstract class GrpCommand extends Command {
     const table = { ...globalFlags, ...input.flags };
     refuseTypographicFlags(argv, table);
 
-    const given = givenFlags(argv, table);
-    const missing = Object.keys(table).filter((name) => !given.has(name));
-    const inFile = config === undefined ? {} : this.#resolveValues(config, argv, missing);
-    const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
-    for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
-      if (flag in inFile && !given.has(flag))
-        this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
-    this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
-    if (isFirst)
-      for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
-    const switches = missing.filter((name) => (table as Interfaces.FlagInput)[name]?.type === 'boolean');
-    for (const line of unreadableSwitches(switches, environment, Object.keys(this.#given.flags))) this.#warnOnce(line);
+    const file = this.#readUntyped(argv, table, { config, environment, unshared, isFirst });
 
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
       ...completeArgv(argv, table, environment, file),
@@ -143,6 +140,28 @@ export abstract class GrpCommand extends Command {
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
     return { ...parsed, argv: words };
+  }
+
+  /** Notes where the flags that were not typed come from, and warns of unused values. Returns those of the config file. */
+  #readUntyped(
+    argv: readonly string[],
+    table: Interfaces.FlagInput,
+    { config, environment, unshared, isFirst }: Untyped,
+  ): FileValues {
+    const id = this.id ?? '';
+    const given = givenFlags(argv, table);
+    const missing = Object.keys(table).filter((name) => !given.has(name));
+    const inFile = config === undefined ? {} : this.#resolveValues(config, argv, missing);
+    const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
+    for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
+      if (flag in inFile && !given.has(flag))
+        this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
+    this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
+    if (isFirst)
+      for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
+    const switches = missing.filter((name) => table[name]?.type === 'boolean');
+    for (const line of unreadableSwitches(switches, environment, Object.keys(this.#given.flags))) this.#warnOnce(line);
+    return file;
   }
 
   /** Whether a flag is on the command line, and not from a variable or the config file. */

@@ -72,25 +72,34 @@ export async function* pipedLines(
   const reader = new TextLines({ source: stdinName, lineBytesMax });
   const chunks = wholeInput(input, signal);
   let next = readNext(chunks);
-  for (let isOver = false; !isOver;) {
+  let isOver = false;
+
+  const readAhead = async (): Promise<readonly TextLine[]> => {
     const ready: (readonly TextLine[])[] = [];
-    let aheadBytes = 0;
-    while (!isOver && aheadBytes < aheadBytesMax) {
+    for (let aheadBytes = 0; aheadBytes < aheadBytesMax;) {
       const result = await (aheadBytes === 0 ? next : Promise.race([next, sleep(quietMs)]));
       if (result === undefined) break;
       onBacklog(true);
-      isOver = result.done === true;
-      ready.push(isOver ? reader.end() : reader.push(result.value as Uint8Array));
+      if (result.done === true) {
+        isOver = true;
+        return [...ready.flat(), ...reader.end()];
+      }
+
+      ready.push(reader.push(result.value));
+      next = readNext(chunks);
       const newest = ready.at(-1)?.at(-1);
-      if (!isOver) next = readNext(chunks);
-      if (isOver || (newest !== undefined && isLast(newest.text))) break;
-      aheadBytes += (result.value as Uint8Array).length;
+      if (newest !== undefined && isLast(newest.text)) break;
+      aheadBytes += result.value.length;
     }
-    for (const line of ready.flat()) {
+    return ready.flat();
+  };
+  for (;;) {
+    for (const line of await readAhead()) {
       signal?.throwIfAborted();
       yield line;
     }
     onBacklog(false);
+    if (isOver) return;
   }
 }
 

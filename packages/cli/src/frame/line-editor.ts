@@ -126,16 +126,19 @@ function watchKeys(editor: Interface, { input, output }: LineEditorOptions) {
   const setMode = (mode: string): void => void (output.isTTY === true && output.write(mode));
 
   const onData = (chunk: Buffer | string): void => void (isAlone = chunk.length === 1);
+  const allowCompletion = (key: Key): void => {
+    // Only a tab that arrives alone was typed. Without its name, readline takes it as text.
+    const isTyped = isAlone && !isInPaste;
+    if (key.name === 'tab' && !isTyped) key.name = undefined;
+    // Without completion, readline inserts much faster, but correctly only at the end of the line.
+    Object.assign(editor, { isCompletionEnabled: isTyped || editor.cursor < editor.line.length });
+  };
   const onKey = (text: string | undefined, key: Key): void => {
     const { name, sequence, ctrl = false, meta = false } = key;
     const isEnter = !meta && (name === 'return' || (name === 'enter' && lastName !== 'return'));
     lastName = name;
 
-    // Only a tab that arrives alone was typed. Without its name, readline takes it as text.
-    const isTyped = isAlone && !isInPaste;
-    if (name === 'tab' && !isTyped) key.name = undefined;
-    // Without completion, readline inserts much faster, but correctly only at the end of the line.
-    Object.assign(editor, { isCompletionEnabled: isTyped || editor.cursor < editor.line.length });
+    allowCompletion(key);
 
     if (sequence === paste.start || sequence === paste.end) isInPaste = sequence === paste.start;
     else if (isEnter) {

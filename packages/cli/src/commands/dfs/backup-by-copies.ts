@@ -85,6 +85,20 @@ async function copyFiles(
   };
 
   let isAnyGone = false;
+  /** Returns why a version is lost. Undefined: a client has deleted or replaced it meanwhile. */
+  const replace = async (file: FileFacts, isNewest: boolean, problem: GrpError): Promise<GrpError | undefined> => {
+    const isDeleted = problem.code === 'DFS_NOT_FOUND' || (isNewest && problem.code === 'DFS_CUT_SHORT');
+    if (!isDeleted) return problem;
+    report.replaced++;
+
+    const ofNewest = isNewest ? await copyNewest(options, writePiece, file, writeFacts) : undefined;
+    const isGone = ofNewest?.code === 'DFS_NOT_FOUND';
+    isAnyGone ||= isGone;
+    if (ofNewest === undefined || isGone) return undefined;
+    await writeFacts({ type: 'discard' });
+    return ofNewest;
+  };
+
   for await (const { file, early } of readAhead(lines, options)) {
     await writeFacts(file);
     for (const [index, { version, deleted }] of file.versions.entries()) {
@@ -93,17 +107,11 @@ async function copyFiles(
       const { pieces = [], ...read } =
         early === undefined ? { problem: await copy(options, writePiece, { name: file.name, version }) } : await early;
       for (const piece of pieces) await writePiece(piece);
-      let { problem } = read;
-      if (problem === undefined) continue;
+      if (read.problem === undefined) continue;
+
       await writeFacts({ type: 'discard' });
-      const isNewest = index === file.versions.length - 1;
-      if (problem.code === 'DFS_NOT_FOUND' || (isNewest && problem.code === 'DFS_CUT_SHORT')) {
-        report.replaced++;
-        if (isNewest) problem = await copyNewest(options, writePiece, file, writeFacts);
-        isAnyGone ||= isNewest && problem?.code === 'DFS_NOT_FOUND';
-        if (problem === undefined || problem.code === 'DFS_NOT_FOUND') continue;
-        await writeFacts({ type: 'discard' });
-      }
+      const problem = await replace(file, index === file.versions.length - 1, read.problem);
+      if (problem === undefined) continue;
       const lost = { name: file.name, version, problem: problem.message };
       report.missing.push(lost);
       await writeFacts({ type: 'missing', ...lost });

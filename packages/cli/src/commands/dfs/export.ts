@@ -103,7 +103,8 @@ async function* listed(
       yield* page.files;
       page = await listPage(clients, { ...query, after: page.next }, signal);
     }
-    return yield* page.files;
+    yield* page.files;
+    return;
   }
 }
 

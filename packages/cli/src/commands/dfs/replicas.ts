@@ -30,12 +30,7 @@ abstract class ReplicasCommand extends DfsCommand {
   async check(flags: GlobalFlags, waits: boolean) {
     const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
     const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
-    let begun = await ask();
-    for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
-      if (count === stalledPollsMax) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
-      await pause(count < stalledPollsMax ? checkPollMs : 10 * checkPollMs);
-      begun = await ask();
-    }
+    const begun = await this.#untilChecked(ask);
     const { checking, notAsked } = begun;
     const isDamaged = begun.checked?.some(({ damaged }) => damaged > 0) ?? false;
     const end = begun.checked && (await this.untilCopied(flags, { isDamaged }));
@@ -52,11 +47,27 @@ abstract class ReplicasCommand extends DfsCommand {
 
     if (checking !== undefined && notAsked !== undefined)
       return () => ({ checking, notAsked, ...(checked && { checked }) });
-    // A node of 0.1.0 checks only itself.
+    return this.#checkEach(flags, begun.node);
+  }
+
+  async #untilChecked<Check extends Partial<Record<'checked' | 'checking', readonly unknown[] | undefined>>>(
+    ask: () => Promise<Check>,
+  ) {
+    let begun = await ask();
+    for (let count = 0; (begun.checked?.length ?? Infinity) < (begun.checking?.length ?? 0); count++) {
+      if (count === stalledPollsMax) this.say('The nodes read their replicas. After Ctrl-C, they continue.');
+      await pause(count < stalledPollsMax ? checkPollMs : 10 * checkPollMs);
+      begun = await ask();
+    }
+    return begun;
+  }
+
+  /** A node of 0.1.0 checks only itself. */
+  async #checkEach(flags: GlobalFlags, first: string) {
     const clients = await this.clients(flags);
     const more =
       clients.length === 1 ? [] : await Promise.allSettled(clients.map((one) => one.ask(dfsApi.checkAll, {})));
-    const asked = new Set([begun.node, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
+    const asked = new Set([first, ...more.flatMap((one) => (one.status === 'fulfilled' ? [one.value.node] : []))]);
     return ({ servers }: RepairDocument) => ({
       checking: [...asked],
       notAsked: servers

@@ -200,19 +200,9 @@ function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false 
   let timer: NodeJS.Timeout | undefined;
   let isWaiting = true;
   const check = (): void => {
-    const { silentSeeds, notReady, wasMember = false } = node.status();
+    const { silentSeeds, wasMember = false } = node.status();
     const isLate = isTimeoutGiven ? isWaiting || silentSeeds !== undefined : isWaiting && !wasMember;
-    if (!isLate) return;
-
-    const waiting = notReady.find(({ code }) => ['no-seed', 'unfounded', 'group'].includes(code)) ?? notReady[0];
-    const { role = options.roles.join(','), reason = '' } = waiting ?? {};
-    const context = { role, seeds: (options.join ?? []).join(', '), timeoutMs: joinTimeoutMs };
-    if (role === 'swim' || (node.swim?.members().length ?? 0) <= 1) {
-      const seeds = silentSeeds?.join(', ') || context.seeds;
-      return late.reject(cliError('CLI_JOIN_TIMEOUT', { context: { ...context, seeds } }));
-    }
-    const group = role === 'gms' ? (options.roleOptions?.gms?.group ?? options.group ?? 'default') : role;
-    late.reject(cliError('GMS_NO_GROUP', { context: { ...context, group, reason } }));
+    if (isLate) late.reject(joinError(node, options, joinTimeoutMs));
   };
   return {
     late: late.promise,
@@ -225,6 +215,19 @@ function limitJoin(node: Node, { options, joinTimeoutMs, isTimeoutGiven = false 
     },
     cancel: (): void => clearTimeout(timer),
   };
+}
+
+function joinError(node: Node, options: NodeSpec['options'], joinTimeoutMs: number): Error {
+  const { silentSeeds, notReady } = node.status();
+  const waiting = notReady.find(({ code }) => ['no-seed', 'unfounded', 'group'].includes(code)) ?? notReady[0];
+  const { role = options.roles.join(','), reason = '' } = waiting ?? {};
+  const context = { role, seeds: (options.join ?? []).join(', '), timeoutMs: joinTimeoutMs };
+  if (role === 'swim' || (node.swim?.members().length ?? 0) <= 1) {
+    const seeds = silentSeeds?.join(', ') || context.seeds;
+    return cliError('CLI_JOIN_TIMEOUT', { context: { ...context, seeds } });
+  }
+  const group = role === 'gms' ? (options.roleOptions?.gms?.group ?? options.group ?? 'default') : role;
+  return cliError('GMS_NO_GROUP', { context: { ...context, group, reason } });
 }
 
 function readyDocument(node: Node): ReadyDocument {

@@ -75,8 +75,9 @@ export class Wall {
     const stuckAt = stuck.length === 0 ? undefined : Math.min(...stuck);
     const divergedAt = this.#divergedAt;
     const behind = this.#members().filter(({ id, sequence }) => sequence < (this.#ends.get(this.#groupOf(id)) ?? 0));
-    const equal =
-      (divergedAt ?? stuckAt) !== undefined ? false : (this.#isCompared && behind.length === 0) || undefined;
+    const differs = divergedAt !== undefined || stuckAt !== undefined;
+    const isKnown = differs || (this.#isCompared && behind.length === 0);
+    const equal = isKnown ? !differs : undefined;
     return { workers, equal, divergedAt, stuckAt, behind };
   }
 
