@@ -188,7 +188,8 @@ export interface Group<Message = Uint8Array> {
    * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
    * this member. The last member with the state first finishes a transfer; if it cannot, `onError` gets
    * GMS_TRANSFER_UNFINISHED. If posted messages may be lost, it gets GMS_UNSENT. After the timeout or the signal, the
-   * member may take one more second to vote for the view without itself.
+   * member may take one more second to vote for the view without itself. If that fails, `onError` gets
+   * GMS_LEAVE_UNCONFIRMED.
    */
   leave(options?: MulticastOptions): Promise<void>;
   /** Ends at once, and drops waiting messages. To the others, it looks like a crash. Idempotent. */

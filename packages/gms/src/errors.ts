@@ -64,6 +64,11 @@ export const gmsError = defineErrors({
     message: 'This member has left before a new member had restored the state.',
     hint: 'If no other member has the state, it is lost. Wait until the new member has joined, or leave with a longer timeout.',
   },
+  GMS_LEAVE_UNCONFIRMED: {
+    kind: 'unreachable',
+    message: 'This member has ended before the others confirmed its leave, so they may count it as crashed.',
+    hint: 'If they are blocked now, start it again, or pass its name to group.down() on one of them.',
+  },
   GMS_UNSENT: {
     kind: 'unreachable',
     message: 'This member has left, and the others may lack $count of its messages.',

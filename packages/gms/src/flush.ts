@@ -1,4 +1,4 @@
-import { below, invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import { below, invariant, type Address, type NodeId } from '@grp/core';
 import type { Stamp } from './frames.ts';
 import { install } from './lifecycle.ts';
 import {
@@ -57,6 +57,7 @@ export function proposeIfDue(group: GroupState): void {
   if (gone !== undefined) return propose(group, `${gone.name} is gone`);
   if (admissible(group).length === 0 && ![...group.membership.leavers].some((id) => table.rankOf(id) !== undefined))
     return;
+  if (group.isLeaveOverdue) return onGathered(group);
   if (deadlines.get('gather') === undefined) deadlines.set('gather', now + gatherMs(group));
 }
 
@@ -102,9 +103,6 @@ export function propose(group: GroupState, why: string): void {
   };
   group.deadlines.delete('flush');
   askAgain(group, table, flush.proposing, false);
-  // Asks applicants again, because a member that does not run any more would count for the next majority.
-  const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
-  for (const { address } of silentApplicants(group, group.now)) send(group, address, body);
 }
 
 export function onPropose(
@@ -121,7 +119,10 @@ export function onPropose(
   if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
   if (group.log.bytes <= unaskedBytesMax) sendMissing(group, from, { epoch, received });
-  send(group, from, { kind: 'promise', ballot, ...ownPromise(group) });
+  const promise = ownPromise(group);
+  // The proposer would send the dropped backlog again, ahead of `sync`. A leaver votes without these messages.
+  const claimed = group.hasDroppedBacklog ? Math.max(received, promise.received) : promise.received;
+  send(group, from, { kind: 'promise', ballot, ...promise, received: claimed });
 }
 
 function ownPromise({ log, flush, isSettled, options, intake }: GroupState): FlushResponse {
@@ -319,7 +320,15 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
       send(group, address, body, isRetry);
     }
   }
+  if (!isRetry || !group.flush.isMinority) askApplicants(group, table, own);
   deadlines.set('retry', now + config.flushRetryMs);
+}
+
+/** An applicant responds with a confirmation. One that has cancelled its join waits for the view while it is asked. */
+function askApplicants(group: GroupState, table: ViewTable, { ballot, proposal }: Proposing): void {
+  const joiners = proposal?.members.filter(({ isJoiner }) => isJoiner) ?? admissible(group).map(({ member }) => member);
+  const body = { kind: 'propose', ballot, received: group.log.received, current: table.proposal } as const;
+  for (const { address } of joiners) send(group, address, body);
 }
 
 function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
@@ -342,10 +351,12 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
   if (own.awaitsTransfer) return; // no member here has the state
   const { deadlines, now } = group;
-  if (now < own.since + applicantsMs && silentApplicants(group, own.since).length > 0)
+  if (now < own.since + applicantsMs && silentApplicants(group).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);
   const continuing = survivors.map((rank) => table.proposal.members[rank] as ProposedMember);
-  own.proposal = highestAccepted(responses)?.proposal ?? proposalWithState(group, table, continuing, own);
+  const adopted = highestAccepted(responses)?.proposal;
+  if (adopted !== undefined && adopted.cut > log.received) return; // only a leaver has accepted it
+  own.proposal = adopted ?? proposalWithState(group, table, continuing, own);
   own.awaitsTransfer = own.proposal === undefined;
   if (own.proposal === undefined) return;
   group.flush.accepted = { ballot: own.ballot, proposal: own.proposal };
@@ -355,7 +366,7 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
     if (rank === table.selfRank) continue;
     sendSync(group, own.ballot, own.proposal, table.memberAt(rank).address, received);
   }
-  for (const { id } of silentApplicants(group, own.since)) noteUnreached(group, id);
+  for (const { id } of silentApplicants(group)) noteUnreached(group, id);
 }
 
 function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): number[] {
@@ -374,12 +385,12 @@ function proposalWithState(
   group: GroupState,
   table: ViewTable,
   continuing: readonly ProposedMember[],
-  { promises, since }: Proposing,
+  { promises }: Proposing,
 ): Proposal | undefined {
   const promiseOf = ({ id }: ProposedMember): FlushResponse | undefined => promises.get(table.rankOf(id) ?? -1);
   const stateful = continuing.filter((member) => promiseOf(member)?.isStateless !== true);
   const holders = stateful.filter((member) => promiseOf(member)?.isSettled);
-  const proposal = nextProposal(group, table, continuing, since, []);
+  const proposal = nextProposal(group, table, continuing, promises, []);
   if (holders.length === 0 || holders.some((holder) => proposal.members.some(({ id }) => id === holder.id))) {
     group.isHandingOver = false;
     return proposal;
@@ -392,27 +403,27 @@ function proposalWithState(
     if (isLastChance && successors.some((member) => promiseOf(member)?.isRestoring)) return proposal;
 
     // Leavers without the state go first, so that they do not all end at the same time.
-    const interim = nextProposal(group, table, continuing, since, holders);
+    const interim = nextProposal(group, table, continuing, promises, holders);
     return interim.members.filter(({ isJoiner }) => !isJoiner).length < continuing.length ? interim : undefined;
   }
   // New members can ask for the state only in the next view, so the leavers stay for that one.
   const hasJoiners = proposal.members.some(({ isJoiner }) => isJoiner);
-  return hasJoiners ? nextProposal(group, table, continuing, since, continuing) : proposal;
+  return hasJoiners ? nextProposal(group, table, continuing, promises, continuing) : proposal;
 }
 
 function nextProposal(
   group: GroupState,
   table: ViewTable,
   continuing: readonly ProposedMember[],
-  since: Millis,
+  promises: Proposing['promises'],
   mustStay: readonly ProposedMember[],
 ): Proposal {
   const { log, isSettled } = group;
-  const cut = log.received;
-  const counts = log.countsAt(cut);
   const staying = continuing.map((member) => ({ ...member, isJoiner: false }));
   // A member without the state does not know the requests of former members, so it adds no members.
-  const members = nextMembers(group, staying, isSettled ? since : undefined, mustStay);
+  const members = nextMembers(group, staying, isSettled, mustStay);
+  const cut = cutFor(group, table, members, promises);
+  const counts = log.countsAt(cut);
   // A member that returns from the other side of a partition no longer has the requests that were delivered there. If this
   // side waited for them, it would never order a message of that member again.
   const known = members.map((member) => ({
@@ -421,6 +432,18 @@ function nextProposal(
   }));
   const ranks = [...group.membership.leavers].flatMap((id) => table.rankOf(id) ?? []);
   return { epoch: table.view.id + 1, members: known, cut, ...(ranks.length > 0 && { leavers: { ranks } }) };
+}
+
+/** The last message that any member has. Those that only a leaver has, and has given up, are lost as in a crash. */
+function cutFor(
+  { log, self, hasDroppedBacklog }: GroupState,
+  table: ViewTable,
+  members: readonly ProposedMember[],
+  promises: Proposing['promises'],
+): number {
+  if (!hasDroppedBacklog || members.some(({ id }) => id === self.id)) return log.received;
+  const others = [...promises].filter(([rank]) => rank !== table.selfRank);
+  return Math.max(log.stable, ...others.map(([, { received }]) => received));
 }
 
 function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Address, received: number): void {

@@ -87,8 +87,8 @@ function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Ad
 /** Asks to join. `view`: confirms the request to the members of this view. */
 export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
   const { self, options, own, founding, search, now, config } = group;
-  if (search.isCancelled) return;
   if (view !== undefined) search.confirmedUntil = now + config.flushTimeoutMs;
+  if (search.isCancelled) return group.deadlines.set('join', search.confirmedUntil);
 
   const join = {
     kind: 'join',
@@ -100,7 +100,8 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     ...defined({ label: options.label }),
   } as const;
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
-  if (founding === undefined) return emit(group, { type: 'send', to, message: { ...join, lineage, epoch } });
+  if (founding === undefined)
+    return emit(group, { type: 'send', to, message: { ...join, namesViews: true, lineage, epoch } });
   noteSending(group, to);
   const message = {
     ...join,

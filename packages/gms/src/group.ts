@@ -559,8 +559,10 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#onJoinFailed(effect.failure);
       case 'join-cancelled':
         return this.#joining.onOutside();
+      case 'leave-unconfirmed':
+        return this.#report(gmsError('GMS_LEAVE_UNCONFIRMED'));
       case 'left':
-        if (this.#lastPosted >= effect.firstUnsent)
+        if (effect.isDropped || this.#lastPosted >= effect.firstUnsent)
           this.#report(gmsError('GMS_UNSENT', { context: { count: effect.unsentCount } }));
         // Ends after the other effects of this step, which may still send messages to the other members.
         void Promise.resolve()

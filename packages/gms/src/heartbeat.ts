@@ -83,7 +83,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
       // If the queue to a peer is full, the heartbeat is dropped, because other messages are on their way.
       if (effect.type === 'send') links.send(effect.to, effect.isAsking ? asking : plain);
       else if (effect.type === 'sample')
-        for (const from of advances.sample(effect.peers)) driver.push({ type: 'advance', from, at: effect.since });
+        for (const from of advances.sample(effect.peers, clock.now()))
+          driver.push({ type: 'advance', from, at: effect.since });
       else (effect.type === 'suspect' ? suspects : trusts).emit(effect.member);
     },
     onFatal: (cause) => warn(gmsError('GMS_BUG', { context: { reason: causeText(cause) }, cause })),

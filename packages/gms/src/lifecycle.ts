@@ -72,6 +72,10 @@ import { drop, emit, logEvent, mayRepeat, send, type Founding, type GroupState }
 const lineagesMax = 64;
 /** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
 const lastVoteMs = 1_000;
+/** How much of that time the vote may wait behind other messages. */
+const backlogMs = 300;
+/** Fewer bytes do not delay a vote as long as a new session of the links would. */
+const backlogBytesMin = 16_384;
 const nobodyLeft = 'nobody is left who has the state';
 
 type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
@@ -312,6 +316,7 @@ function forgetCovered(group: GroupState, next: number): void {
 function goOut(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
   if (!isLeaving(group)) return dropOut(group, proposal.epoch);
   const { log } = group;
+  if (group.hasDroppedBacklog) group.own.release(proposal.cut);
   if (log.received >= proposal.cut && log.delivered <= proposal.cut && group.isSettled) {
     log.truncate(proposal.cut);
     // All members have the messages up to the cut, so they are delivered with `safe`, too.
@@ -389,24 +394,50 @@ export function leaveWhenSent(group: GroupState): void {
 }
 
 /**
- * The time for a leave is over. A member that just ends counts as crashed, which blocks a group of two. So if it has only
- * waited for its own messages, or for the `restore` of its successor, it still votes for the view without itself.
+ * The time for a leave is over. A member that just ends counts as crashed, which blocks a group of two.
+ *
+ * Invariant: a leaver votes for the view without itself, or reports that it could not.
  */
 export function abandon(group: GroupState): void {
   const { phase, flush, deadlines, now } = group;
   if (phase === 'left' || group.isLeaveOverdue) return;
   leaveGroup(group);
   group.isLeaveOverdue = true;
+  if (flush.isMinority) return endUnconfirmed(group);
 
-  const hasSuccessor = [...(flush.proposing?.promises.values() ?? [])].some(({ isRestoring }) => isRestoring);
-  const mayVote = phase === 'member' && !flush.isMinority && (!isLeaving(group) || hasSuccessor);
-  if (mayVote) deadlines.set('last-vote', now + lastVoteMs);
-  else endUnconfirmed(group);
+  deadlines.set('backlog', now + backlogMs);
+  deadlines.set('last-vote', now + lastVoteMs);
+}
+
+/**
+ * Links keep the order of messages, so a vote can pass a backlog only in a new session.
+ *
+ * Example: bob has 256 KB on his way to ann, which takes 2 s. He ends the session, which drops the queues of both sides, and
+ * asks again to leave. From then on, he neither sends messages nor asks for any. His program gets GMS_UNSENT.
+ */
+export function dropBacklog(group: GroupState): void {
+  const { table, log, own, flush, deadlines, now } = group;
+  if (table === undefined || flush.accepted !== undefined) return;
+  if (isGivingState(group)) return; // it may be the only copy
+  const isAdvancing = now - group.advancedAt < backlogMs;
+  if (!isAdvancing && log.bytes + own.waitingBytes < backlogBytesMin) return;
+
+  group.hasDroppedBacklog = true;
+  group.fills.clear();
+  stopTransfer(group);
+  for (const peer of table.others) emit(group, { type: 'forget', peer });
+  announceLeave(group, table);
+  if (flush.proposing !== undefined) deadlines.set('retry', now);
+}
+
+function isGivingState({ donor, options, isHandingOver }: GroupState): boolean {
+  return isHandingOver || (donor.donations.size > 0 && options.isStateless !== true);
 }
 
 /** Ends a leave that the others have not confirmed. */
 export function endUnconfirmed(group: GroupState): void {
-  group.isHandingOver ||= group.donor.donations.size > 0 && group.options.isStateless !== true;
+  group.isHandingOver = isGivingState(group);
+  if (group.phase === 'member' && !group.isHandingOver) emit(group, { type: 'leave-unconfirmed' });
   endMembership(group);
 }
 
@@ -499,8 +530,9 @@ export function checkDeparture(group: GroupState): void {
 function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';
-  for (const key of ['leave', 'last-vote', 'join'] as const) group.deadlines.delete(key);
+  for (const key of ['leave', 'backlog', 'last-vote', 'join'] as const) group.deadlines.delete(key);
   if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
   const { firstKept, nextNumber } = group.own;
-  emit(group, { type: 'left', firstUnsent: firstKept, unsentCount: nextNumber - firstKept });
+  const isDropped = firstKept < (group.log.counts.next(group.self.id) ?? 1) && group.hasDroppedBacklog;
+  emit(group, { type: 'left', firstUnsent: firstKept, unsentCount: nextNumber - firstKept, isDropped });
 }

@@ -1,19 +1,26 @@
 // What the links know about messages that are under way. On a slow line, one message can take longer than every timeout.
 import type { Address, Millis } from '@grp/core';
+import { Arrival } from '@grp/core/internal';
 import type { Links } from './api.ts';
 import type { Outbox } from './outbox.ts';
 import type { Input } from './state.ts';
 
 /** Fewer bytes are no progress, so a peer that only trickles is given up. */
-const advanceBytes = 4_096;
+export const advanceBytes = 4_096;
+const rule = { bytesMin: advanceBytes, bytesPerMsMin: 0, reportMsMin: 0, reportMsMax: 0 };
 const sampleMs = 100;
+
+interface Meter {
+  readonly arrival: Arrival;
+  /** The bytes that the links had counted at the last sample. */
+  readonly count: number;
+}
 
 /** Finds the peers whose unfinished messages advance. */
 export class Advances {
   readonly #links: Links;
   readonly #direction: 'incoming' | 'both';
-  /** By peer, the count of bytes at its last advance, or when nothing was under way. */
-  #counts = new Map<Address, number>();
+  #meters = new Map<Address, Meter>();
 
   constructor(links: Links, direction: 'incoming' | 'both') {
     this.#links = links;
@@ -21,9 +28,9 @@ export class Advances {
   }
 
   /** Returns those that have advanced since the last call. Forgets all peers but these. */
-  sample(peers: Iterable<Address>): Address[] {
+  sample(peers: Iterable<Address>, now: Millis): Address[] {
     const isBoth = this.#direction === 'both';
-    const counts = new Map<Address, number>();
+    const meters = new Map<Address, Meter>();
     const advanced: Address[] = [];
     for (const peer of peers) {
       const progress = this.#links.progress?.(peer);
@@ -31,12 +38,12 @@ export class Advances {
 
       const count = progress.receivedBytes + (isBoth ? progress.acknowledgedBytes : 0);
       const isUnderWay = progress.isReceiving || (isBoth && progress.queuedBytes > 0);
-      const before = isUnderWay ? Math.min(count, this.#counts.get(peer) ?? count) : count;
-      const hasAdvanced = count - before >= advanceBytes;
-      counts.set(peer, hasAdvanced ? count : before);
-      if (hasAdvanced) advanced.push(peer);
+      const { arrival, count: before } = this.#meters.get(peer) ?? { arrival: new Arrival(rule), count: Infinity };
+      meters.set(peer, { arrival, count });
+      if (!isUnderWay || count < before) arrival.begin(now);
+      else if (arrival.advances(count - before, now)) advanced.push(peer);
     }
-    this.#counts = counts;
+    this.#meters = meters;
     return advanced;
   }
 }
@@ -65,7 +72,7 @@ export class Lines {
     if (now - this.#sampledAt < sampleMs) return inputs;
     this.#sampledAt = now;
 
-    const news = this.#advances.sample(peers).map((peer): Input => ({ type: 'advance', peer }));
+    const news = this.#advances.sample(peers, now).map((peer): Input => ({ type: 'advance', peer }));
     for (const [peer, known] of this.#tracked) {
       if (known === undefined && this.#outbox.has(peer)) continue;
       const isUnderWay = known ?? this.#links.track?.(peer);

@@ -116,12 +116,16 @@ export class Log {
     this.stable = Math.min(this.stable, this.received);
   }
 
-  /** The counts after all messages up to `cut` have been delivered. */
+  /** The counts after exactly the messages up to `cut` have been delivered. It must not be below `stable`. */
   countsAt(cut: number): RequestCounts {
     const counts = this.counts.copy();
     for (let index = this.#next; index < this.#batches.length; index++) {
       const batch = this.#batches[index] as Batch;
       if (batch.last <= cut) countIn(counts, batch);
+    }
+    for (const { table, last, segments } of [...this.after(cut)].toReversed()) {
+      if (last > this.delivered) continue;
+      for (const { rank, first } of segments.toReversed()) counts.set(table.memberAt(rank).id, first);
     }
     return counts;
   }

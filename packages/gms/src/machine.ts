@@ -36,6 +36,7 @@ import {
   checkDeparture,
   continueTransfer,
   declineMembership,
+  dropBacklog,
   dropOut,
   endSearch,
   endUnconfirmed,
@@ -85,6 +86,7 @@ import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcl
 import {
   onCaptured,
   onCaptureFailed,
+  onDonorAck,
   onStateChunk,
   onStateConsumed,
   onStateCredit,
@@ -93,6 +95,7 @@ import {
   onStateRequest,
   onStateRestored,
   onStateRestoring,
+  onTransferAdvance,
   onTransferReset,
   startDonations,
 } from './state-transfer.ts';
@@ -286,8 +289,7 @@ function take(group: GroupState, input: Input | Wake): void {
     case 'reset':
       return onReset(group, input.peer);
     case 'advance':
-      excuseStall(group, input.peer);
-      return onFlushAdvance(group, input.peer);
+      return onAdvance(group, input.peer);
     case 'drained':
       return onDrained(group, input.peer);
     case 'trouble':
@@ -381,9 +383,11 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
       return onRequest(group, rank, from, message);
     case 'ordered':
       if (group.blockedAt !== undefined && message.first === group.log.received + 1) onFilled(group, from);
+      onTransferAdvance(group, from);
       return onOrdered(group, from, message);
     case 'ack':
       noteRunning(group, rank);
+      onDonorAck(group, from);
       return onAck(group, rank, message);
     case 'stable':
       return onStable(group, from, message);
@@ -465,6 +469,8 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return onDonorDeadline(group);
     case 'leave':
       return onLeaveDeadline(group);
+    case 'backlog':
+      return dropBacklog(group);
     case 'last-vote':
       return endUnconfirmed(group);
     case 'early':
@@ -558,6 +564,13 @@ function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input
   if (onStateRestored(group, transfer, isOk)) return;
   emit(group, { type: 'join-failed', failure: { kind: 'state', reason } });
   leaveGroup(group);
+}
+
+function onAdvance(group: GroupState, peer: Address): void {
+  group.advancedAt = group.now;
+  excuseStall(group, peer);
+  onFlushAdvance(group, peer);
+  onTransferAdvance(group, peer);
 }
 
 function onReset(group: GroupState, peer: Address): void {

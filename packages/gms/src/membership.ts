@@ -1,8 +1,8 @@
-import type { Address, Millis, NodeId } from '@grp/core';
+import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from './api.ts';
 import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
-import { slowest } from './multicast.ts';
+import { ping, slowest } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
 import { drop, emit, logEvent, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
 
@@ -18,6 +18,8 @@ const freshness = 1.2;
  * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
  */
 const unreachedMs = 10_000;
+/** A confirmation counts for this long. Its sender waits for the view for `flushTimeoutMs`, even if it cancels its join. */
+const confirmationMs = 500;
 /** A member that responds this long after a namesake has appeared is running. Earlier messages may have been on their way. */
 const namesakeProofMs = 1_000;
 
@@ -123,7 +125,7 @@ function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember,
     return markReplaced(group, member.id);
 
   emit(group, { type: 'hint', member: member.id });
-  send(group, member.address, { kind: 'install', proposal: table.proposal }, true); // a member responds with `ack`
+  ping(group, table, member.address);
 }
 
 /** The member of this rank has sent an `ack`. */
@@ -159,14 +161,14 @@ function markReplaced({ membership }: GroupState, id: NodeId): void {
  */
 export function askIfGone(group: GroupState, table: ViewTable, { id, address }: GroupMember): void {
   if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !mayRepeat(group, `ask ${address}`)) return;
-  send(group, address, { kind: 'install', proposal: table.proposal }, true);
+  ping(group, table, address);
 }
 
 /** The members of the next view. */
 export function nextMembers(
   group: GroupState,
   continuing: readonly ProposedMember[],
-  admitSince: Millis | undefined,
+  mayAdmit: boolean,
   mustStay: readonly GroupMember[],
 ): readonly ProposedMember[] {
   const { options, table } = group;
@@ -174,7 +176,7 @@ export function nextMembers(
   const mayLeave = (id: NodeId): boolean => group.membership.leavers.has(id) && !mustStay.some((one) => one.id === id);
   const staying = continuing.filter(({ id }) => !mayLeave(id) || leaving-- <= 0);
   const joiners = admissible(group).filter(
-    ({ member, confirmedAt }) => confirmedAt >= (admitSince ?? Infinity) && !staying.some(({ id }) => id === member.id),
+    (applicant) => mayAdmit && isConfirmed(group, applicant) && !staying.some(({ id }) => id === applicant.member.id),
   );
   const coming = joiners.map(({ member, nextRequest }) => ({ ...member, nextRequest, isJoiner: true }));
   return [...staying, ...coming].slice(0, Math.max(staying.length, group.config.membersMax));
@@ -184,9 +186,9 @@ export function nextMembers(
  * Applicants that have not confirmed their request. New members count for the majority, so nodes that have ended must
  * not be added.
  */
-export function silentApplicants(group: GroupState, since: Millis): readonly GroupMember[] {
+export function silentApplicants(group: GroupState): readonly GroupMember[] {
   return admissible(group)
-    .filter(({ confirmedAt }) => confirmedAt < since)
+    .filter((applicant) => !isConfirmed(group, applicant))
     .map(({ member }) => member);
 }
 
@@ -273,7 +275,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   const known = membership.applicants.get(member.id);
   for (const [id, applicant] of membership.applicants)
     if (applicant.member.address === member.address) membership.applicants.delete(id);
-  const confirmedAt = isConfirmation(table, message) ? now : (known?.confirmedAt ?? -Infinity);
+  const confirmedAt = isConfirmation(group, table, message) ? now : (known?.confirmedAt ?? -Infinity);
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
 }
 
@@ -337,11 +339,20 @@ function refuse(
 }
 
 /**
- * A candidate may have founded a group of its own since it sent the request. Therefore only its response to the current
- * `propose` counts.
+ * Invariant: a node is added only while it waits for that view (`mayBeCounted`). It does so after each response to `propose`.
+ *
+ * Example: eve asks to join, cancels the call, and ends. Her request reaches ann during a view change. Ann does not add her,
+ * because the request names no view.
  */
-function isConfirmation(table: ViewTable, message: JoinMessage): boolean {
-  return message.isCandidate !== true || namesView(table, message);
+function isConfirmation({ flush }: GroupState, table: ViewTable, message: JoinMessage): boolean {
+  if (namesView(table, message)) return true;
+  // A node of 0.1.0 without `expect` responds to `propose` with an ordinary request.
+  const mayBeOld = message.isCandidate !== true && message.namesViews !== true;
+  return mayBeOld && !message.isForwarded && flush.proposing !== undefined;
+}
+
+function isConfirmed({ now }: GroupState, { confirmedAt }: Applicant): boolean {
+  return now - confirmedAt <= confirmationMs;
 }
 
 function namesView(table: ViewTable, { isForwarded, lineage, epoch }: JoinMessage): boolean {

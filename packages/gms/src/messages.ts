@@ -201,6 +201,8 @@ export const controlBody = union({
       label: optional(text(9)),
       /** Set if the candidate has the state of an earlier group. */
       position: optional(nested(10, statePosition)),
+      /** Its response to `propose` names the view, so no other request confirms the join. Candidates need not say it. */
+      namesViews: optional(bool(11)),
     }),
   ],
   'join-refused': [

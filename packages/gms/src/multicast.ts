@@ -66,6 +66,7 @@ export function onStable(group: GroupState, from: Address, { stable, last }: Sta
 
 /** Requests the messages after the last received one. */
 export function need(group: GroupState, from: Address): void {
+  if (group.hasDroppedBacklog && group.flush.proposing === undefined) return;
   if (mayRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
 
@@ -159,6 +160,14 @@ export function confirmView(group: GroupState, table: ViewTable, broughtBy: Addr
   group.multicast.ackedAt = log.received;
 }
 
+/**
+ * A member of any release responds to its own view with `ack`. That response arrives after all messages that are under way
+ * between the two. A node that has dropped out responds with `leave`.
+ */
+export function ping(group: GroupState, table: ViewTable, to: Address): void {
+  send(group, to, { kind: 'install', proposal: table.proposal }, true);
+}
+
 /** The state is complete. The newest view before it becomes the first one that the application sees. */
 export function beginDeliveries(group: GroupState, sequence: number): void {
   const { multicast } = group;
@@ -192,6 +201,7 @@ export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | '
 
 function sendOwn(group: GroupState, table: ViewTable): void {
   const { own, log, multicast } = group;
+  if (group.hasDroppedBacklog) return;
   for (let batch = own.take(); batch !== undefined; batch = own.take()) {
     if (multicast.sequencer !== undefined) {
       const { first, count, frame } = batch;

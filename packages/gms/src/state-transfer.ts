@@ -4,6 +4,7 @@ import { isOut } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import type { Stamp } from './frames.ts';
 import { Log, RequestCounts } from './log.ts';
+import { ping } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
 import { emit, send, type Donation, type GroupState } from './state.ts';
 
@@ -74,6 +75,26 @@ export function onTransferReset(group: GroupState, peer: Address): void {
   retrySoon(group);
 }
 
+/**
+ * Other data arrives from this peer. Invariant: a donor is not silent while data that may be ahead of its next chunk arrives.
+ *
+ * Example: ann's chunk waits for 6 s behind her long message, and so does her response to bob's ping. So bob waits. If
+ * her `capture` hangs instead, the response arrives without a chunk, and her further messages excuse nothing.
+ */
+export function onTransferAdvance(group: GroupState, peer: Address): void {
+  const { intake, table, now, config } = group;
+  if (table === undefined || peer !== donorAddress(group)) return;
+  if (intake.ping === undefined && now - intake.heardAt >= config.stateTimeoutMs / 5) {
+    intake.ping = 'sent';
+    ping(group, table, peer);
+  }
+  if (intake.ping === 'sent') intake.heardAt = now;
+}
+
+export function onDonorAck(group: GroupState, from: Address): void {
+  if (group.intake.ping === 'sent' && from === donorAddress(group)) group.intake.ping = 'answered';
+}
+
 /** The application has begun to replace its state. */
 export function onStateRestoring(group: GroupState, transfer: number): void {
   const { intake, options } = group;
@@ -135,6 +156,7 @@ export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
 export function checkStateCut(group: GroupState, table: ViewTable): void {
   const { intake } = group;
   intake.stateless.clear(); // they may have got a state from a member that is gone now
+  intake.ping = undefined; // a response from the last view is dropped
   if (intake.head === undefined || intake.head.sequence <= table.proposal.cut) return;
   abortTransfer(group);
   askDonor(group); // if nobody is left, the next deadline notices it
@@ -177,7 +199,7 @@ function askDonor(group: GroupState): boolean {
   if (donor === undefined) return true;
   intake.donor = donor.id;
   intake.transfer++;
-  intake.heardAt = now;
+  noteDonor(group);
   deadlines.set('donor', now + config.stateTimeoutMs);
   const request = { kind: 'state-request', transfer: intake.transfer, level: typedArrayLevel } as const;
   send(group, donor.address, intake.isBare || group.options.isStateless ? request : { ...request, needsState: true });
@@ -209,6 +231,7 @@ function resetIntake({ intake }: GroupState): void {
 
 function noteDonor(group: GroupState): void {
   group.intake.heardAt = group.now;
+  group.intake.ping = undefined;
 }
 
 function donorAddress(group: GroupState): Address | undefined {

@@ -61,6 +61,10 @@ export class GroupState {
   wantsToLeave = false;
   /** The time for its leave is over. It only votes for the view without itself. */
   isLeaveOverdue = false;
+  /** Its vote has waited behind other messages, so it has given them up: see `dropBacklog`. */
+  hasDroppedBacklog = false;
+  /** When unfinished messages to or from any member last advanced. */
+  advancedAt: Millis = -Infinity;
   /** This member leaves, and no member that stays has the state yet. */
   isHandingOver = false;
   /** By lineage, the newest view that has ended for this member. Late messages must not install it again. */
@@ -144,6 +148,7 @@ export type DeadlineKey =
   | 'flush'
   | 'join'
   | 'leave'
+  | 'backlog'
   | 'last-vote'
   | 'early'
   | 'slow'
@@ -380,6 +385,8 @@ class IntakeState {
   /** The application has the whole state. */
   isRestored = false;
   heardAt: Millis = 0;
+  /** Set if the donor was pinged since the last progress: see `onTransferAdvance`. */
+  ping: 'sent' | 'answered' | undefined;
   /** Since when no old member of the view can be reached. */
   aloneSince: Millis | undefined;
   /** Donors that have refused in this round of requests. */
@@ -483,8 +490,10 @@ export type Effect =
   | { readonly type: 'join-cancelled' }
   /** This member ends before a new member has received the state from it. */
   | { readonly type: 'transfer-unfinished' }
-  /** The others may lack the `unsentCount` own requests from `firstUnsent` on. */
-  | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number }
+  /** This member ends although it knows of no view without it. */
+  | { readonly type: 'leave-unconfirmed' }
+  /** The others may lack the `unsentCount` own requests from `firstUnsent` on. `isDropped`: also delivered ones. */
+  | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number; readonly isDropped: boolean }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }
   /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */
