@@ -431,7 +431,14 @@ function nextProposal(
     nextRequest: Math.max(counts.next(member.id) ?? 0, member.nextRequest),
   }));
   const ranks = [...group.membership.leavers].flatMap((id) => table.rankOf(id) ?? []);
-  return { epoch: table.view.id + 1, members: known, cut, ...(ranks.length > 0 && { leavers: { ranks } }) };
+  const leader = promises.get(table.rankOf(members[0]?.id as NodeId) ?? -1);
+  return {
+    epoch: table.view.id + 1,
+    members: known,
+    cut,
+    ...(ranks.length > 0 && { leavers: { ranks } }),
+    ...(leader?.isStateless && { isLeaderStateless: true }),
+  };
 }
 
 /** The last message that any member has. Those that only a leaver has, and has given up, are lost as in a crash. */

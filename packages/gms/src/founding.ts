@@ -347,7 +347,7 @@ function reportOpening(group: GroupState): void {
   emit(group, opening.isOpen ? { type: 'unblocked' } : { type: 'blocked', reason: 'too-few' });
 }
 
-function neededMembers(group: GroupState): number {
+export function neededMembers(group: GroupState): number {
   const { founding, opening } = group;
   if (founding === undefined) return 1;
   const { expect, nodes } = founding;

@@ -114,6 +114,8 @@ interface Environment {
 const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
 const countCheck = is.number({ min: -Infinity, max: Infinity });
 
+const logLevels: Readonly<Record<string, 'debug' | 'warn'>> = { 'gms.orders': 'debug', 'gms.slow-member': 'warn' };
+
 const leftOut = 'it was left out of the group meanwhile';
 
 /** The effects that the program does not see. */
@@ -514,11 +516,15 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#ports.detector.watch?.(effect.members);
       case 'track':
         return this.#lines.track(effect.peer);
+      case 'count': {
+        const counts = this.#ports.links.progress?.(effect.peer);
+        return counts && void this.#driver.push({ type: 'counted', counts });
+      }
       case 'forget':
         this.#outbox.forget(effect.peer);
         return this.#ports.links.forget(effect.peer);
       case 'log':
-        return this.#logger.log(effect.event === 'gms.orders' ? 'debug' : 'info', effect.event, effect.fields);
+        return this.#logger.log(logLevels[effect.event] ?? 'info', effect.event, effect.fields);
       default:
         return this.#performRare(effect);
     }

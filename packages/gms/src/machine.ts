@@ -52,16 +52,7 @@ import {
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
 import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, notifyOutsider } from './meeting.ts';
-import {
-  askToLeave,
-  findMembers,
-  markFailedAt,
-  noteRunning,
-  onApplication,
-  onSlow,
-  suspect,
-  trust,
-} from './membership.ts';
+import { askToLeave, findMembers, markFailedAt, noteRunning, onApplication, suspect, trust } from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
@@ -83,6 +74,18 @@ import {
 } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from './sides.ts';
+import {
+  checkLeader,
+  endRound,
+  onCounted,
+  onEcho,
+  onLeaderAck,
+  onProbe,
+  onSlow,
+  slowMemberOf,
+  watchFollowers,
+  watchLeader,
+} from './slow-members.ts';
 import {
   onCaptured,
   onCaptureFailed,
@@ -178,6 +181,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return lagOf(this.#group, now);
   }
 
+  /** Which other member is slow, in words. */
+  slowMemberAt(now: Millis): string | undefined {
+    return slowMemberOf(this.#group, now);
+  }
+
   /** Whether this member is in a group, or has heard from one while it looked for it. */
   get isGroupFound(): boolean {
     return this.#group.table !== undefined || this.#group.search.groupHeardAt > -Infinity;
@@ -249,6 +257,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(group, key);
     endStep(group);
     noteProgress(group);
+    watchLeader(group);
     watchOutsiders(group);
     const { effects } = group;
     group.effects = [];
@@ -292,6 +301,8 @@ function take(group: GroupState, input: Input | Wake): void {
       return onAdvance(group, input.peer);
     case 'drained':
       return onDrained(group, input.peer);
+    case 'counted':
+      return onCounted(group, input.counts);
     case 'trouble':
       return hintAt(group, input.peer, input.isRefused);
     default:
@@ -388,6 +399,7 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'ack':
       noteRunning(group, rank);
       onDonorAck(group, from);
+      if (rank === 0) onLeaderAck(group);
       return onAck(group, rank, message);
     case 'stable':
       return onStable(group, from, message);
@@ -409,18 +421,27 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'accepted':
       return onAccepted(group, rank, message);
     default:
-      return message.kind.startsWith('verify-')
-        ? handleVerify(group, rank, message)
-        : handleState(group, from, message);
+      return handleRare(group, rank, from, message);
   }
 }
 
-function handleVerify(group: GroupState, rank: number, message: GroupMessage): void {
+function handleRare(group: GroupState, rank: number, from: Address, message: GroupMessage): void {
   const member = group.table?.view.members[rank]?.id;
   if (member === undefined) return;
-  if (message.kind === 'verify-request') onVerifyRequest(group, member, message.round);
-  else if (message.kind === 'verify-mark' && rank === 0) onMark(group, message);
-  else if (message.kind === 'verify-answer') emit(group, { type: 'verify-answer', member, response: message });
+  switch (message.kind) {
+    case 'probe':
+      return onProbe(group, from, message);
+    case 'echo':
+      return onEcho(group, rank, message);
+    case 'verify-request':
+      return onVerifyRequest(group, member, message.round);
+    case 'verify-mark':
+      return rank === 0 ? onMark(group, message) : undefined;
+    case 'verify-answer':
+      return emit(group, { type: 'verify-answer', member, response: message });
+    default:
+      return handleState(group, from, message);
+  }
 }
 
 function handleState(group: GroupState, from: Address, message: GroupMessage): void {
@@ -444,8 +465,14 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
   switch (key) {
     case 'ack':
     case 'stable':
-    case 'heartbeat':
       return onMulticastDeadline(group, key);
+    case 'heartbeat':
+      watchFollowers(group);
+      return onMulticastDeadline(group, key);
+    case 'leader':
+      return checkLeader(group);
+    case 'trial':
+      return endRound(group);
     case 'gather':
       return onGathered(group);
     case 'slow':
@@ -454,6 +481,16 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return onRetry(group);
     case 'flush':
       return onFlushTimeout(group);
+    case 'early':
+      return onEarlyDeadline(group);
+    default:
+      return onLifecycleDeadline(group, key);
+  }
+}
+
+/** The deadlines of joining, meeting other groups, and leaving. */
+function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
+  switch (key) {
     case 'join':
       if (group.search.isCancelled) return endSearch(group);
       return askForGroup(group) ? foundGroup(group) : undefined;
@@ -473,8 +510,6 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return dropBacklog(group);
     case 'last-vote':
       return endUnconfirmed(group);
-    case 'early':
-      return onEarlyDeadline(group);
     default:
       return emit(group, { type: 'forget', peer: key.slice(key.indexOf(' ') + 1) as Address });
   }

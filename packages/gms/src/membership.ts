@@ -2,9 +2,9 @@ import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from './api.ts';
 import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
-import { ping, slowest } from './multicast.ts';
+import { ping } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
-import { drop, emit, logEvent, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
+import { drop, emit, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlMessage, { kind: 'join' }>;
 
@@ -204,22 +204,6 @@ export function noteUnreached(group: GroupState, id: NodeId): void {
 export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTable): void {
   for (const [rank, { id, isJoiner }] of before.proposal.members.entries())
     if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
-}
-
-/** One member is so slow that no messages can be ordered. */
-export function onSlow(group: GroupState): void {
-  const { table, deadlines, now, config } = group;
-  const { stall } = group.multicast;
-  const slow = table?.view.members[slowest(group)];
-  if (stall === undefined || slow === undefined) return;
-
-  const stalledMs = Math.round(now - stall.since);
-  if (stalledMs >= config.slowHintMs) emit(group, { type: 'hint', member: slow.id });
-  if (stalledMs >= config.slowExcludeMs) {
-    logEvent(group, 'gms.slow', { member: slow.id, stalledMs });
-    markFailed(group, slow.id);
-  }
-  deadlines.set('slow', now + config.slowHintMs);
 }
 
 export function updateMembership(group: GroupState, table: ViewTable, joinedCount: number): void {

@@ -93,6 +93,8 @@ const proposal = message({
   cut: count(3),
   /** The members that have asked to leave, by their ranks in the previous view. */
   leavers: optional(nested(4, message({ ranks: uints(1) }))),
+  /** The application of the first member keeps no state, so none is lost without it. */
+  isLeaderStateless: optional(bool(5)),
 });
 /** The next view, and the last message before it. */
 export type Proposal = ValueOf<typeof proposal>;
@@ -280,6 +282,10 @@ export const controlBody = union({
   'verify-request': [28, message({ round: uint(1) })],
   'verify-mark': [29, mark],
   'verify-answer': [30, digestResponse],
+  /** The receiver returns both fields in `echo`. */
+  probe: [31, message({ number: uint(1), bytes: blob(2) })],
+  /** `hasState`: the sender can give the state to others. */
+  echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],
 });
 
 /** The body of a control message. */

@@ -143,6 +143,8 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   multicast.acks = table.view.members.map(() => 0);
   multicast.heard = table.view.members.map((_, rank) => rank === table.selfRank);
   multicast.stall = undefined;
+  group.speed.marks = [];
+  group.speed.doubt = undefined;
   multicast.isOrdering = false;
   multicast.unackedBytes = 0;
   const { heartbeatMs } = group.config;

@@ -67,6 +67,11 @@ export class SendQueue {
     return this.#batches[0]?.first ?? this.nextNumber - this.#openCount;
   }
 
+  /** The number of the oldest message that is not in the log. */
+  get firstUnordered(): number {
+    return this.#batches[this.#orderedCount]?.first ?? this.nextNumber - this.#openCount;
+  }
+
   get isFull(): boolean {
     return this.waitingBytes >= this.#options.queueBytesMax;
   }

@@ -160,7 +160,7 @@ export class Pace {
   /** The last message that each member has, including the leader. */
   acked(acks: readonly number[]): void {
     if (this.#bytes === 0) return;
-    const held = acks.toSorted((a, b) => b - a)[Math.floor(acks.length / 2)] ?? 0;
+    const held = ofMajority(acks);
     for (; this.#head < this.#frames.length; this.#head++) {
       const frame = this.#frames[this.#head] as { readonly last: number; readonly size: number };
       if (frame.last > held) break;
@@ -170,4 +170,9 @@ export class Pace {
     this.#frames = this.#frames.slice(this.#head);
     this.#head = 0;
   }
+}
+
+/** The last message that a majority has, from the last one of each member. */
+export function ofMajority(acks: readonly number[]): number {
+  return acks.toSorted((a, b) => b - a)[Math.floor(acks.length / 2)] ?? 0;
 }

@@ -265,6 +265,11 @@ function turnAway({ donor: { turnedAway }, table }: GroupState, asker: Address):
   return true;
 }
 
+/** Whether this member can give the whole state of the group to others. */
+export function hasState({ isSettled, options, donor }: GroupState): boolean {
+  return isSettled && options.isStateless !== true && donor.turnedAway === undefined;
+}
+
 // If no member has a state, only the oldest of the new members may keep its own. The others wait and take that one.
 function hasNoStateFor({ options, isSettled, intake, table }: GroupState, asker: Address): boolean {
   if (options.isStateless === true) return true;

@@ -18,6 +18,7 @@ import type { ViewTable } from './view-table.ts';
 import type { HashState } from './order-hash.ts';
 import { SendQueue } from './send-queue.ts';
 import { Pace, type Sequencer } from './sequencer.ts';
+import type { LineCounts, SpeedState } from './slow-members.ts';
 
 // The state of a group member, and the inputs and effects of its machine. The rules are functions in the other files:
 // each takes this state first.
@@ -80,6 +81,14 @@ export class GroupState {
   readonly meeting = new MeetingState();
   readonly intake = new IntakeState();
   readonly donor = new DonorState();
+  readonly speed: SpeedState = {
+    marks: [],
+    checkedRequest: 0,
+    doubt: undefined,
+    trials: { count: 0, lastAt: -Infinity },
+    probeNumber: 0,
+    finding: undefined,
+  };
   progress: ProgressState = {};
   /** Set once a view without this member is decided. */
   departure: DepartureState | undefined;
@@ -152,6 +161,8 @@ export type DeadlineKey =
   | 'last-vote'
   | 'early'
   | 'slow'
+  | 'leader'
+  | 'trial'
   | 'donor'
   | 'open'
   | 'meet'
@@ -435,6 +446,7 @@ export type Input =
   /** Unfinished messages to or from this peer have advanced. */
   | { readonly type: 'advance'; readonly peer: Address }
   | { readonly type: 'drained'; readonly peer: Address }
+  | { readonly type: 'counted'; readonly counts: LineCounts }
   /** The links report that this peer may have failed. */
   | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
   | { readonly type: 'suspect'; readonly member: NodeId }
@@ -501,6 +513,8 @@ export type Effect =
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
   /** Asks for the input `drained` when the messages so far have left the queue to this peer. */
   | { readonly type: 'track'; readonly peer: Address }
+  /** Asks for the input `counted`, with the bytes that the line to this peer has carried. */
+  | { readonly type: 'count'; readonly peer: Address }
   | { readonly type: 'forget'; readonly peer: Address }
   /** Captures the application's state as it is now, for a member that reads states up to this format level. */
   | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
