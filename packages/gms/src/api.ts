@@ -334,6 +334,7 @@ export interface LocalGroup<Message = Uint8Array> extends OpenedGroup<Message> {
   /**
    * Declares members dead, so that a majority of the others continues with its state. One survivor's call is enough. Be sure
    * that they have ended, and that no member continues behind a partition: there would be two groups, which never merge.
+   * All members stop calling their addresses, unless these are seeds. That also works for members that the view no longer has.
    * @param members ids, or names that only one member has
    * @returns those that the view still has
    * @throws GrpError ARGUMENT_INVALID if this member is among them

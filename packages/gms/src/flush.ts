@@ -1,8 +1,10 @@
 import { below, invariant, type Address, type NodeId } from '@grp/core';
+import { announceDead } from './founding.ts';
 import type { Stamp } from './frames.ts';
 import { install } from './lifecycle.ts';
 import {
   admissible,
+  countedMembers,
   markFailed,
   isOut,
   isUpToMe,
@@ -78,7 +80,9 @@ function gatherMs(group: GroupState): number {
 /** The program has declared members dead. The other survivors may not know it, so this member leads the flush. */
 export function onDown(group: GroupState, members: readonly NodeId[]): void {
   const { downed } = group.membership;
-  const added = members.filter((id) => group.table?.rankOf(id) !== undefined && !downed.has(id));
+  const counted = new Set(countedMembers(group).map(({ id }) => id));
+  for (const id of members) if (!counted.has(id)) announceDead(group, id);
+  const added = members.filter((id) => counted.has(id) && !downed.has(id));
   for (const id of added) downed.add(id);
   if (added.length > 0) propose(group, `declared dead: ${added.join()}`);
 }
@@ -430,7 +434,7 @@ function nextProposal(
     ...member,
     nextRequest: Math.max(counts.next(member.id) ?? 0, member.nextRequest),
   }));
-  const ranks = [...group.membership.leavers].flatMap((id) => table.rankOf(id) ?? []);
+  const ranks = [...group.membership.leavers, ...group.membership.downed].flatMap((id) => table.rankOf(id) ?? []);
   const leader = promises.get(table.rankOf(members[0]?.id as NodeId) ?? -1);
   return {
     epoch: table.view.id + 1,
@@ -508,7 +512,7 @@ function compareBallots(first: Ballot, second: Ballot): number {
  * program can lower the quorum, with `down`. No message does.
  */
 function isQuorum({ options, membership }: GroupState, table: ViewTable, count: number): boolean {
-  const size = table.size - membership.downed.size;
+  const size = table.view.members.filter(({ id }) => !membership.downed.has(id)).length;
   return options.quorum === 'none' ? count > 0 : count * 2 > size;
 }
 

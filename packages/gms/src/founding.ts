@@ -1,10 +1,10 @@
-import { decideFounding, defined, invariant, type Address, type Millis } from '@grp/core';
+import { decideFounding, defined, invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import { chooseFounder } from './history.ts';
 import type { ControlBody, JoinRefusal, StatePosition } from './messages.ts';
 import type { Stamp } from './frames.ts';
 import type { ViewTable } from './view-table.ts';
 import { hashText } from './order-hash.ts';
-import { drop, emit, mayRepeat, type GroupState } from './state.ts';
+import { drop, emit, mayRepeat, send, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
@@ -31,6 +31,8 @@ const returnTimeoutMs = 10_000;
 const contactsMax = 1_024;
 /** Former members that may have crashed or be cut off. One that runs is enough to find the other side of a partition. */
 const lostMax = 32;
+/** Members that have left or were declared dead. A member that returns after an exclusion learns these from its donor. */
+const departedMax = 64;
 /** The link to a node outside the view ends after this time without a message to it. */
 const unusedMs = 15_000;
 const sendsMax = 32;
@@ -245,15 +247,36 @@ export function learnContacts(group: GroupState, contacts: readonly Address[]): 
   group.meeting.contacts = contacts.slice(0, contactsMax);
 }
 
-/** A view is installed. The address of a member that has left is not called again, because another deployment may get it. */
+/** The address of this former member is not called again, because another deployment may get it. Seeds are still called. */
+export function forgetMember(
+  { table, meeting: { met, departed } }: GroupState,
+  id: NodeId,
+  why: 'left' | 'dead',
+): void {
+  if (table?.rankOf(id) !== undefined) return;
+  for (const [address, member] of met) if (member.id === id) met.delete(address);
+  if (departed.get(id) !== 'dead') departed.set(id, why);
+  if (departed.size > departedMax) departed.delete(departed.keys().next().value as NodeId);
+}
+
+/** All members forget one that was declared dead, if the view no longer has it. */
+export function announceDead(group: GroupState, id: NodeId): void {
+  if (group.table?.rankOf(id) !== undefined) return;
+  forgetMember(group, id, 'dead');
+  for (const to of group.table?.others ?? []) send(group, to, { kind: 'dead', id });
+}
+
+/** A view is installed. */
 export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
   const { founding, deadlines, now, meeting } = group;
-  for (const [rank, { address }] of before?.view.members.entries() ?? [])
-    if (table.proposal.leavers?.ranks.includes(rank)) meeting.met.delete(address);
-  for (const address of table.others) {
-    meeting.met.delete(address);
-    meeting.met.add(address);
-    noteHeard(group, address);
+  for (const [rank, { id }] of before?.view.members.entries() ?? [])
+    if (table.proposal.leavers?.ranks.includes(rank)) forgetMember(group, id, 'left');
+  for (const member of table.view.members) {
+    if (member.id === group.self.id) continue;
+    meeting.departed.delete(member.id);
+    meeting.met.delete(member.address);
+    meeting.met.set(member.address, member);
+    noteHeard(group, member.address);
   }
   while (meeting.met.size > table.others.length + lostMax)
     meeting.met.delete(meeting.met.keys().next().value as Address);

@@ -106,6 +106,11 @@ export function joinAfterLookup(group: GroupHandle, lookUp: SeedLookup, options:
   return GroupNode.joiningOf(group as GroupNode).join([], options, lookUp);
 }
 
+/** What a member knows about the others, for the role `gms`. */
+export function machineOf(group: GroupHandle): GroupMachine {
+  return GroupNode.machineOf(group as GroupNode);
+}
+
 interface Environment {
   readonly clock: Clock;
   readonly config: GmsConfig;
@@ -260,6 +265,10 @@ class GroupNode implements LocalGroup<unknown> {
     return group.#joining;
   }
 
+  static machineOf(group: GroupNode): GroupMachine {
+    return group.#machine;
+  }
+
   get status(): GroupStatus {
     return this.#isClosed ? 'closed' : this.#machine.status;
   }
@@ -301,7 +310,8 @@ class GroupNode implements LocalGroup<unknown> {
       members,
       is.such('other members than this one', () => !ids.includes(this.self.id)),
     );
-    this.#driver.push({ type: 'down', members: ids });
+    const former = this.#machine.findFormerMembers(members).map(({ id }) => id);
+    this.#driver.push({ type: 'down', members: [...ids, ...former] });
     return found.map((member) => ({ ...member }));
   }
 

@@ -1,3 +1,3 @@
 // For other packages of grp. These names can change in any release.
-export { joinAfterLookup } from './group.ts';
+export { joinAfterLookup, machineOf } from './group.ts';
 export type { JoinPlan } from './joining.ts';

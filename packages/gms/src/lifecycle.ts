@@ -40,7 +40,9 @@
 //    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
 import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import {
+  announceDead,
   beginSearch,
+  forgetMember,
   keptPosition,
   learnContacts,
   learnOpening,
@@ -157,6 +159,7 @@ export function foundGroup(group: GroupState): void {
   const { kept, own, self } = group;
   group.log = kept?.log ?? new Log(0);
   group.stateSince = (keptPosition(group)?.sequence ?? 0) > 0 ? kept?.since : undefined;
+  if (kept === undefined) group.blankAt = undefined;
   group.kept = undefined;
   group.multicast.emittedStable = Math.min(group.multicast.emittedStable, group.log.delivered);
   if (kept !== undefined) forgetCovered(group, Math.max(kept.log.counts.next(self.id) ?? 1, own.firstKept));
@@ -243,7 +246,8 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   group.table = table;
   forgetFlush(group);
   queueView(group, table, change);
-  updateMembership(group, table, change.joined.length);
+  for (const id of group.membership.downed) announceDead(group, id);
+  updateMembership(group, table, change.joined);
   keepDonations(group, table);
   for (const peer of group.fills.keys()) if (!table.isOldMember(table.rankAt(peer))) group.fills.delete(peer);
   checkStateCut(group, table);
@@ -280,6 +284,25 @@ export function continueTransfer(group: GroupState): void {
   } else if (!replaceLostDonor(group, table)) startOver(group, nobodyLeft);
 }
 
+/** Another member has the state, which replaces an outdated one. To the program, this is an exclusion and a return. */
+export function replaceOutdatedState(group: GroupState): void {
+  const { table, log, own, multicast, self } = group;
+  if (table === undefined || group.outdated === undefined || !group.isSettled) return;
+  // `settle` would send a message again that is still on its way.
+  if (own.firstUnsent > (log.counts.next(self.id) ?? 1)) return;
+
+  group.blankAt = log.delivered;
+  keepOwnState(group);
+  group.outdated = undefined;
+  group.isSettled = false;
+  group.wasExcluded = true;
+  group.wasBlocked = group.blockedAt !== undefined;
+  emit(group, { type: 'excluded', view: table.view.id });
+  multicast.marks = [];
+  multicast.installs = [{ table, change: firstChange(group.shown, table.view) }];
+  beginTransfer(group);
+}
+
 export function onDonorDeadline(group: GroupState): void {
   if (!checkDonor(group)) startOver(group, nobodyLeft);
 }
@@ -294,6 +317,7 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   group.kept = undefined;
   group.foundedAt = Math.min(group.foundedAt, group.now - ageMs);
   learnOpening(group, isOpen);
+  for (const { id } of head.departed?.members ?? []) forgetMember(group, id, 'left');
   group.wasExcluded = false;
   emit(group, { type: 'state', sequence, view: table.view.id, hash });
   beginDeliveries(group, sequence);
@@ -358,10 +382,15 @@ function markOver(group: GroupState, epoch: number): void {
   if (group.over.size > lineagesMax) group.over.delete(group.over.keys().next().value as number);
 }
 
-function forgetView(group: GroupState): void {
-  const { log, isSettled, stateSince, foundedAt } = group;
-  if (isSettled) keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
+function keepOwnState(group: GroupState): void {
+  const { log, stateSince, foundedAt } = group;
+  keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
+}
 
+function forgetView(group: GroupState): void {
+  if (group.isSettled) keepOwnState(group);
+
+  group.outdated = undefined;
   group.meeting.rivals.clear();
   group.fills.clear();
   forgetFlush(group);

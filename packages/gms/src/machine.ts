@@ -1,9 +1,10 @@
-import type { Address, Machine, Millis, Wake } from '@grp/core';
+import type { Address, Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from './api.ts';
 import {
   askForGroup,
   askToJoin,
+  forgetMember,
   learnContacts,
   learnSeeds,
   onCandidate,
@@ -29,6 +30,7 @@ import {
   onSync,
   proposeIfDue,
 } from './flush.ts';
+import { onOutdatedDeadline } from './kept-state.ts';
 import {
   abandon,
   becomeMember,
@@ -48,11 +50,29 @@ import {
   onDepartureMessage,
   onDonorDeadline,
   onLeaveDeadline,
+  replaceOutdatedState,
   updateSeeds,
 } from './lifecycle.ts';
 import { askToVerify, onDigested, onMark, onVerifyRequest } from './marks.ts';
-import { continueAfterLoss, onMeetDeadline, onPresence, onPresenceOutside, notifyOutsider } from './meeting.ts';
-import { askToLeave, findMembers, markFailedAt, noteRunning, onApplication, suspect, trust } from './membership.ts';
+import {
+  continueAfterLoss,
+  onMeetDeadline,
+  onPresence,
+  onPresenceOutside,
+  onRecover,
+  notifyOutsider,
+} from './meeting.ts';
+import {
+  askToLeave,
+  countedMembers,
+  findMembers,
+  isOut,
+  markFailedAt,
+  noteRunning,
+  onApplication,
+  suspect,
+  trust,
+} from './membership.ts';
 import type { ControlMessage, GroupMessage, JoinRefusal } from './messages.ts';
 import {
   confirmView,
@@ -227,7 +247,25 @@ export class GroupMachine implements Machine<Input, Effect> {
 
   /** The members with these ids or unique names. */
   findMembers(wanted: readonly string[]): GroupMember[] {
-    return findMembers(this.#group, wanted);
+    const found = findMembers(this.#group.table?.view.members ?? [], wanted);
+    const coming = findMembers(countedMembers(this.#group), wanted).filter((member) => !found.includes(member));
+    return [...found, ...coming];
+  }
+
+  /** The same among the members that the view no longer has, and whose addresses are still called. */
+  findFormerMembers(wanted: readonly string[]): GroupMember[] {
+    const { table, meeting } = this.#group;
+    const former = [...meeting.met.values()].filter(({ id }) => table?.rankOf(id) === undefined);
+    return findMembers(former, wanted);
+  }
+
+  /** Whether this member of the view counts as failed. */
+  isOut(id: NodeId): boolean {
+    return isOut(this.#group, id);
+  }
+
+  isDeclaredDead(id: NodeId): boolean {
+    return this.#group.meeting.departed.get(id) === 'dead';
   }
 
   /** The application has missed a delivery, so new members should take the state from another member. */
@@ -432,7 +470,12 @@ function handleRare(group: GroupState, rank: number, from: Address, message: Gro
     case 'probe':
       return onProbe(group, from, message);
     case 'echo':
+      if (message.hasState) replaceOutdatedState(group);
       return onEcho(group, rank, message);
+    case 'recover':
+      return onRecover(group);
+    case 'dead':
+      return forgetMember(group, message.id, 'dead');
     case 'verify-request':
       return onVerifyRequest(group, member, message.round);
     case 'verify-mark':
@@ -502,6 +545,8 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
       return onOvertakeDeadline(group);
     case 'recover':
       return; // checked at the end of each step
+    case 'outdated':
+      return onOutdatedDeadline(group);
     case 'donor':
       return onDonorDeadline(group);
     case 'leave':
@@ -542,6 +587,7 @@ function respondToLaggard(group: GroupState, from: Address, message: GroupMessag
   const { kind } = message;
   // State slices of a transfer that began in the last view are still valid.
   if (kind.startsWith('state-')) return handleState(group, from, message);
+  if (kind === 'dead') return forgetMember(group, message.id, 'dead');
   if (kind === 'ordered' || kind === 'request' || kind === 'accepted') return;
   const isBehind = kind === 'need' || kind === 'propose' || kind === 'promise';
   if (isBehind && mayRepeat(group, `help ${from}`))

@@ -1,6 +1,7 @@
 import { defined, type Address, type Millis } from '@grp/core';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
+import { hasState } from './kept-state.ts';
 import { foundGroup, giveWay, continueAlone } from './lifecycle.ts';
 import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
 import type { PresenceState, PresenceBody } from './messages.ts';
@@ -41,7 +42,7 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
   const { meeting } = group;
   const inside = new Set<Address>([group.self.address]);
   for (const { id, address } of table.view.members) if (!isOut(group, id)) inside.add(address);
-  return [...new Set([...meeting.contacts, ...meeting.met])].filter((address) => !inside.has(address));
+  return [...new Set([...meeting.contacts, ...meeting.met.keys()])].filter((address) => !inside.has(address));
 }
 
 /** Tells a node that looks for the group that it exists, even if the node cannot join yet. */
@@ -161,6 +162,7 @@ export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
   if (table === undefined || !mayRecover(group) || !isSettled || !group.flush.isMinority) {
     meeting.lostSince = undefined;
+    meeting.passedAt = undefined;
     return;
   }
   meeting.lostSince ??= now;
@@ -170,8 +172,33 @@ export function continueAfterLoss(group: GroupState): void {
   if (unknown * 2 >= table.size) return;
   const dueAt = unknown === 0 ? now : meeting.lostSince + config.recoverMs;
   if (now < dueAt) return deadlines.set('recover', dueAt);
-  meeting.lostSince = undefined;
+  if (meeting.passedAt === undefined && passRecovery(group, table)) meeting.passedAt = now;
+  // Members up to 0.6.0 drop that request.
+  const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
+  if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
+}
+
+/**
+ * A survivor without a state asks the next one to continue the group, and the last one asks the first. Otherwise, restarted
+ * nodes could join it, and apply messages to their empty states, before the survivor with the state has returned.
+ */
+function passRecovery(group: GroupState, table: ViewTable): boolean {
+  if (hasState(group)) return false;
+  const { members } = table.view;
+  const inTurn = [...members.slice(table.selfRank + 1), ...members.slice(0, table.selfRank)];
+  const next = inTurn.find(({ id }) => !isOut(group, id));
+  if (next !== undefined) send(group, next.address, { kind: 'recover' });
+  return next !== undefined;
+}
+
+/** The first survivor has decided that the group continues, but has no state. */
+export function onRecover(group: GroupState): void {
+  const { table, flush, meeting } = group;
+  if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
+  const hasComeBack = meeting.passedAt !== undefined;
+  if (hasComeBack || hasState(group)) continueAlone(group);
+  else if (mayRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
 }
 
 /**

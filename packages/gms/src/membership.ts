@@ -54,9 +54,14 @@ export function markFailed(group: GroupState, id: NodeId): void {
   if (group.table?.rankOf(id) !== undefined) group.membership.failed.add(id);
 }
 
-/** The members of the view that have one of these ids, or are the only one with one of these names. */
-export function findMembers({ table }: GroupState, wanted: readonly string[]): GroupMember[] {
-  const members = table?.view.members ?? [];
+/** The members of the view, and the new ones of the next view if that may be decided already. */
+export function countedMembers({ table, flush }: GroupState): GroupMember[] {
+  const coming = flush.accepted?.proposal.members.filter(({ id }) => table?.rankOf(id) === undefined) ?? [];
+  return [...(table?.view.members ?? []), ...coming.map(({ id, name, address }) => ({ id, name, address }))];
+}
+
+/** The members that have one of these ids, or are the only one with one of these names. */
+export function findMembers(members: readonly GroupMember[], wanted: readonly string[]): GroupMember[] {
   const isUnique = (name: string): boolean => members.filter((member) => member.name === name).length === 1;
   return members.filter(({ id, name }) => wanted.includes(id) || (wanted.includes(name) && isUnique(name)));
 }
@@ -206,19 +211,22 @@ export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTabl
     if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
 }
 
-export function updateMembership(group: GroupState, table: ViewTable, joinedCount: number): void {
+export function updateMembership(group: GroupState, table: ViewTable, joined: readonly GroupMember[]): void {
   const { membership } = group;
   for (const { id } of table.view.members) {
     membership.applicants.delete(id);
     membership.unreached.delete(id);
   }
   for (const id of membership.leavers) if (table.rankOf(id) === undefined) membership.leavers.delete(id);
-  for (const id of membership.downed) if (!table.isOldMember(table.rankOf(id))) membership.downed.delete(id);
+  for (const id of membership.downed) {
+    const isStillThere = table.isOldMember(table.rankOf(id)) || joined.some((member) => member.id === id);
+    if (!isStillThere) membership.downed.delete(id);
+  }
   for (const id of membership.namesakes.keys()) if (table.rankOf(id) === undefined) membership.namesakes.delete(id);
   membership.failed.clear();
   membership.replaced.clear();
   group.deadlines.delete('gather');
-  if (joinedCount > 0) membership.lastJoinAt = group.now;
+  if (joined.length > 0) membership.lastJoinAt = group.now;
 }
 
 export function resetMembership(group: GroupState): void {

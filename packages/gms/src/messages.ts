@@ -91,7 +91,7 @@ const proposal = message({
   epoch: uint(1),
   members: list(2, proposedMember),
   cut: count(3),
-  /** The members that have asked to leave, by their ranks in the previous view. */
+  /** The members that have asked to leave or were declared dead, by their ranks in the previous view. */
   leavers: optional(nested(4, message({ ranks: uints(1) }))),
   /** The application of the first member keeps no state, so none is lost without it. */
   isLeaderStateless: optional(bool(5)),
@@ -139,6 +139,8 @@ const promise = converted(
 const requestCount = message({ id: id(1), next: count(2) });
 export type RequestCount = ValueOf<typeof requestCount>;
 
+const formerMember = message({ id: id(1) });
+
 interface StateHead {
   readonly transfer: number;
   readonly sequence: number;
@@ -148,6 +150,10 @@ interface StateHead {
   readonly isOpen?: boolean | undefined;
   /** How long ago the group was founded. */
   readonly ageMs?: number | undefined;
+  /** A kept state beats this one: see `kept-state.ts`. */
+  readonly isBlank?: boolean | undefined;
+  /** The last members that have left or were declared dead. */
+  readonly departed?: { readonly members: readonly { readonly id: NodeId }[] } | undefined;
 }
 const stateHead = converted(
   message({
@@ -158,6 +164,8 @@ const stateHead = converted(
     requests: list(5, requestCount),
     isOpen: optional(bool(6)),
     ageMs: optional(count(7)),
+    isBlank: optional(bool(8)),
+    departed: optional(nested(9, message({ members: list(1, formerMember) }))),
   }),
   ({ hash: [hashHigh, hashLow], ...rest }: StateHead) => ({ ...rest, hashHigh, hashLow }),
   ({ hashHigh, hashLow, ...rest }) => ({ ...rest, hash: [hashHigh | 0, hashLow | 0] as const }),
@@ -242,6 +250,8 @@ export const controlBody = union({
       level: optional(uint(2)),
       /** A member whose application has no state must refuse. */
       needsState: optional(bool(3)),
+      /** The sequence after the state that the sender has kept; 0 if it has none. Members up to 0.6.0 do not say it. */
+      keptUntil: optional(count(4)),
     }),
   ],
   'state-head': [23, stateHead],
@@ -286,6 +296,10 @@ export const controlBody = union({
   probe: [31, message({ number: uint(1), bytes: blob(2) })],
   /** `hasState`: the sender can give the state to others. */
   echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],
+  /** The majority is lost permanently. The receiver continues the group, if it has the state. */
+  recover: [33, message({})],
+  /** A former member was declared dead, so the receiver forgets its address. */
+  dead: [34, formerMember],
 });
 
 /** The body of a control message. */

@@ -203,7 +203,7 @@ export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | '
 
 function sendOwn(group: GroupState, table: ViewTable): void {
   const { own, log, multicast } = group;
-  if (group.hasDroppedBacklog) return;
+  if (group.hasDroppedBacklog || group.outdated !== undefined) return;
   for (let batch = own.take(); batch !== undefined; batch = own.take()) {
     if (multicast.sequencer !== undefined) {
       const { first, count, frame } = batch;

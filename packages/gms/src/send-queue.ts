@@ -72,6 +72,11 @@ export class SendQueue {
     return this.#batches[this.#orderedCount]?.first ?? this.nextNumber - this.#openCount;
   }
 
+  /** The number of the oldest message that has not been sent to the leader. */
+  get firstUnsent(): number {
+    return this.#batches[this.#batches.length - this.#unsent]?.first ?? this.nextNumber - this.#openCount;
+  }
+
   get isFull(): boolean {
     return this.waitingBytes >= this.#options.queueBytesMax;
   }

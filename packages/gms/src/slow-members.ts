@@ -14,12 +14,12 @@
 import type { Address, Millis } from '@grp/core';
 import { propose } from './flush.ts';
 import { neededMembers } from './founding.ts';
+import { hasState } from './kept-state.ts';
 import { advanceBytes } from './lines.ts';
 import { markFailed } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import { ping, slowest } from './multicast.ts';
 import { ofMajority } from './sequencer.ts';
-import { hasState } from './state-transfer.ts';
 import { emit, logEvent, send, type GroupState } from './state.ts';
 import type { ViewTable } from './view-table.ts';
 

@@ -1,5 +1,6 @@
 import type { Address, Millis } from '@grp/core';
 import { typedArrayLevel } from '@grp/core/wire';
+import { giveWayToKept, hasNoStateFor, isBlank, keptUntil } from './kept-state.ts';
 import { isOut } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import type { Stamp } from './frames.ts';
@@ -24,6 +25,7 @@ const keptMarginMs = 1_000;
 export function beginTransfer(group: GroupState): void {
   const { intake } = group;
   intake.refused.clear();
+  intake.stateless.clear();
   intake.aloneSince = undefined;
   askDonor(group);
 }
@@ -37,10 +39,23 @@ export function keepState(group: GroupState, log: Log, foundedAt: Millis): void 
 export function onStateHead(group: GroupState, from: Address, head: Head): void {
   const { intake } = group;
   if (!isFromDonor(group, from, head.transfer) || intake.head !== undefined) return;
+  if (head.sequence < group.log.delivered) {
+    abortTransfer(group); // this member replaces an outdated state, and is ahead of the donor
+    return retrySoon(group);
+  }
   intake.head = head;
   intake.aloneSince = undefined;
   noteDonor(group);
-  emit(group, { type: 'restore', transfer: head.transfer, ...(intake.isBare && { missedCount: head.sequence }) });
+  emit(group, {
+    type: 'restore',
+    transfer: head.transfer,
+    ...(intake.isBare && { missedCount: missedBefore(group, head) }),
+  });
+}
+
+/** How many messages the own state may lack. Equal hashes mean the same messages. */
+function missedBefore({ kept }: GroupState, { sequence, hash }: Head): number {
+  return kept?.log.hash.state.join() === hash.join() ? 0 : sequence;
 }
 
 export function onStateChunk(group: GroupState, from: Address, { transfer, bytes, isLast }: Chunk): void {
@@ -120,8 +135,12 @@ export function onStateRestored(group: GroupState, transfer: number, isOk: boole
   noteDonor(group);
 
   const { sequence, requests, hash, ageMs = 0 } = intake.head;
-  if (isOk) keepState(group, new Log(sequence, RequestCounts.from(requests, new Set()), hash), group.now - ageMs);
-  return isOk;
+  if (!isOk) return false;
+  const staysBlank = intake.isBare ? keptUntil(group) === 0 : intake.head.isBlank === true;
+  group.blankAt = staysBlank ? sequence : undefined;
+  if (!staysBlank) group.outdated = undefined;
+  keepState(group, new Log(sequence, RequestCounts.from(requests, new Set()), hash), group.now - ageMs);
+  return true;
 }
 
 /** Asks another donor if this one is silent. False: nobody is left who has the state. */
@@ -202,7 +221,8 @@ function askDonor(group: GroupState): boolean {
   noteDonor(group);
   deadlines.set('donor', now + config.stateTimeoutMs);
   const request = { kind: 'state-request', transfer: intake.transfer, level: typedArrayLevel } as const;
-  send(group, donor.address, intake.isBare || group.options.isStateless ? request : { ...request, needsState: true });
+  const needsState = !intake.isBare && group.options.isStateless !== true;
+  send(group, donor.address, needsState ? { ...request, needsState, keptUntil: keptUntil(group) } : request);
   return true;
 }
 
@@ -247,12 +267,15 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
 // The side of the donor: captures the state between two deliveries, and sends it in slices, as fast as the new member
 // allows.
 
-export function onStateRequest(group: GroupState, from: Address, { transfer, level = 1, needsState }: Request): void {
+export function onStateRequest(group: GroupState, from: Address, asked: Request): void {
+  const { transfer, level = 1, needsState } = asked;
   const { donor } = group;
   donor.requests = donor.requests.filter((request) => request.from !== from); // this request replaces the old one
-  if (needsState === true && hasNoStateFor(group, from))
-    send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
-  else if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from))
+  if (needsState === true && hasNoStateFor(group, from, asked)) {
+    giveWayToKept(group, from, asked);
+    return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
+  }
+  if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from))
     donor.requests.push({ from, transfer, level });
   else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
@@ -263,18 +286,6 @@ function turnAway({ donor: { turnedAway }, table }: GroupState, asker: Address):
   if (turnedAway.delete(asker)) return false;
   turnedAway.add(asker);
   return true;
-}
-
-/** Whether this member can give the whole state of the group to others. */
-export function hasState({ isSettled, options, donor }: GroupState): boolean {
-  return isSettled && options.isStateless !== true && donor.turnedAway === undefined;
-}
-
-// If no member has a state, only the oldest of the new members may keep its own. The others wait and take that one.
-function hasNoStateFor({ options, isSettled, intake, table }: GroupState, asker: Address): boolean {
-  if (options.isStateless === true) return true;
-  if (isSettled || intake.head !== undefined || table === undefined) return false;
-  return (table.rankAt(asker) ?? Infinity) < table.selfRank;
 }
 
 export function onStateCredit(group: GroupState, from: Address, { transfer, bytes, isAbandoned }: Credit): void {
@@ -337,7 +348,13 @@ function donate(group: GroupState, to: Address, transfer: number, level: number)
   const { delivered: sequence, counts, hash } = log;
   const ageMs = Math.max(0, Math.floor(group.now - group.foundedAt));
   const head = { transfer, sequence, hash: hash.state, requests: counts.list(), isOpen: group.opening.isOpen, ageMs };
-  send(group, to, { kind: 'state-head', ...head });
+  const ids = [...group.meeting.departed.keys()];
+  send(group, to, {
+    kind: 'state-head',
+    ...head,
+    ...((isBlank(group) || group.outdated !== undefined) && { isBlank: true }),
+    ...(ids.length > 0 && { departed: { members: ids.map((id) => ({ id })) } }),
+  });
   const id = donor.nextId++;
   donor.donations.set(id, { id, to, transfer, credit, slices: [], isDrawing: true });
   emit(group, { type: 'capture', donation: id, to, level });

@@ -46,6 +46,10 @@ export class GroupState {
   isSettled = false;
   /** The state that the application still has while this member is not settled. */
   kept: KeptState | undefined;
+  /** The sequence at which the state began as a blank one: `kept-state.ts`. */
+  blankAt: number | undefined;
+  /** Set while this member waits to replace a blank state with the kept one of `holder`, who was in the view at `seenAt`. */
+  outdated: { readonly holder: Address; seenAt: Millis } | undefined;
   /** Set during a flush. Messages after this sequence are not delivered before the next view. */
   blockedAt: number | undefined;
   /** Set if this member may create the group, and looks for other groups of the same name. */
@@ -164,6 +168,7 @@ export type DeadlineKey =
   | 'leader'
   | 'trial'
   | 'donor'
+  | 'outdated'
   | 'open'
   | 'meet'
   | 'recover'
@@ -247,7 +252,7 @@ class MembershipState {
   readonly failed = new Set<NodeId>();
   /** Members of this view whose node has restarted, or looks for a group again. */
   readonly replaced = new Set<NodeId>();
-  /** Members of this view that the program has declared dead. They do not count for a majority. */
+  /** Members of this view, or of the accepted one, that were declared dead. They do not count for a majority. */
   readonly downed = new Set<NodeId>();
   /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
   readonly unreached = new Map<NodeId, Millis>();
@@ -365,8 +370,10 @@ class OpeningState {
 class MeetingState {
   /** Addresses of nodes that may be in another group of this name. */
   contacts: readonly Address[] = [];
-  /** Addresses of the members, and of a few former ones that did not leave in order. The latest come last. */
-  readonly met = new Set<Address>();
+  /** The members, and a few former ones that may still run. The latest come last. */
+  readonly met = new Map<Address, GroupMember>();
+  /** The last members that have left or were declared dead. */
+  readonly departed = new Map<NodeId, 'left' | 'dead'>();
   turn = 0;
   /** This group has offered to be fenced by the group of this lineage. */
   offer: { readonly lineage: number; readonly at: Millis } | undefined;
@@ -377,6 +384,8 @@ class MeetingState {
   minoritySince: Millis | undefined;
   /** Since when the majority of the view is lost. */
   lostSince: Millis | undefined;
+  /** When this member asked a survivor with the state to continue the group. */
+  passedAt: Millis | undefined;
   /** Members of a weaker side, and their view: `sides.ts`. */
   readonly rivals = new Map<Address, Side>();
 }
