@@ -1,6 +1,16 @@
 // What a program may pass to a member.
-import type { Address, Clock } from '@grp/core';
-import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import type { Address, Clock, Codec } from '@grp/core';
+import {
+  callNow,
+  checkValue,
+  is,
+  openChecks,
+  required,
+  secret,
+  waitChecks,
+  type Check,
+  type OptionChecks,
+} from '@grp/core/edge';
 import type { GroupPorts, JoinOptions, TypedGroupOptions } from './api.ts';
 import { hashText } from './order-hash.ts';
 
@@ -63,3 +73,14 @@ export const joinChecks: OptionChecks<JoinOptions> = {
   joinOnly: is.flag,
   foundWith: addressesCheck,
 };
+
+const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
+
+/** The bytes of a message. @throws GrpError ARGUMENT_INVALID, and what the codec throws */
+export function payloadOf(message: unknown, codec: Codec | undefined): Uint8Array {
+  const payload = codec === undefined ? message : callNow('codec.encode', () => codec.encode(message));
+  if (payload instanceof Uint8Array) return payload;
+  if (codec === undefined) checkValue('group.multicast', 'the message', payload, bytesCheck);
+  else checkValue('group.multicast', 'the result of codec.encode', payload, is.bytes);
+  return payload as Uint8Array;
+}

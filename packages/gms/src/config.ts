@@ -39,7 +39,10 @@ export const gmsConfig = defineConfig(
     silentExcludeMs: setting(10_000, 'ms', [200, 600_000]),
     /** How long a slow member may delay all others before the failure detector checks it. */
     slowHintMs: setting(500, 'ms', [10, 60_000]),
-    /** How long a slow member may delay all others before it is excluded. It then joins again with a new state. */
+    /**
+     * How far a member that delays all others may be behind before it is excluded. It then joins again with a new state. A
+     * slow leader gets three tenths of this time, and at least 3 s.
+     */
     slowExcludeMs: setting(10_000, 'ms', [200, 3_600_000]),
     /** Time before a joining member asks the next seed. */
     joinRetryMs: setting(300, 'ms', [10, 60_000]),

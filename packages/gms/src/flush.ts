@@ -89,7 +89,7 @@ export function onDown(group: GroupState, members: readonly NodeId[]): void {
 
 /** Starts a flush with a higher ballot than all known ones. */
 export function propose(group: GroupState, why: string): void {
-  const { table, log, flush } = group;
+  const { table, flush } = group;
   if (table === undefined) return;
   const ballot = { round: (flush.promised?.round ?? 0) + 1, rank: table.selfRank };
   logEvent(group, 'gms.flush', { view: table.view.id, round: ballot.round, rank: ballot.rank, why });
@@ -202,7 +202,10 @@ export function onInstall(group: GroupState, from: Address, proposal: Proposal):
 export function onNeed(group: GroupState, from: Address, epoch: number, received: number): void {
   const { table } = group;
   if (table === undefined) return;
-  if (epoch === table.view.id) return sendMissing(group, from, { epoch, received });
+  // A leaver that has dropped its backlog sends only what the next view needs.
+  const upTo = group.hasDroppedBacklog ? (group.flush.accepted?.proposal.cut ?? 0) : Infinity;
+  const isProposer = table.rankAt(from) === group.flush.promised?.rank;
+  if (epoch === table.view.id) return sendMissing(group, from, { epoch, received }, isProposer ? Infinity : upTo);
   sendMissing(group, from, { epoch, received }, table.proposal.cut);
   send(group, from, { kind: 'install', proposal: table.proposal });
 }

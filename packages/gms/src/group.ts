@@ -51,7 +51,7 @@ import type {
   View,
 } from './api.ts';
 import { Captures, incompleteState, isRestoreAtomic, Restores } from './application-state.ts';
-import { addressesCheck, joinChecks, newMemberId, optionChecks, portChecks } from './checks.ts';
+import { addressesCheck, joinChecks, newMemberId, optionChecks, payloadOf, portChecks } from './checks.ts';
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
@@ -61,6 +61,7 @@ import { gmsError } from './errors.ts';
 import { Lines } from './lines.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
+import { findMembers } from './membership.ts';
 import { decode, encode } from './messages.ts';
 import { frameBytesMin } from './frames.ts';
 import { Outbox } from './outbox.ts';
@@ -116,7 +117,6 @@ interface Environment {
   readonly config: GmsConfig;
 }
 
-const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
 const countCheck = is.number({ min: -Infinity, max: Infinity });
 
 const logLevels: Readonly<Record<string, 'debug' | 'warn'>> = { 'gms.orders': 'debug', 'gms.slow-member': 'warn' };
@@ -310,7 +310,7 @@ class GroupNode implements LocalGroup<unknown> {
       members,
       is.such('other members than this one', () => !ids.includes(this.self.id)),
     );
-    const former = this.#machine.findFormerMembers(members).map(({ id }) => id);
+    const former = findMembers(this.#machine.formerMembers, members).map(({ id }) => id);
     this.#driver.push({ type: 'down', members: [...ids, ...former] });
     return found.map((member) => ({ ...member }));
   }
@@ -454,7 +454,7 @@ class GroupNode implements LocalGroup<unknown> {
 
   /** @throws GrpError as `#checkSend`, and what the codec throws */
   #append(message: unknown): number | undefined {
-    const payload = this.#encode(message);
+    const payload = payloadOf(message, this.#codec);
     this.#checkSend(payload);
     return this.#machine.post(payload);
   }
@@ -463,15 +463,6 @@ class GroupNode implements LocalGroup<unknown> {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
     this.#driver.push({ type: 'flush' });
-  }
-
-  #encode(message: unknown): Uint8Array {
-    const codec = this.#codec;
-    const payload = codec === undefined ? message : callNow('codec.encode', () => codec.encode(message));
-    if (payload instanceof Uint8Array) return payload;
-    if (codec === undefined) checkValue('group.multicast', 'the message', payload, bytesCheck);
-    else checkValue('group.multicast', 'the result of codec.encode', payload, is.bytes);
-    return payload as Uint8Array;
   }
 
   #warn(warning: GrpError): void {

@@ -73,7 +73,7 @@ import { drop, emit, logEvent, mayRepeat, send, type Founding, type GroupState }
 /** How many former groups a member remembers. */
 const lineagesMax = 64;
 /** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
-const lastVoteMs = 1_000;
+export const lastVoteMs = 1_000;
 /** How much of that time the vote may wait behind other messages. */
 const backlogMs = 300;
 /** Fewer bytes do not delay a vote as long as a new session of the links would. */

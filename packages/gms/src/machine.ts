@@ -252,16 +252,21 @@ export class GroupMachine implements Machine<Input, Effect> {
     return [...found, ...coming];
   }
 
-  /** The same among the members that the view no longer has, and whose addresses are still called. */
-  findFormerMembers(wanted: readonly string[]): GroupMember[] {
+  /** The members that the view no longer has, and whose addresses are still called. */
+  get formerMembers(): GroupMember[] {
     const { table, meeting } = this.#group;
-    const former = [...meeting.met.values()].filter(({ id }) => table?.rankOf(id) === undefined);
-    return findMembers(former, wanted);
+    return [...meeting.met.values()].filter(({ id }) => table?.rankOf(id) === undefined);
   }
 
-  /** Whether this member of the view counts as failed. */
-  isOut(id: NodeId): boolean {
-    return isOut(this.#group, id);
+  /** The members of the view that do not respond, and still count for its majority. */
+  get lostMembers(): GroupMember[] {
+    const group = this.#group;
+    return countedMembers(group).filter(({ id }) => isOut(group, id) && !group.membership.downed.has(id));
+  }
+
+  /** Whether this member of the view responds. */
+  hears(id: NodeId): boolean {
+    return this.#group.table?.rankOf(id) !== undefined && !isOut(this.#group, id);
   }
 
   isDeclaredDead(id: NodeId): boolean {

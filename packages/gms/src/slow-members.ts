@@ -7,7 +7,7 @@
 //
 // 1. A message of bob has waited for a second. He pings ann, again and again, and counts the bytes on their line. A quick
 //    response would end all this: her line would have room, so she would be waiting for a slow member.
-// 2. Two seconds later, bob begins a trial. He sends eve rounds of up to 125 KB, and she returns each within 250 ms.
+// 2. Two seconds later, bob begins a trial. He sends eve rounds of up to 250 KB, and she returns each within 250 ms.
 // 3. Bob proposes a view without ann, who joins again as the last member.
 //
 // If bob's own line is the slow one, or all are, an early round fails. He then doubles the time before the next trial.
@@ -68,10 +68,10 @@ export interface LineCounts {
 /** A line with room returns a ping within this time, and a fast one a whole round of a trial. */
 const responseMs = 250;
 /**
- * The rounds of a trial, in seconds of the leader's line. They begin small, so that a slow line gets little. The last ones
- * need eight times the leader's rate, and more than the burst that a traffic shaper allows.
+ * The rounds of a trial, in seconds of the leader's line. They begin small, so that a slow line gets little. The last one
+ * needs eight times the leader's rate, because this member may get only a small share of that line.
  */
-const roundSeconds = [1 / 8, 1 / 4, 1 / 2, 1, 1];
+const roundSeconds = [1 / 8, 1 / 2, 1, 2];
 /** A line that loses packets can seem slower than it is, so a trial assumes at least this rate. */
 const bytesPerSecondMin = 65_536;
 /** A faster leader is busy, not slow. */
@@ -106,7 +106,7 @@ export function watchFollowers(group: GroupState): void {
 
   if (behindMs(group) < config.slowExcludeMs / 2) return;
   const { name } = table.memberAt(slowest(group));
-  noteSlow(group, name, 'receives the messages of the multicast group too slowly', 5 * config.heartbeatMs);
+  noteSlow(group, name, 'acknowledges the messages of the multicast group too slowly', 5 * config.heartbeatMs);
 }
 
 /** How far the slowest member is behind the majority. */
@@ -142,7 +142,6 @@ export function watchLeader(group: GroupState): void {
     speed.checkedRequest = 0;
     return;
   }
-  if (own.isDrained) speed.doubt = undefined;
   if (own.isDrained || deadlines.get('leader') !== undefined) return;
   speed.checkedRequest = own.nextNumber;
   deadlines.set('leader', now + Math.max(1_000, config.slowExcludeMs / 10));
@@ -150,7 +149,10 @@ export function watchLeader(group: GroupState): void {
 
 export function checkLeader(group: GroupState): void {
   const { table, own, speed, now } = group;
-  if (table === undefined || !maySpareLeader(group, table)) return;
+  if (table === undefined || own.isDrained || !maySpareLeader(group, table)) {
+    speed.doubt = undefined;
+    return;
+  }
   const isLate = own.firstUnordered < speed.checkedRequest;
   if (speed.doubt === undefined) {
     if (!isLate) return;

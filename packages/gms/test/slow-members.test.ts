@@ -1,0 +1,145 @@
+import { sleep } from '@grp/core';
+import { describe, expect, test } from 'vitest';
+import { valueState, type GroupOptions } from '../src/index.ts';
+import { machineOf } from '../src/internal.ts';
+import { Service } from './support/service.ts';
+
+const mbit = 125_000;
+const state = valueState({ capture: () => 0, restore() {} });
+
+async function groupOf(names: string, member: (name: string) => GroupOptions = () => ({})) {
+  const service = new Service(names.split(' '), { member });
+  for (const name of service.world.names) service.world.node(name).on('message', () => {});
+  await service.form();
+  return service;
+}
+
+/** The sender multicasts 200 KB a second. Returns how long each delivered message took. */
+async function load({ world }: Service, sender: string, seconds: number): Promise<number[]> {
+  const latencies: number[] = [];
+  for (let count = 0; count < 10 * seconds; count++) {
+    const began = world.now;
+    const sent = world.node(sender).multicast(new Uint8Array(20_000));
+    sent.then(() => latencies.push(world.now - began)).catch(() => {});
+    await world.run(100);
+  }
+  return latencies;
+}
+
+const membersAt = ({ world }: Service, at: string) =>
+  world
+    .node(at)
+    .view?.members.map(({ name }) => name)
+    .join(' ');
+const findingAt = ({ world }: Service, at: string) =>
+  machineOf(world.node(at)).slowMemberAt(world.host(at).clock.now());
+
+describe('a slow leader', () => {
+  test.each([
+    { names: 'a b c', pair: { from: 'a' }, sender: 'b', member: { state } },
+    { names: 'a b c', pair: { to: 'a' }, sender: 'c', member: {} },
+    { names: 'a b c d e', pair: { from: 'a' }, sender: 'd', member: { delivery: 'safe' } },
+  ] as const)('of $names with a slow line $pair is replaced, and rejoins', async ({ names, pair, sender, member }) => {
+    const service = await groupOf(names, () => member);
+    service.world.network.set({ bandwidth: mbit, queueBytesMax: 25_000 }, pair);
+    await load(service, sender, 8);
+    expect((await load(service, sender, 4)).filter((ms) => ms < 1_000)).toHaveLength(40);
+    expect([membersAt(service, sender), service.problems]).toEqual([`${names.slice(2)} a`, ['a excluded']]);
+    expect(findingAt(service, sender)).toBe('a was too slow to lead the multicast group');
+  });
+
+  test.each([
+    { why: 'it alone has the state', names: 'a b c', slow: ['a'], holder: 'a' },
+    { why: 'the other member is no quorum', names: 'a b', slow: ['a'] },
+    { why: 'the fast members are no quorum', names: 'a b c', slow: ['a', 'c'] },
+  ])('stays if $why', async ({ names, slow, holder }) => {
+    const service = await groupOf(names, (name) => (name === holder ? { state } : {}));
+    for (const name of slow) service.slow(name, mbit);
+    await load(service, 'b', 12);
+    expect([membersAt(service, 'b'), service.problems]).toEqual([names, []]);
+  });
+
+  test('stays if the others are too few for expect', async () => {
+    const service = new Service(['a', 'b', 'c']);
+    const { world } = service;
+    await service.result(
+      Promise.all(world.names.map((name) => world.node(name).join(world.names, { expect: 3, nodes: 5 }))),
+    );
+    await world.run(7_000);
+    service.slow('a', mbit);
+    await load(service, 'b', 12);
+    expect(service.problems).toEqual([]);
+  });
+});
+
+test.each([mbit / 4, mbit])(
+  'if all lines have %i bytes/s, the leader stays, and trials cost little',
+  async (bandwidth) => {
+    const service = await groupOf('a b c');
+    const { world } = service;
+    for (const name of world.names) service.slow(name, bandwidth);
+    await load(service, 'b', 40);
+    expect([membersAt(service, 'b'), service.problems]).toEqual(['a b c', []]);
+    const trialBytes = world.node('c').links.progress?.(world.node('b').self.address).receivedBytes;
+    expect(trialBytes).toBeLessThan(0.05 * 40 * bandwidth);
+  },
+);
+
+describe('a slow follower', () => {
+  test.each([{ from: 'b' }, { to: 'b' }])('with a slow line %o does not blame the leader', async (pair) => {
+    const service = await groupOf('a b c');
+    service.world.network.set({ bandwidth: mbit, queueBytesMax: 25_000 }, pair);
+    await load(service, 'b', 12);
+    expect([membersAt(service, 'c'), service.problems]).toEqual(['a b c', []]);
+  });
+
+  test('that sets the speed of all does not cost the leader', async () => {
+    const service = await groupOf('a b c d e', () => ({ config: { unstableBytesMax: 262_144 } }));
+    service.slow('e', mbit / 2);
+    expect(Math.max(...(await load(service, 'b', 12)))).toBeGreaterThan(5_000);
+    expect(service.problems).toEqual([]);
+  });
+
+  test('that is far behind is named, and excluded as soon as it holds the others up', async () => {
+    const service = await groupOf('a b c', () => ({ config: { unstableBytesMax: 2_500_000 } }));
+    service.slow('c', mbit / 4);
+    await load(service, 'b', 10);
+    expect(findingAt(service, 'a')).toBe('c acknowledges the messages of the multicast group too slowly');
+    expect((await load(service, 'b', 10)).filter((ms) => ms < 1_000)).toHaveLength(100);
+  });
+});
+
+describe('a transfer of the state', () => {
+  function withState(hangsMs: number) {
+    const counts = { captures: 0 };
+    const large = {
+      async *capture() {
+        if (++counts.captures === 1) await sleep(service.world.host('a').clock, hangsMs);
+        yield new Uint8Array(300_000);
+      },
+      async restore() {},
+    };
+    const service: Service = new Service(['a', 'b'], { member: () => ({ state: large }) });
+    for (const name of ['a', 'b']) service.world.node(name).on('message', () => {});
+    return { service, counts };
+  }
+
+  test.each([500, 250_000])('continues behind messages of %i bytes', async (bytes) => {
+    const { service, counts } = withState(0);
+    await service.form(['a']);
+    service.slow('b', mbit / 4);
+    const joined = service.world.node('b').join(['a']);
+    await service.world.run(1_000);
+    for (let sum = 0; sum < 250_000; sum += bytes) service.world.node('a').post(new Uint8Array(bytes));
+    await service.result(joined);
+    expect(counts.captures).toBe(1);
+  });
+
+  test('starts again if the capture hangs, although messages of the donor arrive', async () => {
+    const { service, counts } = withState(60_000);
+    await service.form(['a']);
+    void service.world.node('b').join(['a']);
+    await load(service, 'a', 7);
+    expect([counts.captures, service.world.node('b').status]).toEqual([2, 'joined']);
+  });
+});
