@@ -39,7 +39,7 @@ const streamAfterBytes = 4_000;
 
 /** A member may leave during a fault. The checkers know which messages may be lost then. */
 function onError(error: GrpError): void {
-  if (error.code !== 'GMS_UNSENT') warn(error);
+  if (error.code !== 'GMS_UNSENT' && error.code !== 'GMS_LEAVE_UNCONFIRMED') warn(error);
 }
 
 /** One process of a group member in the simulator. The state of its application is the list of delivered messages. */

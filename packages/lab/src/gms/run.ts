@@ -1,9 +1,10 @@
-import { below, chance, sample } from '@grp/core';
+import { below, chance, pick, sample } from '@grp/core';
 import { heartbeatConfig } from '@grp/gms';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { anyNode, chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { Run, type RunReport } from '../engine/run.ts';
+import { checkProgress, slowNode } from '../engine/slow-node.ts';
 import { createGmsCluster, statusesOf, type GmsClusterOptions, type GmsMember } from './cluster.ts';
 
 const faults = {
@@ -276,6 +277,38 @@ export function gmsLimitsRun(options: GmsRunOptions): RunReport {
 
   const isLossy = (options.network?.loss ?? 0) > 0; // a lost heartbeat makes the silence longer
   if (!isLossy && viewId() !== firstViewId) run.violate('accuracy', `A pause changed the view: ${statusesOf(world)}`);
+  run.settle();
+  return run.finish();
+}
+
+/**
+ * One member has lines of 1 Mbit/s, and a healthy one sends more than that. With an odd seed, the slow member is the leader.
+ * The messages must reach another healthy member in time, and a healthy leader must stay.
+ */
+export function gmsSlowRun(options: GmsRunOptions): RunReport {
+  const nodeCount = Math.max(3, options.nodeCount);
+  const run = new GmsRun({ heartbeat: heartbeatConfig.defaults, ...options, nodeCount });
+  const { world, random } = run;
+  run.figure('joinMs', run.converge(20_000));
+  const [leader = 'n1', ...followers] = world.node('n1').group.view?.members.map(({ name }) => name) ?? [];
+  const slow = Number(options.seed) % 2 === 1 ? leader : (pick(random, followers) ?? leader);
+  const healthy = world.names.filter((name) => name !== slow);
+  const [sender, receiver] = sample(random, healthy, 2).map((name) => world.node(name)) as [GmsMember, GmsMember];
+  slowNode(run, slow);
+
+  // Nobody else sends, so the position in this list gives the sequence.
+  const calls: (() => void)[] = [];
+  receiver.group.on('message', ({ sequence }) => calls[sequence - 1]?.());
+  checkProgress(run, {
+    call(succeed) {
+      if (sender.post(20_000)) calls.push(succeed);
+    },
+    everyMs: 100,
+    durationMs: options.durationMs,
+  });
+
+  if (slow !== leader && sender.group.view?.members[0]?.name !== leader)
+    run.violate('accuracy', `The slow member ${slow} has cost the leader: ${statusesOf(world)}`);
   run.settle();
   return run.finish();
 }
