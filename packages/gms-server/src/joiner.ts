@@ -133,9 +133,9 @@ export class GroupJoiner {
 }
 
 /** Peers from before the restart. A restarted node contacts them before it creates a group. */
-export interface RememberedPeers {
+interface RememberedPeers {
   /** Group ports of members of the group. */
-  readonly members: readonly Address[];
+  readonly members: () => readonly { readonly address: Address }[];
   /** Base addresses of members of swim, which may be in the group. */
   readonly nodes: readonly Address[];
 }
@@ -184,7 +184,7 @@ function seedsAt(bases: readonly Address[], context: HostContext, former: Rememb
   const ports = addressesOfRole(membership, 'gms');
   const portAt = new Map(members.map(({ address, name }) => [address, ports.get(name)]));
   const given = bases.map((base) => portAt.get(base) ?? shifted(base));
-  const addresses = [...ports.values(), ...guessed, ...former.members];
+  const addresses = [...ports.values(), ...guessed, ...former.members().map(({ address }) => address)];
   const others = [...new Set(addresses)].filter((address) => address !== self);
   return { addresses: others, given, nodes: bases.length + (isListed ? 0 : 1), isListed };
 }

@@ -1,25 +1,25 @@
-import { causeText, type Address, type Cancel, type Clock, type Millis } from '@grp/core';
-import { nextTurn, settlesWithin } from '@grp/core/edge';
+import { causeText, type Address, type Cancel, type GrpError } from '@grp/core';
+import { nextTurn, settlesWithin, warn } from '@grp/core/edge';
 import {
   createGroup,
   createHeartbeatDetector,
   type Group,
   type GroupHandle,
-  type GroupMember,
   type GroupStatus,
   type HeartbeatDetector,
   type Links,
   type StateTransfer,
-  type ViewChange,
 } from '@grp/gms';
+import { lastVoteMs, machineOf } from '@grp/gms/internal';
 import { Worker } from '@grp/gms/protocol';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';
 import { byLabel, EventHub, streamEvents, type NodeEventBody } from '@grp/host/api';
-import { encrypted, inQuery, loadPeers, openPeersFile, type PeersFile } from '@grp/host/internal';
+import { encrypted, inQuery, loadPeers, openPeersFile, type Peer, type PeersFile } from '@grp/host/internal';
 import { createLinks, sealTransport } from '@grp/link';
 import { swim } from '@grp/swim-server';
 import { gmsServerConfig } from './config.ts';
-import { GroupJoiner, groupSeeds, type RememberedPeers } from './joiner.ts';
+import { FormerMembers, releaseAdvice } from './former-members.ts';
+import { GroupJoiner, groupSeeds } from './joiner.ts';
 import type { GmsRoleOptions } from './options.ts';
 import { noteGroupEvent, skipGroupLog, tapLinks } from './record.ts';
 import { gmsApi, messageBody, tailLines, viewBody, type GmsRouteOptions } from './routes.ts';
@@ -31,6 +31,8 @@ interface GmsContext extends RoleContext {
 
 const defaultGroup = 'default';
 const rememberedMax = 64;
+/** The last vote takes a few round trips, even if no time is left. The host waits that much longer. */
+const leaveMsMin = 400;
 // Remembered members are no quorum: the others may run the group behind a partition. So the operator decides.
 const joinOnlyAdvice =
   'a node with only --join creates no multicast group: start its seed, or restart the running nodes with --expect and their number';
@@ -51,15 +53,16 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
   const others = () => group.view?.members.filter(({ id }) => id !== group.self.id) ?? [];
   const remembered = await rememberedPeers(context);
   const peers = openPeersFile(context, peersFileOf(context), others);
-  const joiner = new GroupJoiner(
+  const former = new FormerMembers(context, group, remembered.members);
+  const seeds = groupSeeds(
     context,
-    group,
-    groupSeeds(context, remembered, () => group.self.address),
+    { members: () => former.remembered, nodes: remembered.nodes },
+    () => group.self.address,
   );
+  const joiner = new GroupJoiner(context, group, seeds);
   const counts: GmsCounts = { deliveries: 0, deliveredBytes: 0, views: 0, yields: 0 };
   const tail = new EventHub(clock, options.config, tailLines);
-  const gone = watchGone(clock, group);
-  const cancels = [...followGroup(context, { group, worker, peers, counts, tail }), gone.close];
+  const cancels = [...followGroup(context, { group, worker, peers, counts, tail }), former.close];
   const lacksGroup = (): boolean => joiner.isJoinOnly && !joiner.isJoined && !group.isGroupFound;
   return {
     start: () => joiner.start(),
@@ -72,7 +75,10 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       await member.close();
     },
     service: group,
-    peers: () => [...gone.recent(), ...(group.view?.members ?? [])],
+    peers: () => [...former.recent(), ...(group.view?.members ?? [])],
+    hearsPeer: (peer) => former.hears(peer),
+    forgetPeer: (peer, { isDeclaredDead }) => former.forget(peer, isDeclaredDead),
+    warning: () => slowMember(group, clock.now()),
     ready: () => joiner.isJoined && group.trouble === undefined,
     notReady() {
       const { status, trouble } = group;
@@ -82,6 +88,8 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       if (lacksGroup()) return { code: 'group', reason: `${reason}; ${joinOnlyAdvice}` };
       if (expect > 1 && !joiner.isJoined && remembered.members.length > 0)
         return { code: 'group', reason: `${reason}; ${expectAdvice}` };
+      const advice = releaseAdvice(group);
+      if (advice !== undefined) return { code: 'group', reason: `${reason}; ${advice}` };
       return { code: status === 'joined' ? 'lagging' : 'group', reason };
     },
     joined: () => member.hasHeardOthers(),
@@ -96,6 +104,11 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       }),
     metrics: (registry) => gmsMetrics(group, counts, registry),
   };
+}
+
+function slowMember(group: GroupHandle, now: number) {
+  const problem = machineOf(group).slowMemberAt(now);
+  return problem === undefined ? undefined : { code: 'slow-peer', reason: `${problem}; check its network` };
 }
 
 interface Followed {
@@ -150,12 +163,13 @@ function followGroup(context: GmsContext, { group, worker, peers, counts, tail }
 }
 
 /** Nodes before 0.1.0 may have stored only the members of swim. */
-async function rememberedPeers(context: GmsContext): Promise<RememberedPeers> {
-  const readAddresses = async (file: string): Promise<readonly Address[]> =>
-    (await loadPeers(context, file)).map(({ address }) => address).slice(0, rememberedMax);
-  const members = await readAddresses(peersFileOf(context));
+async function rememberedPeers(context: GmsContext) {
+  const read = async (file: string): Promise<readonly Peer[]> =>
+    (await loadPeers(context, file)).slice(0, rememberedMax);
+  const members = await read(peersFileOf(context));
   const isUnknown = members.length === 0 && context.membership !== undefined;
-  return { members, nodes: isUnknown ? await readAddresses('peers.json') : [] };
+  const nodes = isUnknown ? await read('peers.json') : [];
+  return { members, nodes: nodes.map(({ address }) => address) };
 }
 
 /** The file with the members of the group for the next start. */
@@ -186,7 +200,7 @@ function createMember(context: GmsContext, worker: Worker) {
       delivery: own.delivery ?? 'agreed',
       quorum: own.quorum,
       config: own.member,
-      onError: context.options.given.onError,
+      onError: (error) => onMemberError(context, error),
       state: workerState(worker),
       hasUniqueNames: true,
     },
@@ -207,6 +221,13 @@ function createMember(context: GmsContext, worker: Worker) {
       await ownLinks.close();
     },
   };
+}
+
+/** When all nodes stop together, an unconfirmed leave is normal. So it only goes to the log. */
+function onMemberError({ options, logger }: GmsContext, error: GrpError): unknown {
+  const { onError = warn } = options.given;
+  if (error.code !== 'GMS_LEAVE_UNCONFIRMED') return onError(error);
+  return logger.log('warn', 'gms.leave-failed', { message: error.message });
 }
 
 /** The role's datagrams and streams, encrypted if the node has a key. */
@@ -242,9 +263,10 @@ function workerState(worker: Worker): StateTransfer {
 /** Leaves the group. If this takes too long or is cancelled, stops like a crash. */
 async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how: RoleStop): Promise<void> {
   const { leave, timeoutMs, signal } = how;
-  if (!leave || group.status === 'blocked') return; // a member that still joins may count for the majority
+  if (!leave || machineOf(group).isMinority) return; // a member that still joins may count for the majority
   try {
-    const left = await settlesWithin(clock, group.leave({ timeoutMs, signal }), { ms: timeoutMs, signal });
+    const leaving = group.leave({ timeoutMs: timeoutMs - Math.min(lastVoteMs, timeoutMs / 2), signal });
+    const left = await settlesWithin(clock, leaving, { ms: Math.max(timeoutMs, leaveMsMin), signal });
     if (!left) logger.log('warn', 'gms.leave-cut-short', { timeoutMs });
   } catch (cause) {
     logger.log('warn', 'gms.leave-failed', { message: causeText(cause) });
@@ -302,25 +324,4 @@ function gmsMetrics(group: GroupHandle, counts: GmsCounts, registry: Registry): 
     grp_gms_deliveries_total: ['Messages delivered here since the start.', ({ deliveries }) => deliveries],
     grp_gms_delivered_bytes_total: ['Payload bytes delivered here since the start.', (own) => own.deliveredBytes],
   });
-}
-
-/** Members that have left the group count as peers for this long, because they may have crashed. */
-const goneMs = 600_000;
-const goneMax = 64;
-
-/** Members that have gone. A view no longer contains a crashed member, so without swim only this list names it. */
-function watchGone(clock: Clock, group: Group) {
-  const known = new Map<string, { readonly member: GroupMember; readonly at: Millis }>();
-  const heed = ({ view, gone }: ViewChange): void => {
-    for (const member of gone) known.set(member.name, { member, at: clock.now() });
-    for (const { name } of view.members) known.delete(name);
-    for (const name of [...known.keys()].slice(0, -goneMax)) known.delete(name);
-  };
-  return {
-    close: group.on('view', heed),
-    recent(): readonly GroupMember[] {
-      const since = clock.now() - goneMs;
-      return [...known.values()].flatMap(({ member, at }) => (at < since ? [] : [member]));
-    },
-  };
 }

@@ -31,7 +31,7 @@ function open(given: Parameters<typeof hostConfig.resolve>[0] = {}) {
   return { app: server.app, clock, tail };
 }
 
-test('deliveries come as lines, the documents of gms tail, until the node ends them', async () => {
+test('the route sends one line of JSON for each delivery and each gap', async () => {
   const { app, clock, tail } = open();
   const injected = app.inject({ method: 'GET', url: '/v1/gms/tail' });
   await settle();
@@ -50,8 +50,8 @@ test('deliveries come as lines, the documents of gms tail, until the node ends t
   ]);
 });
 
-test('who is too slow is told how much was missed, and who asks for what there is not, too', async () => {
-  const { app, tail } = open({ eventBufferMax: 1, eventClientsMax: 1 });
+test('a slow reader gets the number of messages that it has missed', () => {
+  const { tail } = open({ eventBufferMax: 1 });
   const lines: string[] = [];
   let room = 1;
   const write = (text: string): boolean => lines.push(text) > 0 && --room > 0;
@@ -64,6 +64,11 @@ test('who is too slow is told how much was missed, and who asks for what there i
     { schema: 'grp.gms.tail/1', type: 'dropped', count: 2 },
     { sequence: 4 },
   ]);
+});
+
+test('the route refuses too many readers, an unknown parameter and POST', async () => {
+  const { app, tail } = open({ eventClientsMax: 1 });
+  tail.subscribe({ write: () => true, end() {}, destroy() {} }, undefined);
   expect((await app.inject({ method: 'GET', url: '/v1/gms/tail' })).statusCode).toBe(429);
   expect((await app.inject({ method: 'GET', url: '/v1/gms/tail?from=1' })).statusCode).toBe(400);
   expect((await app.inject({ method: 'POST', url: '/v1/gms/tail', payload: {} })).statusCode).toBe(405);

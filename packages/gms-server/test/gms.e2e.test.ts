@@ -38,7 +38,7 @@ async function converse(nodes: readonly Host[]): Promise<readonly (readonly stri
   return rows;
 }
 
-test('a group beside swim: found by tags, in one order', async () => {
+test('nodes with swim find the group by tags, and deliver in one order', async () => {
   const ann = await open({ roles: [swim(), gms(), httpApi()], name: 'ann' });
   const others = await Promise.all(
     ['bob', 'cid'].map((name) => open({ roles: [swim(), gms(), httpApi()], name, join: [baseOf(ann)] })),
@@ -53,7 +53,7 @@ test('a group beside swim: found by tags, in one order', async () => {
   expect(tail.map((line) => (JSON.parse(line) as { readonly payload: string }).payload)).toEqual(first);
 });
 
-test('a group without swim: seeds name the base ports, and heartbeats judge', async () => {
+test('nodes without swim find the group at the base ports of their seeds', async () => {
   const ann = await open({ roles: [gms()], name: 'ann' });
   const bob = await open({ roles: [gms()], name: 'bob', join: [baseOf(ann)] });
   await bob.ready();
@@ -63,7 +63,7 @@ test('a group without swim: seeds name the base ports, and heartbeats judge', as
   await expect.poll(() => ann.service(gms)?.view?.members.length).toBe(1);
 });
 
-test('with a key the group is sealed: who has another key finds nobody', async () => {
+test('a node with another key cannot join', async () => {
   const keyring = (key: Uint8Array): Keyring => new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
   const key = randomBytes(32);
   const config = { joinTimeoutMs: 500 };
@@ -81,7 +81,7 @@ test('with a key the group is sealed: who has another key finds nobody', async (
   expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann', 'bob']);
 });
 
-test('members of another group are unknown peers, and nobody is disturbed', async () => {
+test('a node with another group name is refused', async () => {
   const ann = await open({ roles: [gms({ group: 'red' })], name: 'ann' });
   const bob = await createHost({
     bind: '127.0.0.1:0',
@@ -91,4 +91,30 @@ test('members of another group are unknown peers, and nobody is disturbed', asyn
   });
   await expect(bob.start()).rejects.toMatchObject({ code: 'GMS_JOIN_REFUSED' });
   expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann']);
+});
+
+test('an operator forgets dead members, and releases the last one only by declaring them dead', async () => {
+  const ann = await open({ roles: [gms(), httpApi()], name: 'ann' });
+  const bob = await open({ roles: [gms()], name: 'bob', join: [baseOf(ann)] });
+  const eve = await open({ roles: [gms()], name: 'eve', join: [baseOf(ann)] });
+  const group = ann.service(gms);
+  const forget = async (input: object): Promise<unknown> => {
+    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(input) };
+    return (await fetch(`${ann.status().http}/v1/node/forget`, request)).json();
+  };
+  expect(JSON.stringify(await forget({ name: 'bob', declareDead: true }))).toContain('NODE_STILL_RUNS');
+
+  await eve.stop({ leave: false });
+  await expect.poll(() => group?.view?.members.length, { timeout: 10_000 }).toBe(2);
+  expect(await forget({ name: 'eve' })).toMatchObject({ removed: ['gms'], left: [] });
+  expect(JSON.stringify(await forget({ name: 'eve' }))).toContain('NODE_UNKNOWN');
+
+  await bob.stop({ leave: false });
+  const command = 'grp node forget bob --declare-dead';
+  await expect.poll(() => JSON.stringify(ann.status()), { timeout: 10_000 }).toContain(command);
+  expect(await forget({ name: 'bob' })).toMatchObject({ left: [{ reason: expect.stringContaining(command) }] });
+  expect(group?.status).toBe('blocked');
+
+  expect(await forget({ name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
+  expect(await converse([ann])).toEqual([['from ann']]);
 });

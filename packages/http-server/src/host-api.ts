@@ -62,11 +62,13 @@ export const hostApi = {
     answer: async (node: NodeHandle, input) => (await node.departure()).retire(input),
   }),
   forget: post('/v1/node/forget', {
-    summary: 'Remove a dead node from every list and Raft group',
-    logs: ['name'],
+    summary: 'Remove a dead node from every list and group',
+    logs: ['name', 'declareDead'],
     args: { name: text('name of the node', 256) },
+    flags: { declareDead: toggle('let a blocked multicast group continue without it; split brain if it still runs') },
     waitMs: 30_000,
-    answer: async (node: NodeHandle, input) => (await node.departure()).forget(input.name),
+    answer: async (node: NodeHandle, input) =>
+      (await node.departure()).forget(input.name, { isDeclaredDead: input.declareDead }),
   }),
   leave: post('/v1/swim/leave', {
     summary: 'Let a node leave the cluster and stop',

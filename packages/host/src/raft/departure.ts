@@ -108,11 +108,11 @@ export class Departure {
    * Removes a node that does not run from all groups of the cluster, and from the lists of all members.
    * @throws GrpError NODE_UNKNOWN, NODE_STILL_RUNS
    */
-  async forget(name: string) {
+  async forget(name: string, { isDeclaredDead = false }: { readonly isDeclaredDead?: boolean | undefined } = {}) {
     const parts = this.#parts;
     const survey = await surveyGroups(parts);
     if (isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
-    const outcomes = await forgetEverywhere(parts, survey, name);
+    const outcomes = await forgetEverywhere(parts, survey, name, { isDeclaredDead });
     const removed = outcomes.flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
     const left = outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
     // A role may know a node that all groups and members have dropped long ago.

@@ -18,8 +18,9 @@ export interface ForgettingParts extends SurveyParts {
 /** The other node asks all nodes, changes the servers of its group, and then the state of its role. */
 const responseTimeoutMs = 20_000;
 
-/** Whether the membership or a group has signs of life of this node. */
-export function isRunning({ name, membership }: SurveyParts, survey: Survey, node: string): boolean {
+/** Whether the membership, a group or a role has signs of life of this node. */
+export function isRunning({ name, membership, roles }: SurveyParts, survey: Survey, node: string): boolean {
+  if ([...roles.values()].some((role) => role.hearsPeer?.(node) === true)) return true;
   const heard = groupsOf(survey).flatMap(({ reports }) => reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs));
   const living = membership === undefined ? [] : livingMembers(membership).map((member) => member.name);
   return [name, ...heard.map((report) => report.node), ...living].includes(node);
@@ -30,14 +31,20 @@ export async function forgetEverywhere(
   parts: ForgettingParts,
   survey: Survey,
   node: string,
+  how: { readonly isDeclaredDead: boolean },
 ): Promise<readonly (Forgetting & { readonly group: string })[]> {
   const tried = groupsOf(survey).map(async (group) => {
     const outcome = await (survey.own.includes(group) ? forgetHere : forgetElsewhere)(parts, group, node);
     return { group: group.name, ...outcome };
   });
+  const ofRoles = [...parts.roles].map(async ([group, role]) => {
+    const outcome = await role.forgetPeer?.(node, how);
+    return { group, isRemoved: false, ...outcome };
+  });
+  const outcomes = await Promise.all([...tried, ...ofRoles]);
   const unseen = survey.others === undefined ? unseenRoles(parts.membership, node) : [];
   const obstacle = 'this node lacks these roles; run the command on a node that has them';
-  return [...(await Promise.all(tried)), ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
+  return [...outcomes, ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
 }
 
 /** For a group of this node: removes the node's servers, and then what the role stores about it. */

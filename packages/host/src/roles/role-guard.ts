@@ -107,6 +107,8 @@ const guards: Readonly<Record<Hook, 'called' | 'added' | 'notified' | 'ending' |
   diskOf: 'called',
   retire: 'called',
   forget: 'called',
+  hearsPeer: 'called',
+  forgetPeer: 'called',
 };
 
 /** The same role as a plain object, with these guards. @throws GrpError NODE_ROLE_INVALID */

@@ -111,6 +111,10 @@ export interface RunningRole<Service = unknown> {
   retire?(name: string, how: { readonly isCancelled: boolean }): Promise<RetireProgress>;
   /** Removes a dead node from the replicated state. It is called on one node, when the role's group no longer has it. */
   forget?(name: string): Promise<Forgetting>;
+  /** Whether it has signs of life of this node. Such a node cannot be forgotten. */
+  hearsPeer?(name: string): boolean;
+  /** Removes a dead node from its `peers`. It may lower a quorum only if the operator has declared the node dead. */
+  forgetPeer?(name: string, how: { readonly isDeclaredDead: boolean }): Promise<Forgetting>;
 }
 
 /** Whether an open role can work. */

@@ -181,14 +181,19 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
 const NodeForget = command(GrpCommand, {
   summary: nodeApi.forget.summary,
   description: `For a host that will not return. No data is deleted, and a node with this name and an empty directory can join later.
-Exit code 6: the node still runs. Exit code 7: a Raft group may still have it; the output says why.`,
+A multicast group without a majority continues only with --declare-dead, at a node with the role gms. Be sure that the node has ended: if it continues behind a partition, you get two groups (split brain).
+Exit code 6: the node still runs. Exit code 7: a group may still have it; the output says why.`,
   examples: {
     'A host that is lost': 'grp node forget server3',
+    'Release a blocked multicast group': 'grp node forget server2 --declare-dead',
     'For a script': 'grp node forget n3 --json',
   },
   args: { name: argument('name of the node') },
+  flags: { 'declare-dead': toggle('let a blocked multicast group continue without it; split brain if it still runs') },
   async run({ args, flags }) {
-    const response = await this.request(nodeApi.forget, { name: args.name }, flags);
+    // Nodes up to 0.6.0 refuse this parameter.
+    const input = { name: args.name, ...(flags['declare-dead'] && { declareDead: true }) };
+    const response = await this.request(nodeApi.forget, input, flags);
     const { name, removed, left } = response;
     if (left.length > 0) process.exitCode = exitCodes['no-quorum'];
     const lines = [
