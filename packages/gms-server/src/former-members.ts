@@ -11,17 +11,8 @@ const goneMax = 64;
 const viewTimeoutMs = 5_000;
 const pollMs = 50;
 
-const splitBrain = 'if it continues behind a partition, that causes a split brain';
-
-/** How an operator releases a group without a majority. Undefined: it has one. */
-export function releaseAdvice(group: LocalGroup): string | undefined {
-  const { isMinority, lostMembers } = machineOf(group);
-  const [lost] = lostMembers;
-  return isMinority && lost !== undefined ? adviceFor(lost.name) : undefined;
-}
-
 function adviceFor(name: string): string {
-  return `only if ${name} has ended permanently (${splitBrain}), run: grp node forget ${name} --declare-dead`;
+  return `If ${name} has ended permanently, run "grp node forget ${name} --declare-dead"; if it is only cut off, that risks a split brain`;
 }
 
 export class FormerMembers {
@@ -40,6 +31,7 @@ export class FormerMembers {
     this.#ports = ports;
     this.#group = group;
     this.remembered = remembered;
+    machineOf(group).adviseDownWith(adviceFor);
     this.close = group.on('view', (change) => this.#onView(change));
   }
 
@@ -78,9 +70,9 @@ export class FormerMembers {
   }
 
   #obstacle(name: string, isDeclaredDead: boolean): string {
-    const next = releaseAdvice(this.#group);
-    if (next === undefined) return 'the multicast group is still changing its members; try again';
-    return `the multicast group is blocked, because it has no majority; ${isDeclaredDead ? next : adviceFor(name)}`;
+    if (!machineOf(this.#group).isMinority) return 'the multicast group is still changing its members; try again';
+    if (isDeclaredDead) return `the multicast group is still blocked: ${this.#group.trouble}`;
+    return `the multicast group is blocked, because it has no majority. ${adviceFor(name)}`;
   }
 
   /** False: the node was not known. */

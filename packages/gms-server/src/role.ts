@@ -18,7 +18,7 @@ import { encrypted, inQuery, loadPeers, openPeersFile, type Peer, type PeersFile
 import { createLinks, sealTransport } from '@grp/link';
 import { swim } from '@grp/swim-server';
 import { gmsServerConfig } from './config.ts';
-import { FormerMembers, releaseAdvice } from './former-members.ts';
+import { FormerMembers } from './former-members.ts';
 import { GroupJoiner, groupSeeds } from './joiner.ts';
 import type { GmsRoleOptions } from './options.ts';
 import { noteGroupEvent, skipGroupLog, tapLinks } from './record.ts';
@@ -88,8 +88,6 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       if (lacksGroup()) return { code: 'group', reason: `${reason}; ${joinOnlyAdvice}` };
       if (expect > 1 && !joiner.isJoined && remembered.members.length > 0)
         return { code: 'group', reason: `${reason}; ${expectAdvice}` };
-      const advice = releaseAdvice(group);
-      if (advice !== undefined) return { code: 'group', reason: `${reason}; ${advice}` };
       return { code: status === 'joined' ? 'lagging' : 'group', reason };
     },
     joined: () => member.hasHeardOthers(),

@@ -113,7 +113,7 @@ test('an operator forgets dead members, and releases the last one only by declar
   const command = 'grp node forget bob --declare-dead';
   await expect.poll(() => JSON.stringify(ann.status()), { timeout: 10_000 }).toContain(command);
   expect(await forget({ name: 'bob' })).toMatchObject({ left: [{ reason: expect.stringContaining(command) }] });
-  expect(group?.status).toBe('blocked');
+  await expect(group?.multicast(Uint8Array.of(1))).rejects.toMatchObject({ hint: expect.stringContaining(command) });
 
   expect(await forget({ name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
   expect(await converse([ann])).toEqual([['from ann']]);

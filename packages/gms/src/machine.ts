@@ -258,10 +258,9 @@ export class GroupMachine implements Machine<Input, Effect> {
     return [...meeting.met.values()].filter(({ id }) => table?.rankOf(id) === undefined);
   }
 
-  /** The members of the view that do not respond, and still count for its majority. */
-  get lostMembers(): GroupMember[] {
-    const group = this.#group;
-    return countedMembers(group).filter(({ id }) => isOut(group, id) && !group.membership.downed.has(id));
+  /** Replaces the advice to call `down` in all hints. */
+  adviseDownWith(advise: (name: string) => string): void {
+    this.#group.adviseDown = advise;
   }
 
   /** Whether this member of the view responds. */

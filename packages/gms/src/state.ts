@@ -102,6 +102,8 @@ export class GroupState {
   readonly sentSinceHeard = new Map<Address, number>();
   /** When a repeated response was last given, by its subject. */
   readonly respondedAt = new Map<string, Millis>();
+  /** Says how to declare this member dead, if the reader cannot call `down`. */
+  adviseDown: ((name: string) => string) | undefined;
   /** How many messages were dropped, by reason. */
   readonly drops: Record<string, number> = {};
 

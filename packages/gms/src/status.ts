@@ -74,11 +74,17 @@ export function lagOf(group: GroupState, now: Millis): string | undefined {
     : `it waits for ${leader} to confirm messages`;
 }
 
-const downAdvice = 'If they have ended permanently, a program can pass their names or ids to group.down()';
+function downAdvice(group: GroupState): string {
+  const { table, membership, adviseDown } = group;
+  const lost = table?.view.members.find(({ id }) => isOut(group, id) && !membership.downed.has(id));
+  if (adviseDown !== undefined && lost !== undefined) return adviseDown(lost.name);
+  return 'If they have ended permanently, a program can pass their names or ids to group.down()';
+}
 
 function lostMajority(group: GroupState): string {
   const problem = `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
-  return group.options.hasUniqueNames && mayRecover(group) ? problem : `${problem}. ${downAdvice}`;
+  const isEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
+  return isEnough ? problem : `${problem}. ${downAdvice(group)}`;
 }
 
 function lostMembers(group: GroupState): string {
@@ -99,7 +105,7 @@ function remedyOf(group: GroupState): string {
 }
 
 export function minorityAdvice(group: GroupState): string {
-  return `${lostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice}.`;
+  return `${lostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice(group)}.`;
 }
 
 function listed(names: readonly string[]): string {
@@ -155,7 +161,10 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   const others = members.filter((_, rank) => rank !== table.selfRank);
   const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
   if (flush.isMinority)
-    return { waitsFor: `a majority: ${lostMembers(group)}`, hint: `To continue, ${remedyOf(group)}. ${downAdvice}.` };
+    return {
+      waitsFor: `a majority: ${lostMembers(group)}`,
+      hint: `To continue, ${remedyOf(group)}. ${downAdvice(group)}.`,
+    };
   if (!group.isSettled) {
     const hint = 'Check that restore returns, and look for errors of capture in the other members.';
     return { waitsFor: `the state from ${names(others.filter(({ id }) => id === intake.donor))}`, hint };

@@ -1,5 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { Service } from './support/service.ts';
+import { crashNoticed, wholeRing } from './support/small.ts';
 
 const tea = Uint8Array.of(1);
 
@@ -82,4 +83,21 @@ test.each([130, 145, 300])('a node joins at a one-way delay of %i ms', async (de
   service.world.network.set({ delay });
   await service.form(['a', 'b'], { timeoutMs: 6_000 });
   expect(service.world.node('b').status).toBe('joined');
+});
+
+test('a proposer adopts no view that a leaver has accepted without the messages before it', () => {
+  const ring = wholeRing(3);
+  ring.loses = (_, { kind }) => kind === 'ordered';
+  ring.post('n1');
+  const [, successor, leaver] = ring.peer('n1').machine.view?.members.map(({ name }) => name) as [
+    string,
+    string,
+    string,
+  ];
+  ring.send(leaver, { type: 'leave' });
+  ring.runFor(500);
+
+  crashNoticed(ring, 'n1');
+  ring.runFor(1_000);
+  expect(ring.peer(successor).machine.status).toBe('blocked');
 });
