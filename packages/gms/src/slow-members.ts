@@ -54,6 +54,7 @@ interface Doubt {
 
 interface Trial {
   round: number;
+  repeatCount: number;
   /** By rank: the bytes of this round that a follower has not returned yet. */
   readonly owed: Map<number, number>;
   /** The ranks of the followers that have the state. */
@@ -72,6 +73,9 @@ const responseMs = 250;
  * needs eight times the leader's rate, because this member may get only a small share of that line.
  */
 const roundSeconds = [1 / 8, 1 / 2, 1, 2];
+/** A line that has passed two rounds is faster than the leader's, so a late round has probably lost a packet. It is repeated. */
+const firstRepeatedRound = 2;
+const repeatsMax = 4;
 /** A line that loses packets can seem slower than it is, so a trial assumes at least this rate. */
 const bytesPerSecondMin = 65_536;
 /** A faster leader is busy, not slow. */
@@ -208,7 +212,7 @@ function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt): void {
   speed.trials = { count: isAfterCalm ? 1 : count + 1, lastAt: now };
 
   const followers = [...table.view.members.keys()].filter((rank) => rank !== 0 && rank !== table.selfRank);
-  doubt.trial = { round: 0, owed: new Map(followers.map((rank) => [rank, 0])), holders: new Set() };
+  doubt.trial = { round: 0, repeatCount: 0, owed: new Map(followers.map((rank) => [rank, 0])), holders: new Set() };
   sendRound(group, table, doubt, doubt.trial);
 }
 
@@ -243,12 +247,15 @@ export function endRound(group: GroupState): void {
   const { doubt } = speed;
   if (table === undefined || doubt?.trial === undefined || group.blockedAt !== undefined) return;
   const { trial } = doubt;
-  for (const [rank, bytes] of trial.owed) if (bytes > 0) trial.owed.delete(rank);
-
-  if (!canReplaceLeader(group, table, trial)) {
-    speed.doubt = undefined;
+  const fast = [...trial.owed].filter(([, bytes]) => bytes <= 0).map(([rank]) => rank);
+  if (!canReplaceLeader(group, table, fast, trial.holders)) {
+    trial.repeatCount++;
+    if (trial.round >= firstRepeatedRound && trial.repeatCount <= repeatsMax) sendRound(group, table, doubt, trial);
+    else speed.doubt = undefined;
     return;
   }
+
+  for (const rank of trial.owed.keys()) if (!fast.includes(rank)) trial.owed.delete(rank);
   trial.round++;
   if (trial.round < roundSeconds.length) return sendRound(group, table, doubt, trial);
 
@@ -258,9 +265,14 @@ export function endRound(group: GroupState): void {
   propose(group, `${name} is slow`);
 }
 
-/** Whether this member and the followers that have returned all rounds could continue by themselves. */
-function canReplaceLeader(group: GroupState, table: ViewTable, { owed, holders }: Trial): boolean {
-  const fast = [table.selfRank, ...owed.keys()];
+/** Whether this member and these followers could continue by themselves. */
+function canReplaceLeader(
+  group: GroupState,
+  table: ViewTable,
+  followers: readonly number[],
+  holders: ReadonlySet<number>,
+): boolean {
+  const fast = [table.selfRank, ...followers];
   if (fast.length * 2 <= table.size) return false;
   if (!fast.includes(1)) return false; // the next leader
   return hasState(group) || fast.some((rank) => holders.has(rank)) || table.proposal.isLeaderStateless === true;
