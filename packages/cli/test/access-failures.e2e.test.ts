@@ -82,6 +82,14 @@ const failures: Readonly<Record<string, Failure>> = {
       start('back');
     },
   },
+  'is silent only on the port of Raft, so that the front node keeps outdated rights': {
+    async begin(withdraw) {
+      await block([at('back', 'raft'), at('front', 'raft')]);
+      await withdraw();
+      await expect.poll(() => operate('front', 'GET /v1/raft/status?group=dfs-meta')).toMatchObject({ leader: null });
+    },
+    end: () => sleep(2_000).then(() => block([])),
+  },
   'is late, and the front node restarts with outdated rights': {
     async begin(withdraw) {
       await kill('front');
@@ -113,6 +121,10 @@ function start(name: Name): void {
   const files = ['--data-dir', name, '--key-file', 'key', '--token-file', 'tokens'];
   const flags = ['--name', name, '--bind', at(name, 'swim'), '--dfs-replicas', '1', '--timeout', '0'];
   running.set(name, startGrp(['node', 'start', ...own[name], ...files, ...flags], {}, folder));
+}
+
+async function block(addresses: readonly string[]): Promise<void> {
+  for (const name of running.keys()) await operate(name, 'POST /v1/node/faults', { block: addresses });
 }
 
 async function kill(name: Name): Promise<void> {
