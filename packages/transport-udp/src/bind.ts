@@ -1,6 +1,7 @@
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { networkError, systemCode } from './errors.ts';
 import type { Endpoint, Family } from './endpoints.ts';
 
@@ -58,14 +59,44 @@ const ownPort: Binders = { udp: bindUdp, tcp: listenTcp };
 export const sharedPort: Binders = {
   tcp: listenTcp,
   async udp(endpoint) {
-    const claim = await bindUdp(endpoint);
-    const { port } = claim.address();
-    const closed = once(claim, 'close');
-    claim.close();
-    await closed;
-    return bindUdp({ ...endpoint, port }, { isShared: true });
+    // With port 0, only the claim tells which port to lock.
+    const chosen = endpoint.port === 0 ? await bindUdp(endpoint) : undefined;
+    const port = chosen?.address().port ?? endpoint.port;
+    const lock = await lockPort(port);
+    try {
+      const claim = chosen ?? (await bindUdp(endpoint));
+      claim.close(); // frees the port at once, so nothing in this process comes between
+      return await bindUdp({ ...endpoint, port }, { isShared: true });
+    } finally {
+      lock?.close();
+    }
   },
 };
+
+const lockRetryMs = 5;
+const lockAttemptsMax = 200;
+/** Versions of Node.js differ in whether they fill the name of a socket with zeros up to this length. */
+const lockNameBytes = 108;
+
+/**
+ * Keeps other processes of grp from checking a port between this one's check and its shared bind. The lock is an abstract
+ * socket of Linux, which ends with its process. Undefined: a sandbox forbids that, or its holder hangs.
+ */
+async function lockPort(port: number): Promise<Server | undefined> {
+  if ('deno' in process.versions) return undefined; // it would need a permission for files
+  const path = `\0grp-udp-${port}`.padEnd(lockNameBytes, '\0');
+  for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
+    const lock = createServer((socket) => socket.destroy());
+    try {
+      await once(lock.listen({ path, exclusive: true }), 'listening');
+      return lock;
+    } catch (cause) {
+      if (systemCode(cause) !== 'EADDRINUSE') return undefined;
+    }
+    await sleep(lockRetryMs);
+  }
+  return undefined;
+}
 
 async function bindUdp(
   { host, port, family }: Endpoint,
