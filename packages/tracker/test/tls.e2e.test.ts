@@ -6,30 +6,35 @@ import { tlsStreams } from '../src/nodejs/index.ts';
 
 const cert = await readFile(new URL('fixtures/cert.pem', import.meta.url), 'utf8');
 const key = await readFile(new URL('fixtures/key.pem', import.meta.url), 'utf8');
+const renewed = {
+  cert: await readFile(new URL('fixtures/renewed-cert.pem', import.meta.url), 'utf8'),
+  key: await readFile(new URL('fixtures/renewed-key.pem', import.meta.url), 'utf8'),
+};
 
-streamsConformance({
-  name: 'TLS',
-  test,
-  supports: { views: true, guards: true, blackhole: 'the plain streams below are judged with one' },
-  open: async () => {
-    const one = await openNetwork({ bind: '127.0.0.1:0' });
-    const other = await openNetwork({ bind: '127.0.0.1:0' });
-    const tls = { server: { cert, key }, client: { ca: cert } };
-    const a = tlsStreams({ ...tls, streams: one.streams });
-    const b = tlsStreams({ ...tls, streams: other.streams });
-    const close = async (): Promise<void> => {
-      await Promise.all([a.close(), b.close()]);
-      await Promise.all([one.close(), other.close()]);
-    };
-    return { a, b, close };
-  },
-});
+const kinds = {
+  TLS: { server: { cert, key }, client: { ca: cert } },
+  mTLS: { server: { cert, key, clientCa: cert }, client: { ca: cert, cert, key } },
+};
+
+for (const [name, tls] of Object.entries(kinds))
+  streamsConformance({
+    name,
+    test,
+    supports: { views: true, guards: true, blackhole: 'the plain streams below are judged with one' },
+    open: async () => {
+      const one = await openNetwork({ bind: '127.0.0.1:0' });
+      const other = await openNetwork({ bind: '127.0.0.1:0' });
+      const a = tlsStreams({ ...tls, streams: one.streams });
+      const b = tlsStreams({ ...tls, streams: other.streams });
+      const close = async (): Promise<void> => {
+        await Promise.all([a.close(), b.close()]);
+        await Promise.all([one.close(), other.close()]);
+      };
+      return { a, b, close };
+    },
+  });
 
 test('a renewed certificate is shown from the next connection on, and open streams stay', async () => {
-  const renewed = {
-    cert: await readFile(new URL('fixtures/renewed-cert.pem', import.meta.url), 'utf8'),
-    key: await readFile(new URL('fixtures/renewed-key.pem', import.meta.url), 'utf8'),
-  };
   const home = await openNetwork({ bind: '127.0.0.1:0' });
   const away = await openNetwork({ bind: '127.0.0.1:0' });
   onTestFinished(async () => void (await Promise.all([home.close(), away.close()])));
@@ -47,10 +52,34 @@ test('a renewed certificate is shown from the next connection on, and open strea
   const before = dial(cert);
   expect(await before.outcome).toBe('open');
   server.renew(renewed);
-  expect(await dial(cert).outcome).not.toBe('open');
+  expect(await dial(cert).outcome).toBe('refused');
   expect(await dial(renewed.cert).outcome).toBe('open');
   before.stream.write(Uint8Array.of(7));
   await expect.poll(() => received).toEqual([7]);
   expect(() => server.renew({ cert: 'no certificate', key })).toThrow(/PEM/);
   expect(await dial(renewed.cert).outcome).toBe('open');
+});
+
+test('only clients with a certificate of `clientCa` are accepted, also after a renewal without it', async () => {
+  await using home = await openNetwork({ bind: '127.0.0.1:0' });
+  await using away = await openNetwork({ bind: '127.0.0.1:0' });
+  // A refused client must lose its connection without the help of the timeout.
+  const server = tlsStreams({ streams: home.streams, server: kinds.mTLS.server, handshakeTimeoutMs: 600_000 });
+  const received: number[] = [];
+  server.onAccept((stream) => ({ onData: (bytes) => void received.push(...bytes), onEnd: () => stream.end() }));
+  const upload = (identity: object, byte: number): Promise<string> =>
+    new Promise((onClose) => {
+      const stream = tlsStreams({ streams: away.streams, client: { ca: cert, ...identity } }).dial(home.self, {
+        onClose,
+      });
+      stream.write(Uint8Array.of(byte));
+      stream.end();
+    });
+  const clients = [{}, { cert, key }, renewed];
+  const refused = expect.stringMatching(/refused|reset/);
+
+  expect(await Promise.all(clients.map(upload))).toEqual([refused, 'ended', refused]);
+  server.renew({ cert, key });
+  expect(await Promise.all(clients.map(upload))).toEqual([refused, 'ended', refused]);
+  expect(received).toEqual([1, 1]);
 });

@@ -1,6 +1,6 @@
 // For other packages of grp. These names can change in any release.
 export { isLoopback } from '@grp/core/edge';
-export { allowList, isWildcard } from './endpoints.ts';
+export { allowList, Endpoints, isWildcard } from './endpoints.ts';
 export {
   chooseHostAddress,
   hostAddresses,
@@ -21,6 +21,8 @@ export {
   guardedHandlers,
   keyringOf,
   keysCheck,
-  writtenBytes,
 } from './edge.ts';
-export { runtimeWithoutTls } from './sealed/tls.ts';
+export { networkError } from './errors.ts';
+export type { SessionEvents } from './sealed/session.ts';
+export { SealedStream, type SealingPort } from './sealed/stream.ts';
+export { runtimeWithoutTls, TlsSession } from './sealed/tls.ts';

@@ -35,7 +35,15 @@ export interface OpenStreams extends Environment {
 /** Judges an implementation of the `Streams` port. */
 export function streamsConformance(options: SuiteOptions<StreamsFeature | StreamsExtra, OpenStreams>): void {
   const supports = { views: 'optional', guards: 'optional', ...options.supports };
-  const cases = { ...openingCases, ...earlyCases, ...bytesCases, ...endingCases, ...cutCases, ...closingCases };
+  const cases = {
+    ...openingCases,
+    ...earlyCases,
+    ...bytesCases,
+    ...endingCases,
+    ...halfCloseCases,
+    ...cutCases,
+    ...closingCases,
+  };
   runSuite({ ...options, supports }, cases, { ...optionalCases, ...extraCases });
 }
 
@@ -342,6 +350,54 @@ const endingCases: Cases<OpenStreams> = {
     checkEqual(acceptor.data.length, 1, 'no bytes after the abort');
   },
 };
+
+/** When the reader ends its own side. `paused`: at once, and it reads only after the writer has had time to finish. */
+const moments = ['at once', 'in onData', 'in onEnd', 'paused'] as const;
+
+/** One side writes at once and ends. The other one only reads. */
+function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], size: number) {
+  return async (opened: OpenStreams): Promise<void> => {
+    const sent = pattern(size, 1);
+    const writer = new Side();
+    const reader: Side = new Side({
+      onData: () => (moment === 'in onData' ? reader.stream?.end() : undefined),
+      onEnd: () => reader.stream?.end(),
+    });
+    const begin = (side: Side): void => {
+      // Several writes, so that an encrypted stream has several records.
+      if (side === writer)
+        for (let at = 0; at < size; at += size / 4) side.stream?.write(sent.slice(at, at + size / 4));
+      if (side === reader && moment === 'paused') side.stream?.pause();
+      if (side === writer || moment === 'at once' || moment === 'paused') side.stream?.end();
+    };
+    const [dialler, acceptor] = reading === 'dialler' ? [reader, writer] : [writer, reader];
+    opened.b.onAccept((stream) => {
+      acceptor.stream = stream;
+      begin(acceptor);
+      return acceptor.handlers;
+    });
+    begin(dial(opened.a, opened.b.self, dialler));
+
+    if (moment === 'paused') {
+      await until(opened, () => writer.ended === 1, 'the writer hears the end of a paused reader');
+      await pass(opened, 100);
+      reader.stream?.resume();
+    }
+    const ends = [await closing(opened, reader, 20_000), await closing(opened, writer)];
+    checkBytes(reader.bytes, sent, 'all bytes arrive');
+    checkEqual([...ends, reader.ended, writer.ended], ['ended', 'ended', 1, 1], 'both sides end in order');
+  };
+}
+
+const halfCloseCases: Cases<OpenStreams> = Object.fromEntries(
+  (['dialler', 'acceptor'] as const).flatMap((reading) => [
+    [`half-closes: the ${reading} reads an empty stream`, halfCloseCase(reading, 'at once', 0)],
+    ...moments.map((moment) => [
+      `half-closes: the ${reading} ends ${moment}, and still reads everything`,
+      halfCloseCase(reading, moment, moment === 'paused' ? 2_000_000 : 400),
+    ]),
+  ]),
+);
 
 async function finish(opened: OpenStreams, streams: Streams): Promise<void> {
   let closed = 0;

@@ -1,4 +1,11 @@
-import { connect, TLSSocket, createSecureContext, type SecureContext } from 'node:tls';
+import {
+  connect,
+  TLSSocket,
+  createSecureContext,
+  createServer,
+  type SecureContext,
+  type SecureContextOptions,
+} from 'node:tls';
 import { isIP } from 'node:net';
 import {
   defined,
@@ -10,7 +17,6 @@ import {
   type Cancel,
   type Clock,
   type Logger,
-  type StreamEnd,
   type StreamHandlers,
   type Streams,
 } from '@grp/core';
@@ -25,8 +31,15 @@ import {
   type Check,
   type OptionChecks,
 } from '@grp/core/edge';
-import { acceptedBy, checkDial, guardedHandlers, writtenBytes } from '@grp/transport-udp/internal';
-import { Duplex } from 'node:stream';
+import {
+  acceptedBy,
+  checkDial,
+  guardedHandlers,
+  SealedStream,
+  TlsSession,
+  type SealingPort,
+  type SessionEvents,
+} from '@grp/transport-udp/internal';
 import { commonChecks } from '../checks.ts';
 
 /** The certificate of a server, and the certificates that it requires. */
@@ -75,7 +88,7 @@ export interface TlsStreamsOptions {
 /** Streams with TLS whose certificate can be replaced. */
 export interface RenewableStreams extends Streams {
   /**
-   * Uses this certificate from the next handshake on. Open streams continue.
+   * Uses this certificate from the next handshake on. Open streams continue. Without `clientCa`, the last one stays.
    * @throws Error when the certificate or the key cannot be read, or no server certificate was given before
    */
   renew(server: TlsServerOptions): void;
@@ -84,6 +97,8 @@ export interface RenewableStreams extends Streams {
 const dialTimeoutMsDefault = 10_000;
 const handshakeTimeoutMsDefault = 5_000;
 const handshakesMaxDefault = 256;
+/** OpenSSL limits the length of a certificate chain. */
+const limits = { handshakeBytesMax: Infinity, unsentBytesMax: 16_777_216 };
 
 // Node.js also takes PEM as bytes, and in lists.
 const pem = secret(is.either(is.string, is.bytes, is.listOf(is.anything)));
@@ -125,14 +140,23 @@ export function tlsStreams(options: TlsStreamsOptions): RenewableStreams {
   return new TlsStreams({ ...checked, client: { ...checked.client } });
 }
 
+type Accept = (stream: ByteStream) => StreamHandlers | undefined;
+
+/** The certificate of a server, and the authorities of its clients in `options.ca`. */
+interface Identity {
+  readonly options: SecureContextOptions;
+  readonly context: SecureContext;
+}
+
 class TlsStreams implements RenewableStreams {
   readonly self: Address;
   readonly #options: TlsStreamsOptions;
   readonly #clock: Clock;
   readonly #logger: Logger;
-  #context: SecureContext | undefined;
-  readonly #open = new Set<TlsStream>();
-  #handshakes = 0;
+  #identity: Identity | undefined;
+  readonly #open = new Set<SealedStream>();
+  /** Incoming streams in their handshake. */
+  readonly #unproven = new Set<SealedStream>();
   #isClosed = false;
 
   constructor(options: TlsStreamsOptions) {
@@ -141,54 +165,34 @@ class TlsStreams implements RenewableStreams {
     this.#options = options;
     this.#clock = clock;
     this.#logger = guardedLogger(logger);
-    if (server !== undefined) this.#context = contextOf(server);
+    if (server !== undefined) this.#identity = identityOf(server, server.clientCa);
   }
 
   renew(server: TlsServerOptions): void {
     checkValue('streams.renew', 'server', server, tlsServerCheck);
-    invariant(this.#context !== undefined, 'a server has a certificate from the beginning');
-    this.#context = contextOf(server);
+    invariant(this.#identity !== undefined, 'a server has a certificate from the beginning');
+    this.#identity = identityOf(server, server.clientCa ?? this.#identity.options.ca);
   }
 
   dial(to: Address, handlers: StreamHandlers, options?: { timeoutMs?: number }): ByteStream {
     checkDial(to, handlers, options);
     const timeoutMs = options?.timeoutMs ?? dialTimeoutMsDefault;
-    const { client: { ca, servername, fingerprint256, cert, key } = {} } = this.#options;
-    const below = new StreamDuplex();
-    below.attach(this.#options.streams.dial(to, below.handlers, { timeoutMs }));
-    const host = servername ?? tryParseAddress(to)?.host ?? '';
-    const socket = connect({
-      socket: below,
-      host,
-      minVersion: 'TLSv1.3',
-      rejectUnauthorized: fingerprint256 === undefined,
-      ...(isIP(host) === 0 && { servername: host }),
-      ...defined({ ca, cert, key }),
+    const { streams, client: { ca, cert, key } = {} } = this.#options;
+    // An unreadable key throws here, before there is a connection.
+    const context = createSecureContext({ minVersion: 'TLSv1.3', ...defined({ ca, cert, key }) });
+    const stream = this.#newStream(to);
+    stream.attach(guardedHandlers(warn, handlers, stream));
+    stream.dial({
+      timeoutMs,
+      connect: (below) => streams.dial(to, below, { timeoutMs }),
+      start: (connection, events) => this.#startClient(stream, connection, events, context),
     });
-    const stream = this.#track(new TlsStream(to, socket, below), below);
-    const cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () => stream.fail('timeout'));
-    below.once('close', cancelTimer);
-    socket.on('error', (cause: NodeJS.ErrnoException) => {
-      if (below.ending !== undefined) return; // the stream below has ended, which is the reason
-      this.#logger.log('warn', 'tls.refused', { peer: to, code: cause.code ?? cause.message });
-      stream.fail('refused');
-    });
-    socket.once('secureConnect', () => {
-      cancelTimer();
-      if (fingerprint256 !== undefined && socket.getPeerCertificate().fingerprint256 !== fingerprint256.toUpperCase()) {
-        this.#logger.log('warn', 'tls.other-certificate', { peer: to });
-        stream.fail('refused');
-        return;
-      }
-      stream.opened();
-    });
-    stream.attach(handlers);
     return stream;
   }
 
-  onAccept(accept: (stream: ByteStream) => StreamHandlers | undefined): Cancel {
+  onAccept(accept: Accept): Cancel {
     checkValue('onAccept', 'the listener', accept, is.function);
-    return this.#options.streams.onAccept((stream) => this.#accept(stream, accept));
+    return this.#options.streams.onAccept((connection) => this.#accept(connection, accept));
   }
 
   async close(): Promise<void> {
@@ -197,212 +201,103 @@ class TlsStreams implements RenewableStreams {
     for (const stream of this.#open) stream.abort();
   }
 
-  #accept(raw: ByteStream, accept: (stream: ByteStream) => StreamHandlers | undefined): StreamHandlers | undefined {
-    const {
-      server,
-      handshakesMax = handshakesMaxDefault,
-      handshakeTimeoutMs = handshakeTimeoutMsDefault,
-    } = this.#options;
-    if (server === undefined || this.#context === undefined || this.#handshakes >= handshakesMax) return undefined;
-    const below = new StreamDuplex();
-    below.attach(raw);
-    const asksClient = server.clientCa !== undefined;
-    const clients = { requestCert: asksClient, rejectUnauthorized: asksClient };
-    const socket = new TLSSocket(below, { isServer: true, secureContext: this.#context, ...clients });
-    const stream = this.#track(new TlsStream(raw.peer, socket, below), below);
-    this.#handshakes++;
-    let isInHandshake = true;
-    const endHandshake = (): void => {
-      if (isInHandshake) this.#handshakes--;
-      isInHandshake = false;
-      cancelTimer();
+  #newStream(peer: Address, accept?: Accept): SealedStream {
+    const port: SealingPort = {
+      clock: this.#clock,
+      proven: (stream) => {
+        this.#unproven.delete(stream);
+        const handlers = this.#isClosed ? undefined : acceptedBy(warn, () => accept?.(stream));
+        if (handlers === undefined) stream.abort();
+        else stream.attach(guardedHandlers(warn, handlers, stream));
+      },
+      closed: (stream) => {
+        this.#unproven.delete(stream);
+        this.#open.delete(stream);
+      },
     };
-    const cancelTimer = this.#clock.wakeAt(this.#clock.now() + handshakeTimeoutMs, () => stream.fail('timeout'));
-    below.once('close', endHandshake);
-    socket.on('error', (cause: NodeJS.ErrnoException) => {
-      this.#logger.log('debug', 'tls.handshake', { peer: raw.peer, code: cause.code ?? cause.message });
-      stream.fail('reset');
+    const created = new SealedStream(port, peer);
+    this.#open.add(created);
+    return created;
+  }
+
+  #startClient(
+    stream: SealedStream,
+    connection: ByteStream,
+    events: SessionEvents,
+    secureContext: SecureContext,
+  ): TlsSession {
+    const { peer } = stream;
+    const { servername, fingerprint256 } = this.#options.client ?? {};
+    const host = servername ?? tryParseAddress(peer)?.host ?? '';
+    // Why the stream counts as refused if it fails now. Without an error of TLS, the server has ended the handshake.
+    let code: string | undefined = 'ECONNRESET';
+    const failed = (): void => {
+      if (code === undefined) return stream.fail('reset');
+      this.#logger.log('warn', 'tls.refused', { peer, code });
+      stream.fail('refused');
+    };
+    // The session can learn of an error just before the listener below.
+    const session = new TlsSession(connection, { ...events, failed: () => queueMicrotask(failed) }, limits);
+    const socket = connect({
+      socket: session.wire,
+      host,
+      secureContext,
+      rejectUnauthorized: fingerprint256 === undefined,
+      ...(isIP(host) === 0 && { servername: host }),
     });
-    socket.once('secure', () => {
-      endHandshake();
-      const isTrusted = !asksClient || socket.authorized || !this.#hasVerifyError(socket);
-      const handlers = isTrusted && !this.#isClosed ? acceptedBy(warn, () => accept(stream)) : undefined;
-      if (handlers === undefined) stream.abort();
-      else stream.attach(handlers);
+    // In TLS 1.3, a server rejects a client's certificate after the client has finished its handshake.
+    socket.on('error', (cause: Error) => (code = codeOf(cause)));
+    socket.once('secureConnect', () => {
+      code = undefined;
+      if (fingerprint256 === undefined) return session.open();
+      if (socket.getPeerCertificate().fingerprint256 === fingerprint256.toUpperCase()) return session.open();
+      this.#logger.log('warn', 'tls.other-certificate', { peer });
+      stream.fail('refused');
     });
-    return below.handlers;
+    session.use(socket);
+    return session;
   }
 
-  /**
-   * Without a `tls.Server`, Node.js does not reject an invalid client certificate. So this reads the result from the
-   * socket's internal handle. If that handle is missing, the client is refused.
-   */
-  #hasVerifyError(socket: TLSSocket): boolean {
-    const { ssl } = socket as unknown as { readonly ssl?: { verifyError?(): Error | null } };
-    return ssl?.verifyError?.() !== null;
-  }
-
-  #track(stream: TlsStream, below: StreamDuplex): TlsStream {
-    this.#open.add(stream);
-    below.once('close', () => this.#open.delete(stream));
-    return stream;
-  }
-}
-
-function contextOf({ cert, key, clientCa }: TlsServerOptions): SecureContext {
-  const ca = clientCa === undefined ? {} : { ca: clientCa };
-  return createSecureContext({ cert, key, minVersion: 'TLSv1.3', ...ca });
-}
-
-/** Bytes that wait to be sent. A program that continues to write after `false` loses the stream at this limit. */
-const bufferBytesMax = 16_777_216;
-
-/** A `ByteStream` over one TLS connection. `onClose` is called after it has closed, never during a call. */
-class TlsStream implements ByteStream {
-  readonly peer: Address;
-  readonly #socket: TLSSocket;
-  readonly #below: StreamDuplex;
-  #handlers: StreamHandlers = {};
-  #reason: StreamEnd | undefined; // the first cause wins
-  #isWritable = true;
-  #isClosed = false;
-
-  constructor(peer: Address, socket: TLSSocket, below: StreamDuplex) {
-    this.peer = peer;
-    this.#socket = socket;
-    this.#below = below;
-    socket.on('error', () => {}); // `close` follows, and `reason` is known by then
-    // If one of the two streams closes, the other is closed, too. TLS alone might wait for a closing message that never
-    // arrives.
-    below.on('close', () => this.#closed());
-    socket.on('close', () => below.destroy());
-  }
-
-  /** Sets the handlers of the owner. */
-  attach(given: StreamHandlers): void {
-    const handlers = guardedHandlers(warn, given, this);
-    this.#handlers = handlers;
-    const socket = this.#socket;
-    socket.on('data', (chunk: Buffer) => {
-      if (this.#isAlive()) handlers.onData?.(new Uint8Array(chunk));
+  #accept(connection: ByteStream, accept: Accept): StreamHandlers | undefined {
+    const { handshakesMax = handshakesMaxDefault, handshakeTimeoutMs = handshakeTimeoutMsDefault } = this.#options;
+    const identity = this.#identity;
+    if (identity === undefined || this.#unproven.size >= handshakesMax) return undefined;
+    const stream = this.#newStream(connection.peer, accept);
+    this.#unproven.add(stream);
+    return stream.accept(connection, {
+      timeoutMs: handshakeTimeoutMs,
+      markBytes: 0,
+      start: (_, events) => this.#startServer(identity, connection, events),
     });
-    socket.on('end', () => this.#isAlive() && handlers.onEnd?.());
-    socket.on('drain', () => this.#isAlive() && handlers.onDrain?.());
   }
 
-  /** The handshake is done. */
-  opened(): void {
-    if (this.#isAlive()) this.#handlers.onOpen?.();
-  }
-
-  write(given: Uint8Array): boolean {
-    const bytes = writtenBytes(given);
-    if (!this.#isWritable || !this.#isAlive()) return false;
-    if (this.#socket.writableLength >= bufferBytesMax) {
-      this.abort();
-      return false;
+  #startServer({ options, context }: Identity, connection: ByteStream, events: SessionEvents): TlsSession {
+    const session = new TlsSession(connection, events, limits);
+    const onError = (cause: Error): void => {
+      this.#logger.log('debug', 'tls.handshake', { peer: connection.peer, code: codeOf(cause) });
+      session.fail(undefined);
+    };
+    if (options.ca === undefined) {
+      const socket = new TLSSocket(session.wire, { isServer: true, secureContext: context });
+      session.use(socket.on('error', onError).once('secure', () => session.open()));
+      return session;
     }
-    return this.#socket.write(Buffer.from(bytes)); // a copy: the caller may reuse its buffer
-  }
 
-  pause(): void {
-    this.#socket.pause();
-  }
-
-  resume(): void {
-    this.#socket.resume();
-  }
-
-  end(): void {
-    if (!this.#isWritable) return;
-    this.#isWritable = false;
-    this.#socket.end();
-  }
-
-  abort(): void {
-    this.fail('aborted');
-  }
-
-  /** Like `abort`, with another reason. */
-  fail(reason: StreamEnd): void {
-    this.#reason ??= reason;
-    this.#isWritable = false;
-    this.#below.destroy();
-    this.#socket.destroy();
-  }
-
-  #isAlive(): boolean {
-    return this.#reason === undefined && !this.#isClosed;
-  }
-
-  #closed(): void {
-    if (this.#isClosed) return;
-    const isOrderly = this.#socket.readableEnded && this.#socket.writableFinished;
-    const below = this.#below.ending;
-    // If the stream below ends normally but TLS does not, somebody may have cut the connection.
-    this.#reason ??= below !== undefined && below !== 'ended' ? below : isOrderly ? 'ended' : 'reset';
-    this.#isClosed = true;
-    this.#isWritable = false;
-    this.#socket.destroy();
-    this.#handlers.onClose?.(this.#reason);
-    this.#handlers = {};
+    // Only a `tls.Server` verifies client certificates. Its events do not name the connection, so each gets its own server.
+    const server = createServer({ ...options, requestCert: true, rejectUnauthorized: true }, (socket) => {
+      session.use(socket);
+      session.open();
+    });
+    server.on('tlsClientError', onError).emit('connection', session.wire);
+    return session;
   }
 }
 
-/**
- * Turns a byte stream of the `Streams` port into a stream of Node.js, which `node:tls` needs. Attach the byte stream
- * right after it was opened with these handlers.
- */
-class StreamDuplex extends Duplex {
-  readonly handlers: StreamHandlers;
-  /** How the byte stream ended. */
-  ending: StreamEnd | undefined;
-  #stream: ByteStream | undefined;
-  #written: (() => void) | undefined;
+function identityOf({ cert, key }: TlsServerOptions, ca: SecureContextOptions['ca']): Identity {
+  const options: SecureContextOptions = { cert, key, minVersion: 'TLSv1.3', ...defined({ ca }) };
+  return { options, context: createSecureContext(options) };
+}
 
-  constructor() {
-    super({ allowHalfOpen: true, autoDestroy: false });
-    this.handlers = {
-      onData: (bytes) => {
-        if (!this.push(bytes)) this.#stream?.pause();
-      },
-      onEnd: () => void this.push(null),
-      onDrain: () => this.#onDrain(),
-      onClose: (reason) => {
-        this.ending = reason;
-        this.#onDrain();
-        // After an orderly end, TLS closes this stream when its owner has read everything.
-        if (reason !== 'ended') this.destroy();
-      },
-    };
-  }
-
-  attach(stream: ByteStream): void {
-    this.#stream = stream;
-  }
-
-  override _read(): void {
-    this.#stream?.resume();
-  }
-
-  override _write(bytes: Uint8Array, _encoding: BufferEncoding, callback: () => void): void {
-    if (this.#stream?.write(bytes) === false && this.ending === undefined) this.#written = callback;
-    else callback();
-  }
-
-  override _final(callback: () => void): void {
-    this.#stream?.end();
-    callback();
-  }
-
-  override _destroy(error: Error | null, callback: (error: Error | null) => void): void {
-    if (this.ending === undefined) this.#stream?.abort();
-    callback(error);
-  }
-
-  #onDrain(): void {
-    const written = this.#written;
-    this.#written = undefined;
-    written?.();
-  }
+function codeOf({ code, message }: NodeJS.ErrnoException): string {
+  return code ?? message;
 }

@@ -29,8 +29,9 @@ import {
 import { acceptedBy, checkDial, checkHandshake, clockCheck, guardedHandlers, streamReports } from '../edge.ts';
 import { networkError } from '../errors.ts';
 import { HandshakeMeter } from './meter.ts';
-import { SealedStream, type SealingPort } from './stream.ts';
-import { runtimeWithoutTls, tlsContext } from './tls.ts';
+import { acceptOld, dialOld, oldMark } from './old-handshake.ts';
+import { SealedStream, type Accepting, type Dialling, type SealingPort } from './stream.ts';
+import { acceptTls, dialTls, runtimeWithoutTls, tlsContext, tlsMark } from './tls.ts';
 
 /** The options of `sealStreams`. */
 export interface SealStreamsOptions {
@@ -81,6 +82,8 @@ type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
 /** Incoming streams in their handshake at the same time. If there are more, the oldest is closed. */
 const unprovenMax = 256;
+/** Time for the handshake of an incoming stream. */
+const handshakeMs = 3_000;
 const dialMsDefault = 10_000;
 /** An event is logged at once, and then at most once in this time. */
 const quietMs = 60_000;
@@ -105,12 +108,9 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   const listeners: { sealed?: Accept | undefined; plain?: Accept | undefined } = {};
   const unproven = new Set<SealedStream>(); // sorted by arrival
   let cancelInner: Cancel | undefined;
-  let context: SecureContext | undefined;
+  const { accepting, ...starts } = handshakes(keyring, oldHandshake === 'accept');
   const port: SealingPort = {
-    keyring,
     clock,
-    allowsOld: oldHandshake === 'accept',
-    tlsContext: () => (context ??= tlsContext()),
     ...reports({ ...options, logger }, clock, report),
     closed: (stream) => unproven.delete(stream),
     proven(stream) {
@@ -125,7 +125,7 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
     const [oldest] = unproven;
     if (unproven.size >= unprovenMax) oldest?.abort();
     unproven.add(stream);
-    return stream.accept(inner, () => listeners.plain?.(inner));
+    return stream.accept(inner, accepting, () => listeners.plain?.(inner));
   };
   const listen = (kind: keyof typeof listeners, accept: Accept): Cancel => {
     checkValue('onAccept', 'the listener', accept, is.function);
@@ -150,7 +150,11 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
       checkDial(to, handlers, given);
       const stream = new SealedStream(port, to);
       stream.attach(guardedHandlers(report, handlers, stream));
-      stream.dial({ connect: (inner) => streams.dial(to, inner, given), timeoutMs: given.timeoutMs ?? dialMsDefault });
+      stream.dial({
+        ...starts,
+        connect: (inner) => streams.dial(to, inner, given),
+        timeoutMs: given.timeoutMs ?? dialMsDefault,
+      });
       return stream;
     },
     onAccept: (accept) => listen('sealed', accept),
@@ -158,6 +162,29 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   };
   streamReports.set(sealed, report);
   return sealed;
+}
+
+/** Chooses between TLS and the old handshake. Each stream gets the keys that the ring has at its start. */
+function handshakes(
+  keyring: Keyring,
+  allowsOld: boolean,
+): Pick<Dialling, 'start' | 'startOld'> & { accepting: Accepting } {
+  let context: SecureContext | undefined;
+  const sharedContext = (): SecureContext => (context ??= tlsContext());
+  const primaryKey = (): Uint8Array => keyring.keys()[0] as Uint8Array;
+  return {
+    start: (connection, events) => dialTls(connection, events, sharedContext(), primaryKey()),
+    startOld: allowsOld ? (connection, events) => dialOld(connection, events, primaryKey()) : undefined,
+    accepting: {
+      timeoutMs: handshakeMs,
+      markBytes: tlsMark.length,
+      start(connection, events, mark) {
+        if (tlsMark.equals(mark)) return acceptTls(connection, events, sharedContext(), keyring.keys());
+        if (oldMark.equals(mark)) return acceptOld(connection, events, keyring.keys(), allowsOld);
+        return undefined;
+      },
+    },
+  };
 }
 
 /** Counts opened and refused streams, and logs some of them. */

@@ -1,29 +1,38 @@
-import type { SecureContext } from 'node:tls';
-import type { Address, ByteStream, Cancel, Clock, Keyring, Millis, StreamEnd, StreamHandlers } from '@grp/core';
+import type { Address, ByteStream, Cancel, Clock, Millis, StreamEnd, StreamHandlers } from '@grp/core';
 import { writtenBytes } from '../edge.ts';
-import { acceptOld, dialOld, oldMark } from './old-handshake.ts';
 import { noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
-import { acceptTls, dialTls, tlsMark } from './tls.ts';
+import { tlsMark } from './tls.ts';
 
 /** What the streams of one port share. */
 export interface SealingPort {
-  readonly keyring: Keyring;
   readonly clock: Clock;
-  readonly allowsOld: boolean;
-  tlsContext(): SecureContext;
   /** A handshake has succeeded. The result is called when the stream has closed. */
-  opened(kind: Session['kind'], peer: Address): Cancel;
-  /** The dialer of an incoming stream has proved that it has a key. */
+  opened?(kind: Session['kind'], peer: Address): Cancel;
+  /** The dialer of an incoming stream has passed the handshake. */
   proven(stream: SealedStream): void;
   closed(stream: SealedStream): void;
-  refused(peer: Address, why: Refusal): void;
+  refused?(peer: Address, why: Refusal): void;
 }
 
+type StartSession = (connection: ByteStream, events: SessionEvents) => Session;
+
 /** How an outgoing stream gets its connections. */
-interface Dialling {
+export interface Dialling {
   readonly connect: (handlers: StreamHandlers) => ByteStream;
   /** For each connection, with its handshake: a host may accept the connection and send nothing. */
   readonly timeoutMs: Millis;
+  readonly start: StartSession;
+  /** For a second connection, if the peer closes the first one without a response. */
+  readonly startOld?: StartSession | undefined;
+}
+
+/** How an incoming stream gets its session. */
+export interface Accepting {
+  /** For the handshake. */
+  readonly timeoutMs: Millis;
+  readonly markBytes: number;
+  /** Undefined: no handshake has this mark. */
+  readonly start: (connection: ByteStream, events: SessionEvents, mark: Uint8Array) => Session | undefined;
 }
 
 interface Waiting {
@@ -31,8 +40,6 @@ interface Waiting {
   readonly onFree: () => void;
 }
 
-/** Time for the handshake of an incoming stream. */
-const handshakeMs = 3_000;
 /** Bytes that can wait for the end of the handshake. A writer that continues at this limit loses the stream. */
 const waitingBytesMax = 16_777_216;
 /** From this size on, `write` returns false, as that of a socket does. */
@@ -40,7 +47,7 @@ const waitingBytesHigh = 65_536;
 const nothing = (): void => {};
 
 /**
- * One encrypted stream. It chooses between TLS and the old handshake. It buffers writes during the handshake, and
+ * One encrypted stream, of `sealStreams` or of the tracker's `tlsStreams`. It buffers writes during the handshake, and
  * received bytes while it is paused.
  */
 export class SealedStream implements ByteStream {
@@ -65,6 +72,7 @@ export class SealedStream implements ByteStream {
 
   /** Undefined: this side is the acceptor. */
   #dialling: Dialling | undefined;
+  #accepting: Accepting | undefined;
   /** The mark: the first bytes of an incoming stream, which show the handshake that it uses. */
   #mark = noBytes;
   #session: Session | undefined;
@@ -102,22 +110,23 @@ export class SealedStream implements ByteStream {
   /** Starts an outgoing stream. */
   dial(dialling: Dialling): void {
     this.#dialling = dialling;
-    this.#mayBeOld = this.#port.allowsOld;
-    this.#session = dialTls(this.#connect(dialling), this.#sessionEvents, this.#port.tlsContext(), this.#primaryKey());
+    this.#mayBeOld = dialling.startOld !== undefined;
+    this.#session = dialling.start(this.#connect(dialling), this.#sessionEvents);
   }
 
   /**
    * Starts an incoming stream, and returns its handlers. If its first byte shows that it is not encrypted, the handlers
    * that `plain` returns get it.
    */
-  accept(inner: ByteStream, plain: () => StreamHandlers | undefined): StreamHandlers {
+  accept(inner: ByteStream, accepting: Accepting, plain?: () => StreamHandlers | undefined): StreamHandlers {
     this.#inner = inner;
-    this.#failAfter(handshakeMs, 'aborted');
+    this.#accepting = accepting;
+    this.#failAfter(accepting.timeoutMs, 'aborted');
     let target = this.#innerHandlers;
     let isFirst = true;
     return {
       onData: (bytes) => {
-        const handlers = isFirst && bytes.length > 0 && bytes[0] !== tlsMark[0] ? plain() : undefined;
+        const handlers = isFirst && bytes.length > 0 && bytes[0] !== tlsMark[0] ? plain?.() : undefined;
         isFirst &&= bytes.length === 0;
         if (handlers !== undefined) {
           target = handlers;
@@ -139,7 +148,7 @@ export class SealedStream implements ByteStream {
 
   give(given: Uint8Array, onFree: () => void): boolean {
     const bytes = writtenBytes(given);
-    if (!this.#isOpen && !this.#isEnding && this.#waitingBytes >= waitingBytesMax) this.#fail('aborted');
+    if (!this.#isOpen && !this.#isEnding && this.#waitingBytes >= waitingBytesMax) this.fail('aborted');
     if (this.#reason !== undefined || this.#isEnding) {
       queueMicrotask(onFree);
       return false;
@@ -168,11 +177,7 @@ export class SealedStream implements ByteStream {
   }
 
   abort(): void {
-    this.#fail('aborted');
-  }
-
-  #primaryKey(): Uint8Array {
-    return this.#port.keyring.keys()[0] as Uint8Array;
+    this.fail('aborted');
   }
 
   #connect({ connect, timeoutMs }: Dialling): ByteStream {
@@ -183,7 +188,7 @@ export class SealedStream implements ByteStream {
 
   #failAfter(timeoutMs: Millis, reason: StreamEnd): void {
     const { clock } = this.#port;
-    this.#cancelTimeout = clock.wakeAt(clock.now() + timeoutMs, () => this.#fail(reason));
+    this.#cancelTimeout = clock.wakeAt(clock.now() + timeoutMs, () => this.fail(reason));
   }
 
   #take(chunk: Uint8Array): void {
@@ -199,21 +204,19 @@ export class SealedStream implements ByteStream {
 
   /** Reads the mark of an incoming stream, and starts that session. */
   #takeMark(chunk: Uint8Array): void {
-    const wanted = tlsMark.length - this.#mark.length;
+    const { markBytes, start } = this.#accepting as Accepting;
+    const wanted = markBytes - this.#mark.length;
     this.#mark = Buffer.concat([this.#mark, chunk.subarray(0, wanted)]);
-    if (this.#mark.length < tlsMark.length) return;
-    const [port, inner, events] = [this.#port, this.#inner as ByteStream, this.#sessionEvents];
-    const keys = port.keyring.keys();
-    if (tlsMark.equals(this.#mark)) this.#session = acceptTls(inner, events, port.tlsContext(), keys);
-    else if (oldMark.equals(this.#mark)) this.#session = acceptOld(inner, events, keys, port.allowsOld);
-    else this.#refuse('no-key');
+    if (this.#mark.length < markBytes) return;
+    this.#session = start(this.#inner as ByteStream, this.#sessionEvents, this.#mark);
+    if (this.#session === undefined) return this.#refuse('no-key');
     this.#take(chunk.subarray(wanted));
   }
 
   #takeEnd(): void {
     if (this.#reason !== undefined) return;
     if (this.#mayBeOld) this.#inner?.abort(); // and `#closed` dials again
-    else if (this.#session === undefined) this.#fail('reset');
+    else if (this.#session === undefined) this.fail('reset');
     else this.#session.onEnd();
   }
 
@@ -222,7 +225,7 @@ export class SealedStream implements ByteStream {
     if (this.#reason !== undefined || session === undefined) return;
     this.#cancelTimeout();
     this.#isOpen = true;
-    this.#uncount = this.#port.opened(session.kind, this.peer);
+    this.#uncount = this.#port.opened?.(session.kind, this.peer) ?? nothing;
     if (this.#isPaused) this.#inner?.pause();
 
     let hasRoom = true;
@@ -243,15 +246,16 @@ export class SealedStream implements ByteStream {
     if (next !== 'end') return this.#handlers.onData?.(next);
     this.#hasEnded = true;
     this.#handlers.onEnd?.();
-    if (this.#inner === undefined) this.#fail('ended');
+    if (this.#inner === undefined) this.fail('ended');
   }
 
   #refuse(why: Refusal | undefined): void {
-    if (why !== undefined && this.#reason === undefined) this.#port.refused(this.peer, why);
-    this.#fail('reset');
+    if (why !== undefined && this.#reason === undefined) this.#port.refused?.(this.peer, why);
+    this.fail('reset');
   }
 
-  #fail(reason: StreamEnd): void {
+  /** Like `abort`, with another reason. */
+  fail(reason: StreamEnd): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;
     if (this.#inner === undefined) queueMicrotask(() => this.#finish(reason));
@@ -283,6 +287,7 @@ export class SealedStream implements ByteStream {
     this.#mayBeOld = false;
     this.#cancelTimeout();
     this.#session?.close();
-    this.#session = dialOld(this.#connect(this.#dialling as Dialling), this.#sessionEvents, this.#primaryKey());
+    const dialling = this.#dialling as Dialling;
+    this.#session = dialling.startOld?.(this.#connect(dialling), this.#sessionEvents);
   }
 }
