@@ -8,6 +8,7 @@ import {
   addressHash,
   dataHeaderBytes,
   decodeGreeting,
+  encodeChallenge,
   encodeGreeting,
   encodeReset,
   offsets,
@@ -18,6 +19,7 @@ import {
   resetBytes,
   sameId,
   sessionKey,
+  usedFlag,
   type Greeting,
   type Id,
 } from './wire.ts';
@@ -34,6 +36,10 @@ export interface EngineOptions extends Pick<Node, 'datagramBytes' | 'transmit'> 
   readonly random: Random;
   /** Such a peer may be busy although it sends no datagrams. */
   readonly hasStream?: (peer: Address) => boolean;
+  /** Whether a session moves to a new port of its peer (default true). */
+  readonly followsPorts?: boolean | undefined;
+  /** The user sends to an address that has no peer yet. */
+  readonly onDial?: ((path: Address) => void) | undefined;
 }
 
 /** A greeting that got a response and waits for the greeter's proof that it got the response. */
@@ -95,11 +101,24 @@ export class Engine {
   readonly #random: Random;
   readonly #node: Node;
   readonly #hasStream: (peer: Address) => boolean;
+  readonly #followsPorts: boolean;
+  readonly #onDial: EngineOptions['onDial'];
   /** Undefined: this node announces no address, and ignores those of others. */
   readonly #self: Address | undefined;
   readonly #pending = new Map<Address, Pending>(); // the oldest first
 
-  constructor({ self, settings, random, datagramBytes, transmit, hasStream = () => false }: EngineOptions) {
+  constructor({
+    self,
+    settings,
+    random,
+    datagramBytes,
+    transmit,
+    hasStream = () => false,
+    onDial,
+    followsPorts = true,
+  }: EngineOptions) {
+    this.#followsPorts = followsPorts;
+    this.#onDial = onDial;
     this.#hasStream = hasStream;
     this.#self = settings.announcesAddress ? self : undefined;
     this.#settings = settings;
@@ -151,7 +170,9 @@ export class Engine {
 
   /** Queues a message. False: there is no room, or it is too long, and nothing was queued. */
   send(to: Address, message: Uint8Array, clock: Pick<Clock, 'now'>): boolean {
-    const peer = this.peers.get(to) ?? this.#makePeer(to, clock.now());
+    const known = this.peers.get(to);
+    if (known === undefined) this.#onDial?.(pathOf(to));
+    const peer = known ?? this.#makePeer(to, clock.now());
     if (peer === undefined) this.#drop(undefined, 'send.peers-full');
     else if (message.length > this.#settings.maxPayloadBytes) peer.drop('send.too-long');
     else if (peer.send.add(message)) {
@@ -176,11 +197,9 @@ export class Engine {
       return this.#drop(known, 'receive.short');
     const peer = known?.session !== undefined && fits(known.session, packet) ? known : this.#peerOf(from, packet, now);
     if (peer === undefined) return;
-    if (!peer.isProven) {
-      peer.isProven = true;
-      peer.greetCount = 0;
-      peer.touch();
-    }
+    if (!peer.isProven) peer.prove();
+    if (from === peer.path) peer.isHeardOnPath = true;
+    else if (this.#followsPorts) this.#challenge(peer, from);
     peer.take(packet, type, now);
   }
 
@@ -241,16 +260,36 @@ export class Engine {
     return undefined;
   }
 
-  #receiveControl(from: Address, known: Peer | undefined, packet: Uint8Array, now: Millis): void {
-    if (((packet[offsets.type] as number) & 0xf0) === packetTypes.reset) {
-      // The peer does not know this session.
-      const key = readId(packet, offsets.key);
-      const peer = this.#find(({ session }) => session !== undefined && sameId(session.outgoing, key));
-      if (peer === undefined) return this.#drop(known, 'receive.stale');
-      peer.leave(now);
-      if (peer.send.heldBytes > 0) this.#begin(peer, now);
+  /**
+   * A packet of the session has come from another port of the peer's host. Its source may be forged, so the session moves
+   * only when a random key has come back from there, as in QUIC (RFC 9000 §8.2). No packet is shorter than the challenge.
+   */
+  #challenge(peer: Peer, path: Address): void {
+    if (!peer.isHeardOnPath || hostOf(path) !== hostOf(peer.path)) return;
+    if (peer.challenge?.path !== path) peer.challenge = { path, key: this.#freshId() };
+    this.#node.transmit(path, encodeChallenge(peer.challenge.key));
+  }
+
+  /** The sender knows no session with the key of this packet. */
+  #onReset(from: Address, packet: Uint8Array, now: Millis): void {
+    const key = readId(packet, offsets.key);
+    const moved = this.#find(({ challenge }) => challenge?.path === from && sameId(challenge.key, key));
+    if (moved !== undefined) {
+      moved.path = from;
+      moved.challenge = undefined;
       return;
     }
+
+    const peer = this.#find(({ session }) => session !== undefined && sameId(session.outgoing, key));
+    if (peer === undefined) return this.#drop(this.peers.get(from), 'receive.stale');
+    if (((packet[offsets.type] as number) & usedFlag) !== 0) peer.prove();
+    peer.leave(now);
+    if (peer.send.heldBytes > 0) this.#begin(peer, now);
+  }
+
+  #receiveControl(from: Address, known: Peer | undefined, packet: Uint8Array, now: Millis): void {
+    const type = (packet[offsets.type] as number) & 0xf0;
+    if (type === packetTypes.reset) return this.#onReset(from, packet, now);
     const greeting = decodeGreeting(packet);
     if (greeting === undefined) this.#drop(known, 'receive.malformed');
     else if (greeting.type === 'welcome') this.#onWelcome(known, greeting, now);
@@ -402,6 +441,10 @@ export class Engine {
     this.forget(oldest.address);
     return true;
   }
+}
+
+function hostOf(address: Address): string {
+  return address.replace(/:\d+$/, '');
 }
 
 function sessionOf(local: Id, remote: Id): Session {

@@ -32,7 +32,7 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import { linkConfig, type LinkSettings } from './config.ts';
-import { Engine, type LinkStats } from './engine.ts';
+import { Engine, type EngineOptions, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';
 import { frameBytesOf } from './send-window.ts';
 import { PeerStreams } from './streams.ts';
@@ -144,7 +144,7 @@ export function createLinks(options: LinksOptions): OpenedLinks {
   return new LinkDriver(checkOptions('createLinks', options, linksChecks));
 }
 
-class LinkDriver implements OpenedLinks {
+export class LinkDriver implements OpenedLinks {
   readonly self: Address;
   readonly maxPayloadBytes: number;
   readonly frameBytes: number;
@@ -174,7 +174,7 @@ class LinkDriver implements OpenedLinks {
   #armedAt: Millis = Infinity;
   #cancelTimer: Cancel = () => {};
 
-  constructor(options: LinksOptions) {
+  constructor(options: LinksOptions & Pick<EngineOptions, 'onDial' | 'followsPorts'>) {
     const { transport, clock = systemClock(), random = systemRandom(), defer } = options;
     const logger = guardedLogger(options.logger);
     const report = reporterOf({ onError: options.onError });
@@ -202,6 +202,8 @@ class LinkDriver implements OpenedLinks {
       random,
       transmit: (to, packet) => transport.send(to, packet),
       hasStream: (peer) => this.#streams?.has(peer) === true,
+      onDial: options.onDial,
+      followsPorts: options.followsPorts,
     });
     const user: LinkListeners = {
       deliver: (from, message) => {
@@ -324,6 +326,8 @@ class LinkDriver implements OpenedLinks {
     this.#state = 'closing';
     this.#receiver = undefined;
     for (const events of [this.#events, this.#resets, this.#writables, this.#problems]) events.close();
+    // A peer that has got no ack at all would send its messages again to the next process at this address.
+    for (const peer of this.#engine.peers.values()) peer.hurryAck();
     this.flush();
     if (!this.#isFlushed)
       await new Promise<void>((resolve) => {

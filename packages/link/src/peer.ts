@@ -18,6 +18,7 @@ import {
   readU16,
   sackBitsMax,
   totalBytes,
+  usedFlag,
   writeI32,
   writeU16,
   type Id,
@@ -76,7 +77,13 @@ const plainAck = ack.subarray(0, ackBytes);
 export class Peer {
   /** The name by which the user knows it. */
   readonly address: Address;
-  readonly path: Address;
+  /** Where each session begins, and where its datagrams go now. They differ after a NAT has changed the peer's port. */
+  readonly firstPath: Address;
+  path: Address;
+  /** A packet of this session has come from `path`. Behind some forwarders none does, and other ports mean nothing. */
+  isHeardOnPath = false;
+  /** A new port of the peer, and the key that must come back from there. */
+  challenge: { readonly path: Address; readonly key: Id } | undefined;
   readonly counters = { packetsSent: 0, packetsReceived: 0, messagesSent: 0, messagesDelivered: 0, resets: 0 };
   readonly drops = new Map<string, number>();
   readonly #node: Node;
@@ -108,7 +115,7 @@ export class Peer {
 
   constructor(address: Address, node: Node, now: Millis) {
     this.address = address;
-    this.path = pathOf(address);
+    this.path = this.firstPath = pathOf(address);
     this.#node = node;
     this.heardAt = now;
     this.send = new SendWindow(node.settings, node.datagramBytes, node.pool);
@@ -153,6 +160,13 @@ export class Peer {
       this.#problemAt = never;
       this.problemCount = 0;
     } else if (this.#problemAt === never) this.#problemAt = now + this.#node.settings.silentMs;
+  }
+
+  /** The peer has used the session, so its messages are never sent again in another one. */
+  prove(): void {
+    this.isProven = true;
+    this.greetCount = 0;
+    this.touch();
   }
 
   /** The peer has sent a packet. */
@@ -203,11 +217,7 @@ export class Peer {
       if (!send.timeout(now)) return this.#tear('receive.astray', now);
       this.touch();
     }
-    if (receive.ackAt <= now) {
-      receive.ackDue = true;
-      receive.ackAt = Infinity;
-      this.touch();
-    }
+    if (receive.ackAt <= now) this.hurryAck();
     if (this.#keepaliveAt <= now) {
       this.#keepaliveAt = now + keepaliveMs;
       if (session !== undefined) this.#acknowledge(session.outgoing, packetFlags.ackNow);
@@ -221,9 +231,18 @@ export class Peer {
     }
   }
 
+  /** Lets the next flush send an ack that waits for its timer. */
+  hurryAck(): void {
+    if (this.receive.ackAt === Infinity) return;
+    this.receive.ackDue = true;
+    this.receive.ackAt = Infinity;
+    this.touch();
+  }
+
   /** Tells the peer that its session is over here. */
   dismiss(): void {
-    if (this.session !== undefined) this.#node.transmit(this.path, encodeReset(this.session.incoming));
+    if (this.session === undefined) return;
+    this.#node.transmit(this.path, encodeReset(this.session.incoming, this.receive.next === 0 ? 0 : usedFlag));
   }
 
   /**
@@ -235,6 +254,9 @@ export class Peer {
     this.session = undefined;
     this.state = 'idle';
     this.isProven = false;
+    this.path = this.firstPath;
+    this.isHeardOnPath = false;
+    this.challenge = undefined;
     this.receive.clear();
     this.receive = this.#makeReceive();
     if (!wasProven) return this.send.rewind();
@@ -290,6 +312,8 @@ export class Peer {
   readonly #transmit = (packet: Uint8Array): void => {
     this.counters.packetsSent++;
     this.#node.transmit(this.path, packet);
+    // The NAT may have forgotten the new port, while it forwards the first one permanently.
+    if (this.problemCount > 0 && this.path !== this.firstPath) this.#node.transmit(this.firstPath, packet);
   };
 
   #makeReceive(): ReceiveWindow {

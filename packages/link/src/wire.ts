@@ -167,12 +167,23 @@ export function decodeGreeting(bytes: Uint8Array): Greeting | undefined {
   return announced.test(address) ? { type: 'hello', ...common, name } : undefined;
 }
 
-export function encodeReset(key: Id): Uint8Array {
+/** The flag of a reset whose sender has received data in the session. It can overtake the ack that says so. */
+export const usedFlag = 1;
+
+export function encodeReset(key: Id, flags: number = 0): Uint8Array {
   const bytes = new Uint8Array(resetBytes);
   bytes[offsets.version] = protocolVersion;
-  bytes[offsets.type] = packetTypes.reset;
+  bytes[offsets.type] = packetTypes.reset | flags;
   writeI32(bytes, offsets.key, key.low);
   writeI32(bytes, offsets.key + 4, key.high);
+  return bytes;
+}
+
+/** An ack of a session that does not exist. Links of every version respond with a reset that repeats the key. */
+export function encodeChallenge(key: Id): Uint8Array {
+  const bytes = new Uint8Array(ackBytes);
+  bytes.set(encodeReset(key));
+  bytes[offsets.type] = packetTypes.ack;
   return bytes;
 }
 

@@ -4,6 +4,7 @@ import { createWorld, type World } from '@grp/sim';
 import { createLinks, sealTransport, type Links } from '@grp/link';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
+import { ackBytes, packetTypes } from '../src/wire.ts';
 import { bytesOf, linkNode, port, type LinkNode, type LinkNodeOptions } from './world.ts';
 
 function world(options: LinkNodeOptions = {}, network = {}): World<LinkNode> {
@@ -191,4 +192,71 @@ test('a slow line that is full in both directions carries each byte about once',
   }
   w.runFor(10_000); // the line needs 8 s
   expect([a.received.length, b.received.length]).toEqual([4, 4]);
+});
+
+test.each(['ack', 'reset'] as const)(
+  'a process that closes at its first message does not get it again, even without its last %s',
+  async (lost) => {
+    const w = world();
+    const { host } = w.node('b');
+    const heard: number[] = [];
+    w.node('a').links.send(w.address('b', 7_000), bytesOf('restart'));
+    for (const start of [1, 2]) {
+      const transport = host.transport(7_000);
+      const send: typeof transport.send = (peer, packet) => {
+        if (start > 1 || ((packet[1] as number) & 0xf0) !== packetTypes[lost]) transport.send(peer, packet);
+      };
+      const links = createLinks({ transport: { ...transport, send }, clock: host.clock, random: host.random });
+      links.onReceive(() => {
+        heard.push(start);
+        void links.close();
+      });
+      await w.run(5_000);
+    }
+    expect(heard).toEqual([1]);
+  },
+);
+
+describe('behind a NAT', () => {
+  /** `a` reaches `b` through one of two ports. Only those in `open` forward the responses. */
+  function behindNat() {
+    const w = createWorld({ seed: 1, nodes: ['a', 'b', 'nat'], start: linkNode() });
+    const { host } = w.node('nat');
+    const inside = host.transport(7_000);
+    const outside = [host.transport(7_001), host.transport(7_002)];
+    const nat = { source: 0, open: [0], droppedSizes: [] as number[] };
+    inside.onReceive((_, bytes) => outside[nat.source]?.send(to(w, 'b'), bytes));
+    for (const [index, one] of outside.entries())
+      one.onReceive((_, bytes) => {
+        if (nat.open.includes(index)) inside.send(to(w, 'a'), bytes);
+        else nat.droppedSizes.push(bytes.length);
+      });
+    const say = (name: string, text: string): void => {
+      w.node(name).links.send(name === 'a' ? inside.self : w.address('nat', 7_001), bytesOf(text));
+      w.runFor(3_000);
+    };
+    say('a', 'one');
+    return { nat, say, heard: (name: string) => w.node(name).received.map(({ text }) => text) };
+  }
+
+  test('a session follows a new port, and returns if only the first one still works', () => {
+    const { nat, say, heard } = behindNat();
+    Object.assign(nat, { source: 1, open: [1] });
+    say('a', 'two');
+    say('b', 'three');
+    expect([...heard('b'), ...heard('a')]).toEqual(['one', 'two', 'three']);
+
+    Object.assign(nat, { source: 0, open: [0] });
+    say('b', 'four');
+    expect(heard('a')).toEqual(['three', 'four']);
+  });
+
+  test('a port that does not return the challenge gets nothing else', () => {
+    const { nat, say, heard } = behindNat();
+    nat.source = 1;
+    say('a', 'two');
+    say('b', 'three');
+    expect(heard('a')).toEqual(['three']);
+    expect(new Set(nat.droppedSizes)).toEqual(new Set([ackBytes]));
+  });
 });

@@ -1,6 +1,7 @@
 // Over real sockets: the port's suite, loss, sealing, and a process that dies.
 import { fork } from 'node:child_process';
 import { once } from 'node:events';
+import { createServer } from 'node:net';
 import { fileURLToPath } from 'node:url';
 import { Keyring, systemClock, systemRandom, type Address } from '@grp/core';
 import { transportConformance } from '@grp/sim';
@@ -14,6 +15,7 @@ import {
   type NetworkOptions,
 } from '@grp/transport-udp';
 import { createLinks, sealTransport, type Links, type LinkSettings } from '@grp/link';
+import { openLinks } from '@grp/link/node';
 import { freeAddress } from '@grp/testkit/free-ports';
 import { scaled } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
@@ -184,4 +186,44 @@ test('a killed process is refused or silent at once, and its next life begins wi
   await second.stop();
   await close();
   expect(log.filter((line) => line === 'reset')).toHaveLength(1);
+});
+
+test('of two links that open one port at almost the same time, exactly one gets it', async () => {
+  const bind = await freeAddress();
+  const attempt = () => openLinks({ bind }).catch(() => undefined);
+  for (let lead = 0; lead < 20; lead++) {
+    const first = attempt();
+    for (let count = 0; count < lead; count++) await Promise.resolve();
+    const opened = (await Promise.all([first, attempt()])).filter((links) => links !== undefined);
+    await Promise.all(opened.map((links) => links.close()));
+    expect(opened).toHaveLength(1);
+  }
+});
+
+test.runIf(process.platform === 'linux')('links do not check a port while another process is opening it', async () => {
+  const bind = await freeAddress();
+  const lock = createServer().listen(`\0grp-udp-${bind.split(':')[1]}`.padEnd(108, '\0'));
+  await once(lock, 'listening');
+  const late = openLinks({ bind });
+  await using other = await openNetwork({ bind });
+  lock.close();
+  await expect(late).rejects.toMatchObject({ code: 'NETWORK_PORT_IN_USE' });
+  expect(other.self).toBe(bind);
+});
+
+test('an address to which the socket cannot send is reported once', async () => {
+  const errors: unknown[] = [];
+  await using links = await openLinks({
+    bind: '127.0.0.1:0',
+    config: { closeMs: 0 },
+    onError: (error) => errors.push(error),
+  });
+  const unusable = [
+    links.self.replace('127.0.0.1', 'localhost'),
+    links.self.replace('127.0.0.1', '[::1]'),
+    '127.0.0.1:0',
+  ];
+  for (const to of [links.self, ...unusable, ...unusable]) links.send(to, Uint8Array.of(1));
+  await Promise.resolve();
+  expect(errors).toMatchObject(unusable.map((to) => ({ code: 'NETWORK_ADDRESS_UNUSABLE', context: { to } })));
 });

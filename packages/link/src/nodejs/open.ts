@@ -1,15 +1,18 @@
-import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
+import type { Address } from '@grp/core';
+import { guardedLogger, is, nextTurn, reporterOf, secret, type Report } from '@grp/core/edge';
 import { openNetwork, sealStreams, type NetworkOptions } from '@grp/transport-udp';
 import {
   checkHandshake,
   checkOpenOptions,
+  Endpoints,
   keyringOf,
   keysCheck,
+  networkError,
   openDatagrams,
   runtimeWithoutTls,
 } from '@grp/transport-udp/internal';
 import type { LinkSettings } from '../config.ts';
-import { createLinks, type OpenedLinks } from '../links.ts';
+import { LinkDriver, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
 
 /** Where links listen, and what protects them. All but `bind` has a default. */
@@ -46,7 +49,7 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
   const { transport, streams } = await (usesStreams ? openNetwork : openDatagrams)({ connect: true, ...given });
   try {
-    return createLinks({
+    return new LinkDriver({
       transport: keyring === undefined ? transport : sealTransport({ transport, keyring }),
       ...(usesStreams && {
         streams: keyring === undefined ? streams : sealStreams({ streams, keyring, oldHandshake, onError }),
@@ -56,9 +59,24 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
       logger: guardedLogger(given.logger),
       ...(config && { config }),
       defer: nextTurn,
+      onDial: addressCheck(transport.self, reporterOf({ onError })),
     });
   } catch (cause) {
     await Promise.all([transport.close(), streams.close()]);
     throw cause;
   }
+}
+
+/** Reports an address to which the socket cannot send, such as a host name. Its peer would only seem silent. */
+function addressCheck(self: Address, report: Report): (to: Address) => void {
+  const endpoints = new Endpoints();
+  const family = endpoints.find(self)?.family;
+  const hint = `Give an IPv${family} address and a port above 0. resolveAddress of @grp/transport-udp looks up a host name.`;
+  let lastReported: Address | undefined;
+  return (to) => {
+    if (to === lastReported || endpoints.find(to)?.family === family) return;
+    lastReported = to;
+    const error = networkError('NETWORK_ADDRESS_UNUSABLE', { context: { self, to }, hint });
+    queueMicrotask(() => report(error)); // `onError` may call the links
+  };
 }
