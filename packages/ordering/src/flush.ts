@@ -298,6 +298,18 @@ function onFetch(state: MemberState, from: Address, { view, base, sender, from: 
   transmit(state, [from], { type: 'refill', view, base, sender, rounds });
 }
 
+/** A long response may fit only into an empty queue. The next `fetch` could always find a repeated `ready` there. */
+export function onRefillRefused({ flush }: MemberState, peer: Address, message: MessageOf<'refill'>): void {
+  if (message.view === flush.target?.number) flush.refusedRefills.set(peer, message);
+}
+
+/** The link to this peer has room again. */
+export function refillAgain(state: MemberState, peer: Address): void {
+  const message = state.flush.refusedRefills.get(peer);
+  state.flush.refusedRefills.delete(peer);
+  if (message !== undefined) transmit(state, [peer], message);
+}
+
 function onRefill(state: MemberState, target: OrderingView, rank: number, message: MessageOf<'refill'>): void {
   const { epoch, flush } = state;
   const { base, sender, rounds } = message;

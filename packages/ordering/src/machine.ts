@@ -1,12 +1,21 @@
 import type { Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Order, OrderingMember, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
-import { askAgain, beginFlush, endFlush, onFlushMessage, retryFlush, waitingFor } from './flush.ts';
+import {
+  askAgain,
+  beginFlush,
+  endFlush,
+  onFlushMessage,
+  onRefillRefused,
+  refillAgain,
+  retryFlush,
+  waitingFor,
+} from './flush.ts';
 import { tagOf } from './merge.ts';
 import type { SenderLog } from './orders.ts';
 import { acknowledge, askForGaps, remind, resend } from './receiving.ts';
 import { catchUp, onFull, onWritable, resendDue, sendLastStable, sendStable } from './sending.ts';
-import { hasRoom, submitDue } from './sequencer.ts';
+import { hasRoom, sendLastDelivered, submitDue } from './sequencer.ts';
 import {
   MemberState,
   refuse,
@@ -102,6 +111,7 @@ export class OrderingMachine implements Machine<Input, Effect> {
     if (state.epoch === undefined || state.flush.target !== undefined) return [];
 
     acknowledge(state, state.epoch);
+    sendLastDelivered(state, state.epoch);
     sendLastStable(state, state.epoch);
     return state.effects;
   }
@@ -128,11 +138,13 @@ function take(state: MemberState, input: Input | Wake): void {
       state.isHeld = input.isHeld;
       return;
     case 'full':
+      if (input.message?.type === 'refill') onRefillRefused(state, input.peer, input.message);
       if (epoch !== undefined) onFull(epoch, input.peer, input.round, input.message);
       return;
     case 'writable':
     case 'reset': {
-      if (state.flush.target !== undefined) return input.type === 'reset' ? askAgain(state, input.peer) : undefined;
+      if (state.flush.target !== undefined)
+        return input.type === 'reset' ? askAgain(state, input.peer) : refillAgain(state, input.peer);
       const peer = epoch?.peers.get(input.peer);
       if (epoch === undefined || peer === undefined) return;
       onWritable(state, epoch, peer, input.type === 'reset');
@@ -159,6 +171,7 @@ function receive(state: MemberState, { from, message }: Extract<Input, { readonl
     case 'ack':
     case 'stable':
     case 'submit':
+    case 'delivered':
       return receiveOrdered(state, from, message);
     case 'terms':
       return onTerms(state, from, message);

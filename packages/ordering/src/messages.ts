@@ -153,6 +153,8 @@ const bodies = {
   /** `position`: messages delivered by the group at the end of the cut; 0: not counted by this member. */
   ready: record({ position: number }),
   install: record({ position: number }),
+  /** The last round of the sequencer that the sender has delivered. Only sent when one of the two closes. */
+  delivered: record({ round: number }),
   /** The sender's members and settings for this view, so that differences are found: see `terms.ts`. */
   terms: record({
     isAnswer: number,
@@ -183,6 +185,7 @@ const codes: Readonly<Record<Kind, number>> = {
   able: 15,
   submit: 16,
   terms: 18,
+  delivered: 20,
 };
 /** A `prepare` for a view with a sequencer. */
 const sequencedPrepare = 17;
@@ -202,7 +205,7 @@ export type PrepareMessage = MessageOf<'prepare'> & {
   /** The tags of the last views of members that come from another side of a split. */
   readonly otherViews?: readonly number[] | undefined;
 };
-export type OrderMessage = MessageOf<'data' | 'propose' | 'final' | 'ack' | 'stable' | 'submit'>;
+export type OrderMessage = MessageOf<'data' | 'propose' | 'final' | 'ack' | 'stable' | 'submit' | 'delivered'>;
 export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepare' | 'terms'>> | PrepareMessage;
 /** Any message between members. */
 export type Message = OrderMessage | FlushMessage | MessageOf<'terms'>;

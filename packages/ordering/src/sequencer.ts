@@ -1,7 +1,8 @@
 import type { OrderingConfig } from './config.ts';
 import type { Message, MessageOf, RoundBody } from './messages.ts';
+import type { SenderLog } from './orders.ts';
 import { recheckMs, seemsLost, transmitOnce } from './repeats.ts';
-import { arm, refuse, resendDoublingsMax, type Epoch, type MemberState, type NewRound } from './state.ts';
+import { arm, refuse, resendDoublingsMax, transmit, type Epoch, type MemberState, type NewRound } from './state.ts';
 
 // Where rounds come from. Without a sequencer, each member sends its own messages. With one, the members submit them to it,
 // and it sends the messages of all.
@@ -101,6 +102,43 @@ export function settleOwn({ submissions, logs }: Epoch): void {
     submissions.settled = next.sequence;
     submissions.unsettled.shift();
   }
+}
+
+// The sequencer collects the acks for all senders. If it closes, the members tell the senders themselves.
+//
+// Example: Ann, the sequencer, delivers Cat's message and closes before Bob's ack arrives. Cat's message is settled when
+// both have sent her `delivered`. Bob does so when he gets that of Ann, or when he closes, which may come first.
+
+/** Sends the last `delivered` of a member that closes. */
+export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
+  const { submissions, sequencer, view, others } = epoch;
+  const { delivered: round, floor } = epoch.logs[0] as SenderLog;
+  if (submissions === undefined) return;
+  if (sequencer !== undefined) {
+    if (round > floor) transmit(state, others, { type: 'delivered', view: view.number, round });
+    return;
+  }
+  submissions.told ??= floor;
+  tellSenders(state, epoch);
+}
+
+export function onDeliveredBy({ submissions, logs, others }: Epoch, rank: number, round: number): void {
+  if (submissions === undefined) return;
+  const { deliveredBy } = submissions;
+  if (rank === 0) submissions.told ??= (logs[0] as SenderLog).floor;
+  deliveredBy.set(rank, Math.max(round, deliveredBy.get(rank) ?? 0));
+  if (deliveredBy.size < others.length) return;
+  submissions.stable = Math.max(submissions.stable, Math.min(...deliveredBy.values()));
+}
+
+export function tellSenders(state: MemberState, { submissions, logs, receivers, view }: Epoch): void {
+  if (submissions?.told === undefined) return;
+  const { told, lastRounds } = submissions;
+  const { delivered: round } = logs[0] as SenderLog;
+  const senders = receivers.filter(({ rank }) => rank > 0 && (lastRounds.get(rank) ?? 0) > told);
+  const to = senders.map(({ address }) => address);
+  transmit(state, to, { type: 'delivered', view: view.number, round });
+  submissions.told = round;
 }
 
 /** The view ends: the next one sends the messages that this one did not deliver. */

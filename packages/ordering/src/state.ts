@@ -268,6 +268,12 @@ class Submissions {
   refusedFrom = Infinity;
   /** The last round that all other members have delivered, as the sequencer has said in `stable`. */
   stable = 0;
+  /** By rank, the last round of each other member that has sent `delivered`. */
+  readonly deliveredBy = new Map<number, number>();
+  /** By rank, the last delivered round with a message of that member. */
+  readonly lastRounds = new Map<number, number>();
+  /** After the sequencer has closed: the senders need no `delivered` for the rounds up to this one. */
+  told: number | undefined;
   attempts = 0;
   wait: Wait | undefined;
 
@@ -315,6 +321,8 @@ export class FlushState {
   stored: StoredCut | undefined;
   /** By sender, the last request for its rounds, and how often that has seemed lost. */
   readonly fetches = new Map<number, { readonly wait: Wait; misses: number }>();
+  /** By peer, the last response to a `fetch` for which its link had no room. */
+  readonly refusedRefills = new Map<Address, Message>();
 
   // What the leader, the first member of the target, has heard, by rank.
   readonly states = new Map<number, MessageOf<'state'>>();

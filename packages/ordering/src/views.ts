@@ -6,7 +6,17 @@ import type { OrderMessage } from './messages.ts';
 import { roundBytes, type HeldRound } from './orders.ts';
 import * as receiving from './receiving.ts';
 import * as sending from './sending.ts';
-import { onOwnDelivered, onSubmit, putBack, runsOf, settleOwn, submitWaiting, type Run } from './sequencer.ts';
+import {
+  onDeliveredBy,
+  onOwnDelivered,
+  onSubmit,
+  putBack,
+  runsOf,
+  settleOwn,
+  submitWaiting,
+  tellSenders,
+  type Run,
+} from './sequencer.ts';
 import { Epoch, refuse, type MemberState, type StoredCut } from './state.ts';
 
 // How views begin and end, and what happens in them.
@@ -95,6 +105,8 @@ export function receiveOrdered(state: MemberState, from: Address, message: Order
       return receiving.onData(state, epoch, rank, message);
     case 'submit':
       return onSubmit(state, epoch, rank, message);
+    case 'delivered':
+      return onDeliveredBy(epoch, rank, message.round);
     case 'final':
       return receiving.onFinal(state, epoch, rank, message);
     case 'stable':
@@ -134,6 +146,7 @@ export function settle(state: MemberState): void {
     submitWaiting(state, epoch);
   } while (sending.sendRounds(state, epoch));
   settleOwn(epoch);
+  tellSenders(state, epoch);
   receiving.flushProposals(state, epoch);
   if (epoch.held > counters.heldRoundsMax) counters.heldRoundsMax = epoch.held;
 }
@@ -143,6 +156,7 @@ function deliver(state: MemberState, epoch: Epoch, held: HeldRound): void {
   if (!epoch.isSequenced) return deliverRun(state, epoch, { rank: sender, first: firstSequence, payloads });
   for (const run of runsOf(held)) {
     deliverRun(state, epoch, run);
+    epoch.submissions?.lastRounds.set(run.rank, round);
     if (run.rank === epoch.rank) onOwnDelivered(state, epoch, run.first + run.payloads.length - 1, round);
   }
 }

@@ -55,6 +55,26 @@ describe.each(kinds)('with %s', (_, kind) => {
     expect(outcome()).toBe('resolved');
   });
 
+  test.each(['a', 'b', 'ab', 'abc'])('a message of d is settled if %s close as soon as they have it', (closers) => {
+    const { world, member } = linkedGroup(kind, 'abcd', { delay: 10 });
+    for (const name of closers) member(name).on('deliver', () => member(name).close());
+    member('d').send(byte);
+    world.runFor(300);
+    expect(member('d').unsettled()).toEqual([]);
+  });
+
+  test('a message is settled if a member closes before it learns that the first one has', () => {
+    const { world, member } = linkedGroup(kind, 'abc', { delay: 10 });
+    const pair = [member('a'), member('b')];
+    const closeBoth = (): void => {
+      if (pair.every((one) => one.statistics().delivered === 1)) for (const one of pair) one.close();
+    };
+    for (const one of pair) one.on('deliver', closeBoth);
+    member('c').send(byte);
+    world.runFor(300);
+    expect(member('c').unsettled()).toEqual([]);
+  });
+
   test('a member that closes settles no message that a third one lacks', () => {
     const { world, member } = linkedGroup(kind, 'abc');
     world.network.partition(['c']);

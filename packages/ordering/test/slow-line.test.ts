@@ -106,3 +106,23 @@ test('on a network that tells nothing, a request for missing rounds backs off', 
   }
   expect(group.packets.filter(of('fetch'))).toHaveLength(7);
 });
+
+test.each([120, 150, 190])(
+  'at a delay of %i ms, a view change passes on a round that is longer than the queue of a link',
+  (delay) => {
+    const { world, member, setView, hasView } = linkedGroup(
+      { order: 'fifo' },
+      'abc',
+      { delay },
+      { config: { queueBytesMax: 4_096 } },
+    );
+    world.runFor(2_000);
+    world.network.cut({ from: 'c', to: 'a' });
+    member('c').send(new Uint8Array(20_000));
+    world.runFor(1_000);
+    world.crash('c');
+    setView('ab');
+    world.runFor(16 * delay);
+    expect([hasView('ab'), member('a').statistics().delivered]).toEqual([true, 1]);
+  },
+);

@@ -26,6 +26,7 @@ import {
   callNow,
   checkOptions,
   checkValue,
+  decodeCopy,
   Ending,
   guardedLogger,
   is,
@@ -266,7 +267,7 @@ function decodeOwn<Message>(
 ): UnsettledMessage<Message>[] {
   return messages.flatMap(({ sequence, payload }) => {
     try {
-      return [{ sequence, payload: callNow('codec.decode', () => codec.decode(payload)) as Message }];
+      return [{ sequence, payload: decodeCopy(payload, codec) as Message }];
     } catch (cause) {
       report(callbackError(`codec.decode of the unsettled message ${sequence}`, cause));
       return [];
@@ -296,7 +297,7 @@ function decodeEach<Message>(
       decoding.begun++;
       let payload: Message;
       try {
-        payload = callNow('codec.decode', () => codec.decode(delivery.payload)) as Message;
+        payload = decodeCopy(delivery.payload, codec) as Message;
       } catch (cause) {
         const { sender } = delivery;
         if (decoding.undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });

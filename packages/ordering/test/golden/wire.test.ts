@@ -26,6 +26,7 @@ const messages: Readonly<Record<string, Message>> = {
   final: { type: 'final', view: 3, stable: 2, round: 8, keys: [{ counter: 43, proposer: 2 }] },
   ack: { type: 'ack', view: 3, ask: 9, ...marks },
   stable: { type: 'stable', view: 3, stable: 300 },
+  delivered: { type: 'delivered', view: 3, round: 8 },
   able: { type: 'able', view: 3 },
   submit: { type: 'submit', view: 3, start: 18, first: 20, payloads: [new TextEncoder().encode('tea?')] },
   prepare: { type: 'prepare', view: 3, base: 2, position: 9, clock: 41, senders: [] },

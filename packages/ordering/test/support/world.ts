@@ -1,5 +1,5 @@
 import { silentLogger } from '@grp/core';
-import { createLinks, type Links } from '@grp/link';
+import { createLinks, type Links, type LinkSettings } from '@grp/link';
 import { createWorld, type WorldOptions } from '@grp/sim';
 import { createOrdering, type Ordering, type OrderingOptions } from '../../src/index.ts';
 
@@ -12,8 +12,20 @@ export const kinds: readonly (readonly [name: string, kind: Kind])[] = [
   ['a sequencer', { order: 'total', sequencer: true }],
 ];
 
+interface GroupOptions {
+  /** Of the links. */
+  readonly config?: Partial<LinkSettings>;
+  /** The members of view 1. Default: all. */
+  readonly first?: Iterable<string>;
+}
+
 /** Members on links in a simulated world, in view 1. They take their steps at the end of a turn, as in Node.js. */
-export function linkedGroup(kind: Kind, names: Iterable<string>, network?: WorldOptions<unknown>['network']) {
+export function linkedGroup(
+  kind: Kind,
+  names: Iterable<string>,
+  network?: WorldOptions<unknown>['network'],
+  { config = {}, first = names }: GroupOptions = {},
+) {
   const traffic = { bytes: 0 };
   const world = createWorld<{ readonly member: Ordering; readonly links: Links }>({
     seed: 1,
@@ -26,7 +38,7 @@ export function linkedGroup(kind: Kind, names: Iterable<string>, network?: World
         traffic.bytes += payload.length;
         transport.send(to, payload);
       };
-      const links = createLinks({ transport: { ...transport, send }, clock, random, defer });
+      const links = createLinks({ transport: { ...transport, send }, clock, random, defer, config });
       const self = { id: name, address: links.self };
       return { links, member: createOrdering({ ...kind, self, links, clock, defer, logger: silentLogger }) };
     },
@@ -40,7 +52,7 @@ export function linkedGroup(kind: Kind, names: Iterable<string>, network?: World
   };
   const hasView = (list: Iterable<string>): boolean => [...list].every((name) => member(name).view?.number === number);
 
-  setView(names);
+  setView(first);
   world.runFor(1_000);
   traffic.bytes = 0;
   return { world, member, setView, hasView, traffic };
