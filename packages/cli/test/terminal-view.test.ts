@@ -216,6 +216,8 @@ describe('the view', () => {
     view.log('info', 'tracker.resume', { nick: 'ann', wasLost: false });
     view.log('info', 'tracker.lost', { nick: 'ann' });
     view.log('info', 'tracker.resume', { nick: 'ann', wasLost: true });
+    const metrics = { sent: 2, received: 4, exchanged: 6, throughputPerSecond: 3, latencyMs: 5 };
+    view.log('info', 'tracker.metrics', { nick: 'ann', group: 'tea', ...metrics });
     view.log('info', 'tracker.ended', { nick: 'ann', reason: 'quit' });
     for (const event of ['raft.server-silent', 'raft.server-back'])
       view.log('info', event, { group: 'chat', node: 'b' });
@@ -223,6 +225,7 @@ describe('the view', () => {
       'ann has joined the tracker from 10.0.0.6.',
       'ann does not respond to the tracker.',
       'ann is back at the tracker.',
+      'ann in tea: 2 sent, 4 received, 6 in all, 3/s, latency 5 ms.',
       'ann has left the tracker.',
       'b, a server of chat, does not respond.',
       'b, a server of chat, is back.',

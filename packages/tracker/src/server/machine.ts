@@ -166,6 +166,11 @@ function asMember<Command>(
   };
 }
 
+function join(tracker: TrackerState, actor: MemberActor, command: CommandBody<'join'>): Reply {
+  reports.beginStay(tracker, actor.session, command.group);
+  return groups.joinOrCreate(tracker, actor, command);
+}
+
 const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
   hello: { limit: 'hello', handle: hello },
   resume: { limit: 'hello', handle: resume },
@@ -177,7 +182,7 @@ const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
   members: { limit: 'read', handle: groups.members },
   view: { limit: 'read', handle: asMember(groups.view) },
   metrics: { limit: 'read', handle: reports.metrics },
-  join: { limit: 'join', handle: asMember(groups.joinOrCreate) },
+  join: { limit: 'join', handle: asMember(join) },
   leave: { limit: 'join', handle: asMember(groups.leave) },
   create: { limit: 'change', handle: groups.create },
   policy: { limit: 'change', handle: groups.policy },

@@ -1,4 +1,4 @@
-import { defined } from '@grp/core';
+import { defined, type LogFields } from '@grp/core';
 import { trackerError } from '../errors.ts';
 import { isBucket, LatencyHistogram, type LatencyBuckets } from '../histogram.ts';
 import { foldName } from '../names.ts';
@@ -38,13 +38,40 @@ function impossible({ latency, received }: GroupReport): string | undefined {
 
 /** Adds the measurements of an ended session to the totals of its groups. */
 export function addReports(tracker: TrackerState, session: Session): void {
-  for (const [folded, given] of session.reports) {
-    const group = tracker.groups.get(folded);
-    if (group === undefined) continue;
-    add(group.metrics, given);
-    tracker.persist(totalsKey(folded), group.metrics);
-  }
-  session.reports.clear();
+  for (const folded of session.reports.keys()) addReport(tracker, session, folded);
+}
+
+/** A member that joins again counts from zero, so its next report must not replace that of its last stay. */
+export function beginStay(tracker: TrackerState, session: Session, name: string): void {
+  const folded = foldName(name);
+  if (!session.groups.has(folded)) addReport(tracker, session, folded);
+}
+
+/** Logs the last report about a group, and adds it to the totals. */
+function addReport(tracker: TrackerState, { nick, reports }: Session, folded: string): void {
+  const given = reports.get(folded);
+  if (given === undefined) return;
+  reports.delete(folded);
+  const group = tracker.groups.get(folded);
+  tracker.log('info', 'tracker.metrics', { nick, group: group?.name ?? folded, ...summaryOf(given) });
+  if (group === undefined) return;
+  add(group.metrics, given);
+  tracker.persist(totalsKey(folded), group.metrics);
+}
+
+/** The latency is the median. It is missing if the member has measured none. */
+function summaryOf({ sent, received, durationMs, latency }: GroupReport): LogFields {
+  const rounded = (value: number): number => Number(value.toPrecision(3));
+  const exchanged = sent + received;
+  const throughputPerSecond = durationMs === 0 ? 0 : rounded((exchanged * 1_000) / durationMs);
+  const medianMs = LatencyHistogram.from(latency).quantile(0.5);
+  return {
+    sent,
+    received,
+    exchanged,
+    throughputPerSecond,
+    ...(medianMs !== undefined && { latencyMs: rounded(medianMs) }),
+  };
 }
 
 /** False reports can make a sum useless, but it stays a number. */

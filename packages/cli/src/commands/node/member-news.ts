@@ -85,12 +85,20 @@ export function serverNews(event: string, { group, node }: LogFields): MemberNew
 }
 
 /** For a line of the log about a person who uses the tracker. */
-export function trackerNews(event: string, { nick, host, wasLost, reason }: LogFields): MemberNews[] {
+export function trackerNews(event: string, fields: LogFields): MemberNews[] {
+  const { nick, host, wasLost, reason } = fields;
   const name = safe(nick);
+  if (event === 'tracker.metrics') return [{ text: `${name} ${metricsText(fields)}` }];
   if (event === 'tracker.hello') return [{ text: `${name} has joined the tracker from ${safe(host)}.` }];
   if (event === 'tracker.lost') return [{ text: `${name} does not respond to the tracker.`, isFailure: true }];
   if (event === 'tracker.resume' && wasLost === true) return [{ text: `${name} is back at the tracker.` }];
   // A lost person has a line already, and one who reclaims the nick gets the next.
   if (event !== 'tracker.ended' || reason === 'lost' || reason === 'reclaimed') return [];
   return [{ text: `${name} has left the tracker.` }];
+}
+
+function metricsText({ group, sent, received, exchanged, throughputPerSecond, latencyMs }: LogFields): string {
+  const counts = `${safe(sent)} sent, ${safe(received)} received, ${safe(exchanged)} in all`;
+  const latency = latencyMs === undefined ? '' : `, latency ${safe(latencyMs)} ms`;
+  return `in ${safe(group)}: ${counts}, ${safe(throughputPerSecond)}/s${latency}.`;
 }
