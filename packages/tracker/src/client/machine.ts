@@ -15,7 +15,6 @@ import {
   type Streams,
   type Wake,
 } from '@grp/core';
-import { utf8 } from '@grp/core/wire';
 import type { TrackerClientConfig } from '../config.ts';
 import { fromBase64, sameBytes, statement, toBase64 } from '../encoding.ts';
 import { fromWire, trackerError } from '../errors.ts';
@@ -24,8 +23,6 @@ import { foldName } from '../names.ts';
 import type { Body, Caller, Signer, TrackerCrypto } from '../ports.ts';
 import { checkSuccession, helloDomain, welcomeDomain, type Succession } from '../succession.ts';
 import {
-  lineBytesMax,
-  protocolVersion,
   readResult,
   safeMotd,
   type Command,
@@ -37,6 +34,23 @@ import {
 } from '../wire/messages.ts';
 import * as groups from './groups.ts';
 import { admitLine, heldLinesMax, type Lease } from './lease.ts';
+import {
+  abandon,
+  ask,
+  enqueue,
+  expire,
+  find,
+  isPassing,
+  leave,
+  lose,
+  onGivenUp,
+  remove,
+  repeatLater,
+  request,
+  respond,
+  writeWaiting,
+  type PendingRequest,
+} from './requests.ts';
 
 /** An input of the client's machine. */
 export type ClientInput =
@@ -103,20 +117,6 @@ const nameLengthMax = 64;
 /** How often the pause before a new connection doubles at most. */
 const backoffDoublingsMax = 16;
 
-/** A request that waits for its response. */
-interface PendingRequest {
-  readonly id: number;
-  /** Undefined for requests of the client itself. */
-  readonly caller: Caller | undefined;
-  readonly command: Command;
-  readonly line: string;
-  readonly timeoutMs: Millis | undefined;
-  readonly createdAt: Millis;
-  /** It was sent on the current connection. */
-  isSent: boolean;
-  wasSent: boolean;
-}
-
 /** The client of a tracker, without its socket: everything that it knows. */
 export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   readonly options: TrackerClientOptions;
@@ -127,7 +127,7 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   /** The effects of this step, in order. */
   effects: ClientEffect[] = [];
   /** A number is the id of a request. */
-  readonly deadlines = new Deadlines<'dial' | 'beat' | 'greet' | number>();
+  readonly deadlines = new Deadlines<'dial' | 'beat' | 'greet' | 'repeat' | number>();
   /**
    * `greeting` and `registering`: the client waits for the greeting, and for the response to hello or resume. `waiting`: it
    * connects again later.
@@ -149,12 +149,16 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   /** From the greeting of the last connection. */
   trackerKey: Uint8Array = new Uint8Array(0);
   nonce: Uint8Array = new Uint8Array(0);
-  motd = '';
+  greetedMotd = '';
   observed: Address | undefined;
+  /** The last message of the day that the program has got. */
+  motd = '';
   /** The own address that this client has registered last. */
   address: Address | undefined;
   /** The status message, which a new session sets again. */
   away = '';
+  /** The token of the last successful `admin`. The client repeats that command, because a restarted tracker has forgotten it. */
+  adminToken: string | undefined;
   /** To resume the session. */
   credentials: { readonly id: NodeId; readonly token: string } | undefined;
   session: groups.TrackerSession | undefined;
@@ -188,8 +192,9 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
       if (due === 'dial') dial(this);
       else if (due === 'beat') beat(this);
       else if (due === 'greet') hangUp(this, 'no greeting');
-      else expire(this, due);
+      else if (due !== 'repeat') expire(this, due);
     }
+    writeWaiting(this);
     return this.effects;
   }
 
@@ -209,12 +214,10 @@ function take(state: ClientMachine, input: ClientInput | Wake): void {
   } else if (input.type === 'request') {
     const { command, caller, timeoutMs } = input;
     if (command.do === 'join') groups.expectGroup(state.groups, command);
-    // The client is out of the group regardless of the response.
-    else if (command.do === 'leave') state.groups.delete(foldName(command.group));
-    request(state, command, caller, timeoutMs);
+    if (command.do === 'leave') leave(state, command, caller, timeoutMs);
+    else request(state, command, caller, timeoutMs);
   } else if (input.type === 'cancel') {
-    for (const pending of state.requests.values())
-      if (pending.caller === input.caller) onAbandoned(state, remove(state, pending));
+    for (const pending of state.requests.values()) if (pending.caller === input.caller) abandon(state, pending);
   } else if (input.type === 'adopt') adopt(state, input.succession);
   else if (input.type === 'bye' && state.link === 'ready') {
     state.deadlines.delete('beat');
@@ -231,10 +234,6 @@ function isConnected({ link }: ClientMachine): boolean {
 
 function event({ effects }: ClientMachine, of: groups.TrackerEvent): void {
   effects.push({ type: 'event', event: of });
-}
-
-function respond({ effects }: ClientMachine, caller: Caller | undefined, given: Body | GrpError): void {
-  if (caller !== undefined) effects.push({ type: 'answer', caller, answer: given });
 }
 
 function dial(state: ClientMachine): void {
@@ -276,75 +275,6 @@ const notRepeated: ReadonlySet<CommandName> = new Set(['beat', 'relay', 'bye', '
 /** Commands that mean the same with a new session. */
 const sessionless: ReadonlySet<CommandName> = new Set(['groups', 'members', 'join', 'metrics', 'away', 'admin']);
 
-/** Sends a command, or keeps it until there is a session. @param timeoutMs undefined: the caller has its own timeout */
-function request(state: ClientMachine, command: Command, caller?: Caller, timeoutMs?: Millis): void {
-  const isRegistration = command.do === 'hello' || command.do === 'resume';
-  if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration)
-    return respond(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
-  const id = ++state.lastId;
-  const line = JSON.stringify({ v: protocolVersion, id, ...command });
-  if (utf8(line).length > lineBytesMax)
-    return respond(state, caller, trackerError('TRACKER_LINE_TOO_LONG', { max: lineBytesMax }));
-  const pending = { id, caller, command, line, timeoutMs, createdAt: state.now, isSent: false, wasSent: false };
-  state.requests.set(id, pending);
-  if (timeoutMs !== undefined) state.deadlines.set(id, state.now + timeoutMs);
-  if (state.link === 'ready' || isRegistration) write(state, pending);
-}
-
-/** Sends a request for which no caller waits. Without a session, it is dropped. */
-function ask(state: ClientMachine, command: Command): void {
-  if (state.link === 'ready') request(state, command, undefined, state.config.requestTimeoutMs);
-}
-
-function write(state: ClientMachine, pending: PendingRequest): void {
-  pending.isSent = pending.wasSent = true;
-  state.effects.push({ type: 'write', line: pending.line });
-}
-
-function remove(state: ClientMachine, pending: PendingRequest): PendingRequest {
-  state.requests.delete(pending.id);
-  state.deadlines.delete(pending.id);
-  return pending;
-}
-
-function lose(state: ClientMachine, pending: PendingRequest): void {
-  const { command, caller } = remove(state, pending);
-  // After `bye`, the client has left in any case.
-  respond(state, caller, command.do === 'bye' ? {} : trackerError('TRACKER_LOST', { address: state.options.tracker }));
-}
-
-function expire(state: ClientMachine, id: number): void {
-  const pending = state.requests.get(id);
-  if (pending === undefined) return;
-  const { command, caller, isSent, timeoutMs = 0 } = remove(state, pending);
-  const context = { address: state.options.tracker, command: command.do, timeoutMs };
-  respond(state, caller, trackerError(isSent ? 'TRACKER_TIMEOUT' : 'TRACKER_LOST', context));
-  onAbandoned(state, pending);
-}
-
-/** A pending request of this kind for this group. */
-function find<Name extends 'join' | 'leave'>({ requests }: ClientMachine, name: Name, group: string) {
-  const folded = foldName(group);
-  for (const { command } of requests.values())
-    if (command.do === name && 'group' in command && foldName(command.group) === folded)
-      return command as Extract<Command, { do: Name }>;
-  return undefined;
-}
-
-/** The caller no longer waits, but the tracker must still learn that this client has left. Others would wait for it. */
-function onAbandoned(state: ClientMachine, pending: PendingRequest): void {
-  const { command } = pending;
-  if (command.do === 'leave' && !state.groups.has(foldName(command.group))) request(state, command);
-  else onGivenUp(state, pending);
-}
-
-/** If the join succeeds nevertheless, `isWanted` leaves the group again. */
-function onGivenUp(state: ClientMachine, { command }: PendingRequest): void {
-  if (command.do !== 'join' || find(state, 'join', command.group) !== undefined) return;
-  const folded = foldName(command.group);
-  if (state.groups.get(folded)?.isJoined === false) state.groups.delete(folded);
-}
-
 function onLine(state: ClientMachine, decoded: DecodedReply): void {
   const { lease, now, beatMs, lastId } = state;
   state.missedBeats = 0;
@@ -381,6 +311,7 @@ function onResponse(state: ClientMachine, { command, caller }: PendingRequest, b
     return;
   }
   if (command.do === 'join') onJoined(state, command, result as ResultOf<'join'>);
+  else if (command.do === 'admin') state.adminToken = command.token;
   else if (command.do === 'away') state.away = command.text ?? '';
   else if (command.do === 'policy' && command.key !== undefined) {
     const group = groups.joinedGroup(state.groups, command.group);
@@ -412,11 +343,17 @@ function onError(state: ClientMachine, pending: PendingRequest | undefined, erro
     return register(state);
   }
   if (command.do === 'hello' || command.do === 'resume') return refused(state, error);
+  if (isPassing(error) && repeatLater(state, pending, error)) return;
   onGivenUp(state, pending);
-  respond(state, caller, error);
-  if (caller !== undefined || command.do !== 'join') return;
+  if (caller !== undefined) return respond(state, caller, error);
+  if (command.do === 'admin') {
+    state.adminToken = undefined;
+    return event(state, { type: 'refused', error });
+  }
+  if (command.do !== 'join') return;
   // A group that could not be joined again under a new session. A notice may have given the reason already.
-  if (!state.groups.delete(foldName(command.group))) return;
+  if (groups.joinedGroup(state.groups, command.group) === undefined) return;
+  state.groups.delete(foldName(command.group));
   const group = groups.safe(command.group, nameLengthMax);
   event(state, { type: 'removed', group, reason: 'lost', by: '', text: error.message });
 }
@@ -474,7 +411,7 @@ function onGreeting(state: ClientMachine, greeting: Extract<Notice, { on: 'greet
     return refused(state, trackerError('TRACKER_KEY_CHANGED', { found: key }));
   state.trackerKey = trackerKey;
   state.nonce = fromBase64(nonce) ?? new Uint8Array(0);
-  state.motd = safeMotd(motd);
+  state.greetedMotd = safeMotd(motd);
   state.beatMs = beatMs;
   state.observed = observed;
   state.link = 'registering';
@@ -518,7 +455,7 @@ function presentAddress({ options, session, observed }: ClientMachine): Address 
 type Welcome = ResultOf<'resume'> & Partial<ResultOf<'hello'>>;
 
 function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): void {
-  const { options, nonce, trackerKey, motd } = state;
+  const { options, nonce, trackerKey, greetedMotd: motd } = state;
   const { session: id, observed, token, nickToken = state.session?.nickToken, n = 0 } = welcome;
   if (state.link !== 'registering') return;
   const message = statement(welcomeDomain, [nonce, options.signer.publicKey, id]);
@@ -538,6 +475,23 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   if (isFirst) respond(state, state.starter, session);
   else event(state, { type: 'back', session, isResumed });
 
+  // A resumed session gets the notices that it has missed.
+  if (!isResumed && motd !== state.motd) {
+    state.motd = motd;
+    if (!isFirst) event(state, { type: 'motd', text: motd });
+  }
+  restore(state, isResumed);
+}
+
+/** Tells the tracker what it may have missed or forgotten, and then sends the requests that have waited. */
+function restore(state: ClientMachine, isResumed: boolean): void {
+  if (!isResumed) dropOldRequests(state);
+  if (state.adminToken !== undefined) {
+    for (const pending of state.requests.values())
+      if (pending.command.do === 'admin' && pending.caller === undefined) remove(state, pending);
+    enqueue(state, { do: 'admin', token: state.adminToken });
+  }
+
   const address = presentAddress(state);
   if (isResumed && address !== state.address) request(state, { do: 'address', reflexive: address });
   state.address = address;
@@ -546,21 +500,25 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   else
     for (const { successions } of groups.joinedGroups(state.groups))
       for (const succession of successions) ask(state, { do: 'adopt', ...succession });
-  for (const pending of state.requests.values()) if (!pending.isSent) write(state, pending);
+  writeWaiting(state);
 }
 
-/** Joins the groups again with a new session. Requests that were sent and depend on the old session fail. */
+/** Requests that were sent and depend on the old session fail. */
+function dropOldRequests(state: ClientMachine): void {
+  for (const pending of state.requests.values())
+    if (pending.caller === undefined && pending.command.do !== 'leave') remove(state, pending);
+    else if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
+}
+
+/** Joins the groups again with a new session. */
 function joinAgain(state: ClientMachine): void {
   const again = groups.joinedGroups(state.groups).map((group) => groups.rejoinOf(group));
   for (const group of state.groups.values())
     Object.assign(group, { ticket: undefined, parts: undefined, successions: [] });
-  for (const pending of state.requests.values())
-    if (pending.caller === undefined && pending.command.do !== 'leave') remove(state, pending);
-    else if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
 
   if (state.away !== '') request(state, { do: 'away', text: state.away });
   // Without a timeout, because nothing else would bring this client back into its groups.
-  for (const join of again) request(state, { ...join, do: 'join', create: state.options.recreate !== false });
+  for (const join of again) enqueue(state, { ...join, do: 'join', create: state.options.recreate !== false });
 }
 
 /**
@@ -568,8 +526,7 @@ function joinAgain(state: ClientMachine): void {
  * somebody has taken the nick).
  */
 function refused(state: ClientMachine, error: GrpError): void {
-  const isTransient = error.code === 'TRACKER_RATE' || error.code === 'TRACKER_BUSY';
-  if (state.session !== undefined || isTransient) {
+  if (state.session !== undefined || isPassing(error)) {
     event(state, { type: 'refused', error });
     return hangUp(state, error.code);
   }
@@ -580,7 +537,7 @@ function refused(state: ClientMachine, error: GrpError): void {
 
 function stop(state: ClientMachine): void {
   state.link = 'stopped';
-  for (const key of ['dial', 'beat', 'greet', ...state.requests.keys()] as const) state.deadlines.delete(key);
+  for (const key of ['dial', 'beat', 'greet', 'repeat', ...state.requests.keys()] as const) state.deadlines.delete(key);
 }
 
 function beat(state: ClientMachine): void {

@@ -1,5 +1,5 @@
 // A tracker and its clients in a simulated world.
-import type { Address } from '@grp/core';
+import type { Address, Logger } from '@grp/core';
 import { createWorld, type Host, type World, type WorldOptions } from '@grp/sim';
 import {
   createTracker,
@@ -34,6 +34,8 @@ export type App = Tracker | Chatter;
 export interface TrackerWorldOptions {
   readonly seed?: number | string;
   readonly config?: Partial<TrackerConfig>;
+  /** Of the tracker. */
+  readonly logger?: Logger;
   readonly hasDisk?: boolean;
   readonly network?: WorldOptions<App>['network'];
 }
@@ -58,7 +60,7 @@ export async function trackerWorld(options: TrackerWorldOptions = {}): Promise<T
         crypto,
         clock: host.clock,
         random: host.random,
-        logger: host.logger,
+        logger: options.logger ?? host.logger,
         disk: hasDisk ? host.disk : undefined,
       },
       { motd: 'be kind', adminToken, ...(config && { config }) },
