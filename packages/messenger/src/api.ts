@@ -69,14 +69,15 @@ export type MessengerEvent<Message = string> =
   | { readonly type: 'tracker'; readonly state: 'lost' | 'back'; readonly reason: string }
   /**
    * `MESSENGER_UNKNOWN_FATE`: own messages may be lost, and are not sent again. `MESSENGER_GAP`: this member may have
-   * missed messages, because it was out of the group, or the group was split.
+   * missed messages, because it was out of the group, or the group was split. `MESSENGER_NO_HISTORY`: the earlier messages
+   * have not arrived. `MESSENGER_NO_KEY`: `join` has got a key, but the group is open to all.
    */
   | {
       readonly type: 'trouble';
       readonly group: string;
       readonly code: string;
       readonly text: string;
-      /** With `MESSENGER_UNKNOWN_FATE`: the texts of these messages, oldest first. */
+      /** With `MESSENGER_UNKNOWN_FATE`: the texts of these messages, oldest first. With a codec, as it encoded them. */
       readonly messages?: readonly string[];
     };
 

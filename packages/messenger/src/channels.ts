@@ -1,5 +1,5 @@
 import type { Address, Clock, NodeId, Random } from '@grp/core';
-import type { Links } from '@grp/link';
+import type { LinkProgress, Links } from '@grp/link';
 import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker';
 import { fromBase64, randomBytes } from '@grp/tracker/protocol';
 import { equalBytes, joined, TokenBucket, type BucketRate } from '@grp/core/wire';
@@ -77,6 +77,8 @@ export interface ChannelsOptions {
   readonly refusals: Refusals;
 }
 
+const noProgress: LinkProgress = { queuedBytes: 0, acknowledgedBytes: 0, receivedBytes: 0, isReceiving: false };
+
 /**
  * Authenticates the peer at the other end of a link. Each side sends its ticket from the tracker and a random number. The other
  * side signs that number with the key in its ticket. Before that, all other frames of the peer are dropped, and it receives
@@ -127,9 +129,15 @@ export class Channels {
     return this.#options.links[channel.kind].send(channel.address, frame);
   }
 
-  /** The links below a channel, which know how far its frames have come. */
-  linksOf({ kind }: Channel): Pick<Links, 'track' | 'progress'> {
-    return this.#options.links[kind];
+  /** The function returns true while a frame that was sent so far is under way. */
+  track({ kind, address }: Channel): () => boolean {
+    return this.#options.links[kind].track?.(address) ?? (() => false);
+  }
+
+  /** How far the frames of all groups have come on a channel. */
+  progress(channel: Channel | undefined): LinkProgress {
+    if (channel === undefined) return noProgress;
+    return this.#options.links[channel.kind].progress?.(channel.address) ?? noProgress;
   }
 
   /** Ends a channel and drops its queue. */

@@ -7,7 +7,7 @@ export const messengerConfig = defineConfig(
     textBytesMax: setting(4_096, 'bytes of UTF-8', [16, 65_536]),
     /** Last messages that each member keeps. A new member receives them. */
     historyMax: setting(50, 'messages', [0, 1_000]),
-    /** How long new messages wait for the history. */
+    /** How long new messages wait for a history of which nothing arrives. */
     historyWaitMs: setting(2_000, 'ms', [10, 60_000]),
     /** Most new messages that wait for the history. If there are more, the history is skipped. */
     heldDeliveriesMax: setting(10_000, 'messages', [1, 1_000_000]),

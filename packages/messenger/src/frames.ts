@@ -169,10 +169,26 @@ export function decodeHistoryAsk(body: Uint8Array): HistoryAsk | undefined {
   return reader.isBroken ? undefined : { view, count };
 }
 
-export function encodeHistory(view: number, messages: readonly ChatMessage[]): Uint8Array {
+/** The text of a message. */
+interface Content {
+  /** Safe to print. */
+  readonly text: string;
+  /** What the sender wrote, if that differs from `text`. A codec decodes this, and the history passes it on. */
+  readonly original?: string;
+}
+
+/** A message as a member keeps it. Programs get it without `original`. */
+export type KeptMessage = ChatMessage & Content;
+
+function contentOf(original: string, lengthMax: number): Content {
+  const text = safeText(original, lengthMax).trimEnd();
+  return text === original || original.length > lengthMax ? { text } : { text, original };
+}
+
+export function encodeHistory(view: number, messages: readonly KeptMessage[]): Uint8Array {
   const writer = new ByteWriter().f64(view).u32(messages.length);
-  for (const { fromId, from, sequence, view: at, wallMs, text } of messages)
-    writer.text16(fromId).text16(from).f64(sequence).f64(at).f64(wallMs).text16(text);
+  for (const { fromId, from, sequence, view: at, wallMs, text, original = text } of messages)
+    writer.text16(fromId).text16(from).f64(sequence).f64(at).f64(wallMs).text16(original);
   return writer.finish();
 }
 
@@ -189,24 +205,24 @@ export interface HistoryOptions {
 export function decodeHistory(
   body: Uint8Array,
   { group, order, self, countMax, textBytesMax }: HistoryOptions,
-): { readonly view: number; readonly messages: readonly ChatMessage[] } | undefined {
+): { readonly view: number; readonly messages: readonly KeptMessage[] } | undefined {
   const reader = new ByteReader(body);
   const view = readCount(reader);
   const count = reader.u32();
   if (reader.isBroken || count > countMax) return undefined;
-  const messages: ChatMessage[] = [];
+  const messages: KeptMessage[] = [];
   for (let index = 0; index < count; index++) {
     const fromId = reader.text16() as NodeId;
     const name = checkName(reader.text16());
     const sequence = readCount(reader);
     const at = readCount(reader);
     const wallMs = safeWallMs(reader.f64());
-    const text = safeText(reader.text16(), textBytesMax);
+    const content = contentOf(reader.text16(), textBytesMax);
     // The tracker would not accept such a name, so the response is forged.
     if (reader.isBroken || typeof name === 'string' || fromId.length > 64) return undefined;
     const isOwn = fromId === self;
     const position = { sequence, order, view: at, wallMs, isOwn, isReplay: true };
-    messages.push({ type: 'message', group, from: name.name, fromId, text, ...position });
+    messages.push({ type: 'message', group, from: name.name, fromId, ...content, ...position });
   }
   return reader.whole({ view, messages });
 }
@@ -222,9 +238,7 @@ const textVersion = 1;
 const headBytes = 17;
 
 /** The content of a message in a group. */
-export interface Payload {
-  /** Safe to print. */
-  readonly text: string;
+export interface Payload extends Content {
   /** By the sender's monotonic clock, in ms, to measure the latency. It may be any number. */
   readonly sentAt: number;
   /** Ms since 1970, by the tracker's clock. 0 if the sender gave an invalid time. */
@@ -248,7 +262,7 @@ export function decodePayload(bytes: Uint8Array, textBytesMax: number): Payload 
   const text = fromUtf8(bytes.subarray(headBytes));
   if (text === undefined) return undefined;
   const view = new DataView(bytes.buffer, bytes.byteOffset, headBytes);
-  return { text: safeText(text, textBytesMax), sentAt: view.getFloat64(1), wallMs: safeWallMs(view.getFloat64(9)) };
+  return { ...contentOf(text, textBytesMax), sentAt: view.getFloat64(1), wallMs: safeWallMs(view.getFloat64(9)) };
 }
 
 /**

@@ -10,26 +10,10 @@ import {
   type AgreementInput,
 } from '@grp/tracker/protocol';
 import { reachableAddress } from './addresses.ts';
-import type {
-  ChatMessage,
-  GroupMetricsReport,
-  GroupState as ShownGroup,
-  GroupStatus,
-  GroupView,
-  PeerInfo,
-} from './api.ts';
+import type { GroupMetricsReport, GroupState as ShownGroup, GroupStatus, GroupView, PeerInfo } from './api.ts';
 import type { ChannelKind, Door } from './channels.ts';
 import { messengerError } from './errors.ts';
-import {
-  decodeHistory,
-  decodeHistoryAsk,
-  decodePayload,
-  encodeHistory,
-  encodeHistoryAsk,
-  encodePayload,
-  safeText,
-  type Frame,
-} from './frames.ts';
+import { decodePayload, encodePayload, type Frame } from './frames.ts';
 import {
   addressOf,
   closePeers,
@@ -43,13 +27,17 @@ import {
   onReady,
   pacedQueue,
   sendFrame,
+  sendOrdering,
   setPeers,
   type Past,
   type Peer,
   type Shared,
 } from './group.ts';
+import { askForHistory, endAsking, lastOf, onHistory, onHistoryAsk, respondToAsks, showInTurn } from './history.ts';
 
-// What this member does in a group: sends and delivers messages, follows the views, and hands on the history.
+// What this member does in a group: sends and delivers messages, and follows the views.
+
+type ViewEvent = Extract<TrackerEvent, { type: 'view' }>;
 
 /** The share of the others' rate that a member uses, because messages that are sent again count as well. */
 const rateShare = 7 / 8;
@@ -63,7 +51,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
   group.isIsis = joined.info.isis === true;
   const { folded, links } = group;
   group.door = doorOf(group);
-  links.send = (to, bytes) => sendFrame(group, to as string as NodeId, 'ordering', bytes);
+  links.send = (to, bytes) => sendOrdering(group, to as string as NodeId, bytes);
   const ordering = createOrdering({
     order,
     sequencer: !group.isIsis,
@@ -105,6 +93,7 @@ export function openGroup(shared: Shared, joined: JoinedGroup, self: NodeId, pas
 
 /** Returns the own messages that may be lost, for `reportUnknownFate`. */
 export function closeGroup(group: GroupState): readonly Uint8Array[] {
+  group.asks = [];
   endAsking(group, []);
   group.agreement.stop();
   const unsent = group.outgoing.close();
@@ -166,7 +155,8 @@ function onAgreement(group: GroupState, effect: AgreementEffect): void {
   else if (effect.type === 'decided') group.shared.tracker.adopt(effect.succession);
   else if ((effect.status === 'blocked') !== group.isBlocked) {
     group.isBlocked = !group.isBlocked;
-    setStatus(group, group.isBlocked ? 'blocked' : group.ordering.status === 'flushing' ? 'flushing' : 'active');
+    if (group.isBlocked) setStatus(group, 'blocked');
+    else setStatus(group, group.ordering.status === 'flushing' ? 'flushing' : 'active');
   }
 }
 
@@ -187,7 +177,10 @@ function reportProblem({ shared, group }: GroupState, code: string, text: string
 
 export function reportUnknownFate({ shared, group }: GroupState, payloads: readonly Uint8Array[]): void {
   if (payloads.length === 0) return;
-  const messages = payloads.map((payload) => decodePayload(payload, shared.config.textBytesMax)?.text ?? '');
+  const messages = payloads.map((payload) => {
+    const said = decodePayload(payload, shared.config.textBytesMax);
+    return said?.original ?? said?.text ?? '';
+  });
   const text = `${messages.length} of your messages may not have been delivered`;
   shared.emit({ type: 'trouble', group, code: 'MESSENGER_UNKNOWN_FATE', text, messages });
 }
@@ -203,7 +196,7 @@ function takeUnreported(group: GroupState, messages: readonly UnsettledMessage[]
  * tracker's views show it. Example: Ann is cut off and writes a line. Bob writes one, too, and quits. Ann returns to a
  * view of her own, in which no acknowledgement is missing.
  */
-function noteAbsence(group: GroupState, { isFresh, joined, left }: Extract<TrackerEvent, { type: 'view' }>): void {
+function noteAbsence(group: GroupState, { isFresh, joined, left }: ViewEvent): void {
   if (group.installed === 0) return;
   group.hasMissedViews ||= isFresh || joined.some(({ member }) => member.id === group.self);
   if (!group.hasMissedViews || left.every(({ member }) => member.id === group.self)) return;
@@ -212,28 +205,35 @@ function noteAbsence(group: GroupState, { isFresh, joined, left }: Extract<Track
   reportUnknownFate(group, takeUnreported(group, group.ordering.unsettled()));
 }
 
-/** Sets a view from the tracker, or one that the members have agreed on. */
-export function setView(group: GroupState, event?: Extract<TrackerEvent, { type: 'view' }>): void {
-  const { shared, self, folded, agreement } = group;
-  const joined = joinedOf(group);
-  if (joined === undefined) return;
-  const { number, members } = joined.view;
-  const changed = [...(event?.left ?? []), ...(event?.joined ?? [])].map(({ member }) => member);
-  learnNicks(group, event?.isFresh === false ? changed : [...changed, ...members]);
+function announceChanges(group: GroupState, { left, joined }: ViewEvent, members: readonly TrackerMember[]): void {
+  const { shared, self } = group;
   const ownNick = members.find(({ id }) => id === self)?.nick;
   // Departures first, because a nick can go and come in one view, with a new session.
-  for (const { member, reason, text } of event?.left ?? []) {
+  for (const { member, reason, text } of left) {
     if (member.nick === ownNick) continue; // this member's earlier session
     const departure = { nick: member.nick, reason, text };
     group.went.push(departure);
     shared.emit({ type: 'left', group: group.group, ...departure });
   }
-  for (const { member, isBack } of event?.joined ?? []) {
+  for (const { member, isBack } of joined) {
     if (member.id === self) continue;
     group.came.push(member.nick);
     shared.emit({ type: 'joined', group: group.group, nick: member.nick, isBack });
   }
-  if (event !== undefined) noteAbsence(group, event);
+}
+
+/** Sets a view from the tracker, or one that the members have agreed on. */
+export function setView(group: GroupState, event?: ViewEvent): void {
+  const { shared, self, folded, agreement } = group;
+  const joined = joinedOf(group);
+  if (joined === undefined) return;
+  const { number, members } = joined.view;
+  const changed = [...(event?.left ?? []), ...(event?.joined ?? [])].map(({ member }) => member);
+  learnMembers(group, event?.isFresh === false ? changed : [...changed, ...members]);
+  if (event !== undefined) {
+    announceChanges(group, event, members);
+    noteAbsence(group, event);
+  }
   setPeers(group, members);
   // Members of later views may already be known.
   shared.channels.forget(folded, ({ id, view }) => view <= number && !group.peers.has(id));
@@ -251,35 +251,44 @@ export function setView(group: GroupState, event?: Extract<TrackerEvent, { type:
 /** Addresses and roles may have changed. */
 export function membersChanged(group: GroupState): void {
   const members = joinedOf(group)?.view.members ?? [];
-  learnNicks(group, members);
+  learnMembers(group, members);
   setPeers(group, members);
 }
 
-function learnNicks({ nicks, shared, peers, self }: GroupState, members: readonly TrackerMember[]): void {
-  for (const { id, nick } of members) nicks.set(id, nick);
+function learnMembers({ nicks, speakers, shared, peers, self }: GroupState, members: readonly TrackerMember[]): void {
+  for (const { id, nick, role } of members) {
+    nicks.set(id, nick);
+    if (role === 'member') speakers.delete(id);
+    else speakers.add(id);
+  }
   for (const id of nicks.keys()) {
     if (nicks.size <= shared.config.namesMax + peers.size + 1) return;
-    if (id !== self && !peers.has(id)) nicks.delete(id);
+    if (id === self || peers.has(id)) continue;
+    nicks.delete(id);
+    speakers.delete(id);
   }
 }
 
-/** In a moderated group, only members with a role may speak. */
+/**
+ * In a moderated group, only members with a role may speak. One that has left keeps its last role: some members get its
+ * last line before they learn of that, and the others in the change of the view.
+ */
 function maySpeak(group: GroupState, id: NodeId): boolean {
   const joined = joinedOf(group);
   if (joined?.info.moderated !== true) return true;
-  return joined.view.members.some((member) => member.id === id && member.role !== 'member');
+  const member = joined.view.members.find((one) => one.id === id);
+  return member === undefined ? group.speakers.has(id) : member.role !== 'member';
 }
 
 export function sendText(group: GroupState, text: string): void {
   const { shared, outgoing, past, group: name } = group;
   const { clock, tracker, config } = shared;
-  const safe = safeText(text, Number.MAX_SAFE_INTEGER / 4).trimEnd();
-  const bytes = utf8(safe).length;
-  if (safe === '') throw messengerError('MESSENGER_TEXT_EMPTY');
+  const bytes = utf8(text).length;
+  if (text === '') throw messengerError('MESSENGER_TEXT_EMPTY');
   if (bytes > config.textBytesMax)
     throw messengerError('MESSENGER_TEXT_TOO_LONG', { context: { bytes, max: config.textBytesMax } });
   if (!maySpeak(group, group.self)) throw messengerError('MESSENGER_MUTED', { context: { group: name } });
-  const payload = encodePayload({ text: safe, sentAt: clock.now(), wallMs: tracker.trackerWallMs() });
+  const payload = encodePayload({ text, sentAt: clock.now(), wallMs: tracker.trackerWallMs() });
   const isTaken = outgoing.isDue(payload) ? group.ordering.send(payload) : outgoing.hold(payload);
   if (!isTaken) throw messengerError('MESSENGER_BUSY', { context: { group: name } });
   past.sent++;
@@ -313,47 +322,20 @@ function onDelivery(group: GroupState, { view, sender, sequence, position, paylo
     if (isOwn) reportUnknownFate(group, [payload]);
     return shared.refusals.count('muted');
   }
-  const message: ChatMessage = {
+  showInTurn(group, {
     type: 'message',
     group: group.group,
     from: nicks.get(sender) ?? sender,
     fromId: sender,
     text: said.text,
+    ...(said.original !== undefined && { original: said.original }),
     sequence: order === 'total' ? position : sequence,
     order,
     view,
     wallMs: said.wallMs,
     isOwn,
     isReplay: false,
-  };
-  if (group.asking === undefined) return show(group, message);
-  group.held.push(message);
-  if (group.held.length > shared.config.heldDeliveriesMax) endAsking(group, []);
-}
-
-/** Adds a message to the history, and shows it unless its sender is ignored. */
-function show({ past, shared }: GroupState, message: ChatMessage): void {
-  const { historyMax: max } = shared.config;
-  // A new member asks for the messages before its first view. Meanwhile, there are newer ones.
-  past.history.push({ ...message }); // listeners get the original
-  if (past.history.length >= 3 * max) forget(past, past.history.length - 2 * max);
-  if (shared.isIgnored(message.from)) return;
-  if (!message.isOwn && !message.isReplay) past.unread++;
-  shared.emit(message);
-}
-
-/** Four times the members of the largest channel. */
-const forgottenSendersMax = 1_024;
-
-/** Drops the oldest messages of the history. They can be the newest ones at another member. */
-export function forget({ history, forgotten }: Past, count: number): void {
-  for (const { fromId, sequence, wallMs } of history.splice(0, count)) {
-    const last = forgotten.get(fromId);
-    const latestMs = last !== undefined && sequence > last.sequence ? Math.max(wallMs, last.wallMs) : wallMs;
-    forgotten.delete(fromId);
-    forgotten.set(fromId, { sequence, wallMs: latestMs });
-    if (forgotten.size > forgottenSendersMax) forgotten.delete(forgotten.keys().next().value as NodeId);
-  }
+  });
 }
 
 function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: InstalledView): void {
@@ -371,9 +353,6 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   group.past.hasGap = group.hasMissedViews = false;
 
   group.installed = number;
-  const due = group.asks.filter((ask) => ask.view <= number);
-  group.asks = group.asks.filter((ask) => ask.view > number);
-  for (const { from, view: before, count } of due) sendHistory(group, from, before, count);
 
   // After a split, only the other side has the missing messages.
   const ownSide = isMerged ? (group.past.last?.members ?? []) : [self];
@@ -381,87 +360,7 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   const others = ids.filter((id) => !ownSide.includes(id));
   group.past.last = { id: self, view: number, members: ids };
   if ((isFresh || isMerged) && others.length > 0 && shared.config.historyMax > 0) askForHistory(group, number, others);
-}
-
-// A new member asks the oldest one for the messages before its first view. The oldest member responds after it has installed
-// this view, so no message is missing. New messages wait until the history is there.
-
-const retryMs = 50;
-const waitingAsksMax = 64;
-/** How many members are asked, one after the other, until one responds. */
-const donorsMax = 3;
-
-function askForHistory(group: GroupState, view: number, others: readonly NodeId[]): void {
-  const { clock, config } = group.shared;
-  group.asking?.cancel();
-  const until = clock.now() + config.historyWaitMs;
-  group.asking = { view, donors: others.slice(0, donorsMax), until, isAsked: false, cancel: () => {} };
-  askDonor(group);
-}
-
-function askDonor(group: GroupState): void {
-  const { shared, asking } = group;
-  const { clock, config } = shared;
-  if (asking === undefined) return;
-  if (asking.isAsked) asking.donors.shift(); // it did not respond
-  const [donor] = asking.donors;
-  if (donor === undefined || clock.now() >= asking.until) return endAsking(group, []);
-  const ask = encodeHistoryAsk({ view: asking.view, count: config.historyMax });
-  asking.isAsked = sendFrame(group, donor, 'history-ask', ask);
-  const waitMs = asking.isAsked ? Math.max(retryMs, config.historyWaitMs / donorsMax) : retryMs;
-  asking.cancel = clock.wakeAt(Math.min(clock.now() + waitMs, asking.until), () => askDonor(group));
-}
-
-function endAsking(group: GroupState, messages: readonly ChatMessage[]): void {
-  group.asking?.cancel();
-  group.asking = undefined;
-  for (const message of [...unseen(group, messages), ...group.held.splice(0)]) show(group, message);
-}
-
-/**
- * Leaves out the messages that this member had before it was away. In total order, the number does not identify them: a
- * sequencer that is cut off gives numbers that the group then gives to other messages.
- */
-function unseen({ past, held }: GroupState, replayed: readonly ChatMessage[]): readonly ChatMessage[] {
-  const { history, forgotten } = past;
-  const keyOf = ({ fromId, order, sequence, wallMs, text }: ChatMessage): string =>
-    `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
-  const seen = [...history, ...held].map(keyOf); // messages are held across views if a second request follows the first
-  return replayed.filter((message) => {
-    // Both must be old, because a sender's numbers can begin again, and its clock can go back.
-    const last = forgotten.get(message.fromId);
-    if (last !== undefined && message.sequence <= last.sequence && message.wallMs <= last.wallMs) return false;
-
-    const index = seen.indexOf(keyOf(message));
-    if (index >= 0) seen.splice(index, 1); // a sender may repeat a text
-    return index < 0;
-  });
-}
-
-function onHistory(group: GroupState, from: NodeId, body: Uint8Array): void {
-  const { asking, order, self, shared } = group;
-  const { historyMax: countMax, textBytesMax } = shared.config;
-  if (asking === undefined || !asking.isAsked || asking.donors[0] !== from) return; // it was not requested
-  const response = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
-  if (response?.view === asking.view) endAsking(group, response.messages);
-}
-
-function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array): void {
-  const ask = decodeHistoryAsk(body);
-  if (ask === undefined || group.asks.length >= waitingAsksMax) return;
-  if (ask.view <= group.installed) sendHistory(group, from, ask.view, ask.count);
-  else group.asks.push({ from, ...ask });
-}
-
-/** The last messages that were delivered before a view. */
-function sendHistory(group: GroupState, to: NodeId, view: number, count: number): void {
-  const wanted = Math.min(count, group.shared.config.historyMax);
-  const before = group.past.history.filter((message) => message.view < view);
-  sendFrame(group, to, 'history', encodeHistory(view, lastOf(before, wanted)));
-}
-
-function lastOf<Item>(items: readonly Item[], count: number): readonly Item[] {
-  return count === 0 ? [] : items.slice(-count);
+  respondToAsks(group);
 }
 
 export function stateOf(group: GroupState): ShownGroup {
@@ -490,7 +389,7 @@ export function viewOf(group: GroupState): GroupView {
     ordering,
     unsettled: outgoing.count + ordering.unsettled,
     metrics: metricsOf(group),
-    history: lastOf(past.history, shared.config.historyMax).map((message) => ({ ...message })),
+    history: lastOf(past.history, shared.config.historyMax),
     markRead: () => {
       past.unread = 0;
     },

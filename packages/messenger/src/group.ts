@@ -1,5 +1,6 @@
 import type { Address, Cancel, Clock, Driver, Logger, Millis, NodeId, OpenOptions, Random } from '@grp/core';
 import { joined, TokenBucket, type BucketRate } from '@grp/core/wire';
+import type { LinkProgress } from '@grp/link';
 import type { Links, Ordering } from '@grp/ordering';
 import { decodeMessage } from '@grp/ordering/protocol';
 import type { GroupOrder, Signer, TrackerClient, TrackerCrypto, TrackerMember } from '@grp/tracker';
@@ -9,7 +10,15 @@ import type { ChatMessage, Departure, GroupStatus, MessengerEvent, PeerPath } fr
 import type { Channel, ChannelKind, Channels, Door } from './channels.ts';
 import type { MessengerConfig } from './config.ts';
 import type { Refusals } from './errors.ts';
-import { decodePing, decodePong, encodePing, encodePong, frameHead, type FrameKind } from './frames.ts';
+import {
+  decodePing,
+  decodePong,
+  encodePing,
+  encodePong,
+  frameHead,
+  type FrameKind,
+  type KeptMessage,
+} from './frames.ts';
 
 // What a member knows about one of its groups. The rules are functions in the other files: each takes this state first.
 
@@ -54,6 +63,8 @@ export class GroupState {
   isBlocked = false;
   /** The nick for each id, also of members that have left, because their last messages may still arrive. */
   readonly nicks = new Map<NodeId, string>();
+  /** Those of them whose last known role lets them speak in a moderated group. */
+  readonly speakers = new Set<NodeId>();
   /** Members that joined or left since the last installed view. */
   came: string[] = [];
   went: Departure[] = [];
@@ -86,7 +97,7 @@ export class GroupState {
   asks: { readonly from: NodeId; readonly view: number; readonly count: number }[] = [];
   /** Set while this member waits for the history. New messages wait in `held`. */
   asking: Asking | undefined;
-  held: ChatMessage[] = [];
+  held: KeptMessage[] = [];
 
   constructor(shared: Shared, group: string, order: GroupOrder, self: NodeId, past?: Past) {
     this.shared = shared;
@@ -102,7 +113,7 @@ export class GroupState {
 /** The history and the measurements of one member in one group. */
 export class Past {
   /** The last messages, in the group's order. */
-  readonly history: ChatMessage[] = [];
+  readonly history: KeptMessage[] = [];
   /** The last number and the latest time of each sender's messages that have left the history. */
   readonly forgotten = new Map<NodeId, Pick<ChatMessage, 'sequence' | 'wallMs'>>();
   unread = 0;
@@ -123,13 +134,26 @@ export class Past {
 }
 
 /** The request for the history of the group. */
-interface Asking {
+export interface Asking {
   readonly view: number;
   /** The members to ask, one after the other. */
-  readonly donors: NodeId[];
-  readonly until: Millis;
-  isAsked: boolean;
+  readonly donors: readonly NodeId[];
+  /** Those that were asked, with the bytes that had arrived from each: at that time, and at the last check. */
+  readonly asked: Map<NodeId, { readonly firstBytes: number; lastBytes: number }>;
+  /** When to ask the next one, and when to give up. */
+  nextAt: Millis;
+  until: Millis;
+  /** A response has begun to arrive. */
+  hasBegun: boolean;
   cancel: Cancel;
+}
+
+/** A ping that has no response yet. */
+interface OpenPing {
+  readonly askedAt: Millis;
+  readonly isUnderWay: () => boolean;
+  /** Of its channel, at the last check. */
+  progress: LinkProgress;
 }
 
 /** One other member of one group. */
@@ -154,8 +178,7 @@ export interface Peer {
   readonly heardOver: Record<ChannelKind, Millis>;
   /** When to ping it next. */
   pingAt: Millis;
-  /** When the unanswered ping was sent. */
-  askedAt: Millis | undefined;
+  ping: OpenPing | undefined;
   path: PeerPath;
   /** The last pings: the round trip, and the difference between the clocks of the two members. */
   samples: readonly { readonly rttMs: Millis; readonly offsetMs: Millis }[];
@@ -193,13 +216,11 @@ class OrderingLinks implements Links {
 
   track(id: Address): () => boolean {
     const channel = channelOf(this.#peers.get(id));
-    return (channel && this.#shared.channels.linksOf(channel).track?.(channel.address)) ?? (() => false);
+    return channel === undefined ? () => false : this.#shared.channels.track(channel);
   }
 
   progress(id: Address): { readonly receivedBytes: number; readonly isReceiving: boolean } {
-    const channel = channelOf(this.#peers.get(id));
-    const progress = channel && this.#shared.channels.linksOf(channel).progress?.(channel.address);
-    return progress ?? { receivedBytes: 0, isReceiving: false };
+    return this.#shared.channels.progress(channelOf(this.#peers.get(id)));
   }
 
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel {
@@ -390,7 +411,7 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
     heardAt: undefined,
     heardOver: { direct: now, relay: now },
     pingAt: now + config.pingMs,
-    askedAt: undefined,
+    ping: undefined,
     path: 'none',
     samples: [],
     rttMs: undefined,
@@ -416,6 +437,14 @@ export function sendFrame(group: GroupState, id: NodeId, kind: FrameKind, body: 
     group.framed = { body, frame: joined([head, body]) };
   }
   return group.shared.channels.send(channel, group.framed.frame);
+}
+
+/**
+ * False: there is no room, and the ordering then sends nothing new to any member. So without a path, the frame counts as
+ * lost instead. `settlePath` lets the ordering repeat it when there is one.
+ */
+export function sendOrdering(group: GroupState, id: NodeId, bytes: Uint8Array): boolean {
+  return sendFrame(group, id, 'ordering', bytes) || channelOf(group.peers.get(id)) === undefined;
 }
 
 /** Messages of the ordering have arrived. */
@@ -451,15 +480,15 @@ export function onLost(group: GroupState, id: NodeId, channel: Channel): void {
   if (peer?.channels[channel.kind] !== channel) return; // a newer channel is in use
   peer.channels[channel.kind] = undefined;
   if (channel.kind === 'direct') peer.alone = group.shared.clock.now();
-  if (peer.channels.direct === undefined) peer.askedAt = undefined;
+  if (peer.channels.direct === undefined) peer.ping = undefined;
   settlePath(group, peer);
   checkPaths(group);
 }
 
 /** Messages to or from this member may be lost. */
 function settlePath({ shared, group, links, nicks }: GroupState, peer: Peer): void {
-  const { id, channels, path: before } = peer;
-  const path: PeerPath = channels.direct !== undefined ? 'direct' : channels.relay !== undefined ? 'relay' : 'none';
+  const { id, path: before } = peer;
+  const path: PeerPath = channelOf(peer)?.kind ?? 'none';
   peer.path = path;
   links.reset(addressOf(id));
   if (path !== 'none') links.writable(addressOf(id));
@@ -467,13 +496,14 @@ function settlePath({ shared, group, links, nicks }: GroupState, peer: Peer): vo
 }
 
 function ping(group: GroupState, peer: Peer): void {
-  const { clock, config } = group.shared;
+  const { clock, config, channels } = group.shared;
   const now = clock.now();
-  peer.askedAt = undefined;
-  if (!sendFrame(group, peer.id, 'ping', encodePing({ askedAt: now }))) return;
+  const channel = channelOf(peer);
+  peer.ping = undefined;
+  if (channel === undefined || !sendFrame(group, peer.id, 'ping', encodePing({ askedAt: now }))) return;
   // Longer than the other member waits, so that both take turns and measure their clocks.
   peer.pingAt = now + 1.5 * config.pingMs * paceOf(group);
-  peer.askedAt = now;
+  peer.ping = { askedAt: now, isUnderWay: channels.track(channel), progress: channels.progress(channel) };
 }
 
 export function onPing(group: GroupState, peer: Peer, body: Uint8Array): void {
@@ -492,10 +522,10 @@ const samplesMax = 16;
 export function onPong({ shared }: GroupState, peer: Peer, body: Uint8Array): void {
   const pong = decodePong(body);
   // Accepts only responses to the last ping. Otherwise, a member could forge its clock.
-  if (pong === undefined || pong.askedAt !== peer.askedAt) return;
+  if (pong === undefined || pong.askedAt !== peer.ping?.askedAt) return;
   const now = shared.clock.now();
   const rttMs = now - pong.askedAt;
-  peer.askedAt = undefined;
+  peer.ping = undefined;
   peer.samples = [
     ...peer.samples.slice(1 - samplesMax),
     { rttMs, offsetMs: (pong.askedAt + now) / 2 - pong.answeredAt },
@@ -537,16 +567,38 @@ function isBusy({ busyAt, shared }: GroupState, now: Millis): boolean {
   return now < busyAt + shared.config.pingMs;
 }
 
+/**
+ * A path is not silent while frames advance that are ahead of the ping or of its response. Example: a round of 32 KB to
+ * each of nine members needs five seconds through the tracker, and no whole frame arrives in that time.
+ */
+function noteProgress({ shared }: GroupState, peer: Peer, channel: Channel, now: Millis): void {
+  if (peer.ping === undefined) return;
+  const before = peer.ping.progress;
+  const progress = shared.channels.progress(channel);
+  peer.ping.progress = progress;
+
+  const hasSent = progress.acknowledgedBytes > before.acknowledgedBytes && peer.ping.isUnderWay();
+  const hasReceived = progress.receivedBytes > before.receivedBytes;
+  if (hasSent || hasReceived) peer.heardOver[channel.kind] = now;
+  // Whole frames of another group do not show that the member is still in this one.
+  if (hasSent || (hasReceived && progress.isReceiving)) peer.heardAt = now;
+}
+
+function isSilent(group: GroupState, peer: Peer, { kind }: Channel, now: Millis): boolean {
+  if (peer.ping === undefined || isBusy(group, now)) return false;
+  const since = Math.max(peer.ping.askedAt, peer.heardOver[kind]);
+  return now - since >= group.shared.config.silentMs * paceOf(group);
+}
+
 function checkPeer(group: GroupState, peer: Peer, now: Millis): void {
   const { config, channels, tracker } = group.shared;
-  const { askedAt, heardOver, alone } = peer;
+  const { alone } = peer;
   const { direct, relay } = peer.channels;
   const current = direct ?? relay;
   if (current !== undefined) {
-    const silentMs = config.silentMs * paceOf(group);
-    const isSilent = askedAt !== undefined && now - askedAt >= silentMs && now - heardOver[current.kind] >= silentMs;
-    if (isSilent && !isBusy(group, now)) return channels.drop(current); // `onLost` then looks for another path
-    if (askedAt === undefined && now >= peer.pingAt) ping(group, peer);
+    noteProgress(group, peer, current, now);
+    if (isSilent(group, peer, current, now)) return channels.drop(current); // `onLost` then looks for another path
+    if (peer.ping === undefined && now >= peer.pingAt) ping(group, peer);
   }
   if (direct !== undefined || peer.since === Infinity) return;
   greet(group, peer, 'direct', now);

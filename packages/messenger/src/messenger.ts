@@ -36,6 +36,7 @@ import {
 } from '@grp/core/edge';
 import { fromUtf8, utf8 } from '@grp/core/wire';
 import { createLinks, type Links, type RefusingTransport } from '@grp/link';
+import { LinkDriver } from '@grp/link/internal';
 import {
   createTrackerClient,
   type GroupInfo,
@@ -64,8 +65,10 @@ import { Channels } from './channels.ts';
 import { closeChecks, commonChecks, eventNames, joinChecks } from './checks.ts';
 import { messengerConfig, type MessengerConfig } from './config.ts';
 import { messengerError, Refusals } from './errors.ts';
+import { safeText, type KeptMessage } from './frames.ts';
 import * as groups from './group-session.ts';
 import type { GroupState, Past, Shared } from './group.ts';
+import { Relay, relayLinkSettings } from './relay.ts';
 
 /** Options of `createMessenger`. */
 export interface MessengerOptions extends Pick<OpenOptions, 'onError'> {
@@ -124,6 +127,11 @@ const networkChecks = { meter: is.anything, self: is.anything, bound: is.anythin
 /** The longest time to tell the tracker that this member leaves. */
 const goodbyeMs = 100;
 const linkCloseMs = 50;
+/**
+ * On a slow line, a link repeats its window several times before it knows the speed. With the default windows, only copies
+ * would arrive for longer than `silentMs`. These are ten datagrams at first, as in TCP (RFC 6928), and at least four.
+ */
+const linkSettings = { closeMs: linkCloseMs, windowBytesInitial: 12_000, windowBytesMin: 4_800 };
 const reportGroupsMax = 16;
 const pastMax = 256;
 /** The largest view of `@grp/ordering`. The tracker refuses further members of a group that a messenger has created. */
@@ -157,7 +165,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #codec: Codec | undefined;
   readonly #shared: Shared;
   readonly #links: { readonly direct: Links; readonly relay: Links };
-  readonly #relay: ReturnType<typeof relayThrough>;
+  readonly #relay: Relay;
   /** By folded name. */
   readonly #groups = new Map<string, GroupState>();
   readonly #ignored = new Set<string>();
@@ -187,11 +195,23 @@ class MessengerNode implements Messenger<unknown> {
     const identity = { nick, address, signer, trackerKey, nickToken, reserve, yields, recreate };
     const ports = { streams, tracker, crypto, clock, random, logger, onError };
     this.tracker = createTrackerClient({ ...identity, ...ports, enforcesModeration: true, config: trackerConfig });
-    this.#relay = relayThrough(this.tracker, (peer) => this.#sharedGroup(peer));
-    const link = { clock, logger, config: { closeMs: linkCloseMs }, ...(defer && { defer }) };
+    this.#relay = new Relay(this.tracker, clock, (peer) => this.#sharedGroup(peer));
+    const link = { clock, logger, ...(defer && { defer }) };
     this.#links = {
-      direct: createLinks({ ...link, transport, random: random.fork('link') }),
-      relay: createLinks({ ...link, transport: this.#relay, random: random.fork('relay') }),
+      // A member with a new port says hello again. That way it learns its new address, and tells the tracker.
+      direct: new LinkDriver({
+        ...link,
+        transport,
+        config: linkSettings,
+        followsPorts: false,
+        random: random.fork('link'),
+      }),
+      relay: createLinks({
+        ...link,
+        transport: this.#relay,
+        config: { ...linkSettings, ...relayLinkSettings },
+        random: random.fork('relay'),
+      }),
     };
     const refusals = new Refusals();
     const channels = new Channels({
@@ -269,6 +289,10 @@ class MessengerNode implements Messenger<unknown> {
     if (joined === undefined) throw messengerError('MESSENGER_NOT_JOINED', { context: { group } }); // removed again
     const state = this.#open(joined);
     groups.setView(state);
+    if (key !== undefined && joined.info.access === 'open') {
+      const text = 'this channel has no key, so anybody can join and read it';
+      this.#events.emit({ type: 'trouble', group: state.group, code: 'MESSENGER_NO_KEY', text });
+    }
     return groups.stateOf(state);
   }
 
@@ -384,15 +408,8 @@ class MessengerNode implements Messenger<unknown> {
       case 'lost':
         for (const group of this.#groups.values()) groups.trackerChanged(group, false);
         return this.#events.emit({ type: 'tracker', state: 'lost', reason: event.reason });
-      case 'back': {
-        for (const group of Array.from(this.#groups.values()))
-          if (group.self === event.session.id) groups.trackerChanged(group, true);
-          else this.#renew(group);
-        if (!event.isResumed) this.#seen = undefined;
-        this.#announceObserved(event.session.observed);
-        const reason = event.isResumed ? '' : 'under a new session: the old one was gone';
-        return this.#events.emit({ type: 'tracker', state: 'back', reason });
-      }
+      case 'back':
+        return this.#onBack(event);
       case 'policy':
         this.#onSettings(event.info);
         return this.#events.emit(event);
@@ -409,6 +426,16 @@ class MessengerNode implements Messenger<unknown> {
       case 'ticket':
       case 'message':
     }
+  }
+
+  #onBack({ session, isResumed }: Extract<TrackerEvent, { type: 'back' }>): void {
+    for (const group of Array.from(this.#groups.values()))
+      if (group.self === session.id) groups.trackerChanged(group, true);
+      else this.#renew(group);
+    if (!isResumed) this.#seen = undefined;
+    this.#announceObserved(session.observed);
+    const reason = isResumed ? '' : 'under a new session: the old one was gone';
+    this.#events.emit({ type: 'tracker', state: 'back', reason });
   }
 
   /**
@@ -501,60 +528,16 @@ class MessengerNode implements Messenger<unknown> {
   }
 }
 
-/** The longest datagram through the tracker. It always fits into one line of the tracker's protocol. */
-const payloadBytesMax = 1_200;
-/** The most datagrams that are relayed at the same time. Others are dropped, as in a network. */
-const underWayMax = 64;
-
-/**
- * Sends datagrams through the tracker, for members that do not reach each other. The address is the member's id.
- * Datagrams may be lost, and the link that uses this transport repeats them.
- */
-function relayThrough(
-  tracker: TrackerClient,
-  /** A group with both members. Undefined: there is none. */
-  sharedGroup: (peer: NodeId) => string | undefined,
-): Transport & { receive(from: NodeId, payload: Uint8Array): void } {
-  let receive: ((from: Address, payload: Uint8Array) => void) | undefined;
-  let underWay = 0;
-  let isClosed = false;
-  return {
-    maxPayloadBytes: payloadBytesMax,
-    delivery: 'best-effort',
-    get self() {
-      return (tracker.session?.id ?? '') as string as Address;
-    },
-    send(to, payload) {
-      const peer = to as string as NodeId;
-      const group = sharedGroup(peer);
-      if (group === undefined || isClosed || tracker.state !== 'ready' || underWay >= underWayMax) return;
-      underWay++;
-      const done = (): void => void underWay--;
-      // Copies the payload, because the client may send it later, and the caller reuses its buffer.
-      tracker.relay(group, peer, payload.slice()).then(done, done);
-    },
-    receive(from, payload) {
-      if (!isClosed) receive?.(from as string as Address, payload);
-    },
-    onReceive(listener) {
-      receive = listener;
-      return () => {
-        if (receive === listener) receive = undefined;
-      };
-    },
-    async close() {
-      isClosed = true;
-    },
-  };
-}
-
 const textCheck = { ...is.string, wanted: 'a string, unless the messenger has a codec' };
 
-/** Without a codec, the text itself is the message. @throws GrpError MESSENGER_CODEC_BINARY, and what the codec throws */
+/**
+ * Without a codec, the message is a text, which is made safe to print. An encoded value stays as it is.
+ * @throws GrpError MESSENGER_CODEC_BINARY, and what the codec throws
+ */
 export function encodeText(codec: Codec | undefined, message: unknown): string {
   if (codec === undefined) {
     checkValue('messenger.send', 'the message', message, textCheck);
-    return message as string;
+    return safeText(message as string, Number.MAX_SAFE_INTEGER / 4).trimEnd();
   }
   const bytes = callNow('codec.encode', () => codec.encode(message));
   checkValue('messenger.send', 'the result of codec.encode', bytes, is.bytes);
@@ -563,11 +546,12 @@ export function encodeText(codec: Codec | undefined, message: unknown): string {
   return text;
 }
 
-/** Adds the value of a text. Without one, a person wrote it, or a program with another codec. */
-export function withValue(codec: Codec | undefined, message: ChatMessage, report?: Report): ChatMessage<unknown> {
+/** Returns a copy for the program, with the value of its text. Without one, a person wrote it, or a program with another codec. */
+export function withValue(codec: Codec | undefined, kept: KeptMessage, report?: Report): ChatMessage<unknown> {
+  const { original = kept.text, ...message } = kept;
   if (codec === undefined) return message;
   try {
-    return { ...message, value: callNow('codec.decode', () => codec.decode(utf8(message.text))) };
+    return { ...message, value: callNow('codec.decode', () => codec.decode(utf8(original))) };
   } catch (cause) {
     // A codec must at least read what it has written.
     if (message.isOwn) report?.(callbackError('codec.decode of an own message', cause));

@@ -26,8 +26,8 @@ import {
 } from '@grp/core/edge';
 import { sealTransport } from '@grp/link';
 import { followName, nodeCrypto, storedSeed, tlsStreams, type TlsClientOptions } from '@grp/tracker/node';
-import { nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
-import { chooseHostAddress, isWildcard } from '@grp/transport-udp/internal';
+import { nodeAead, resolveSeeds } from '@grp/transport-udp';
+import { chooseHostAddress, isWildcard, openDatagrams } from '@grp/transport-udp/internal';
 import { isLoopbackAddress } from './addresses.ts';
 import type { Messenger, MessengerEvent, StopOptions } from './api.ts';
 import { commonChecks } from './checks.ts';
@@ -129,7 +129,7 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, given.nick);
   const signer = seed && crypto.signer(seed);
   const tracker = await resolveTracker(wanted);
-  const network = await openNetwork({
+  const network = await openDatagrams({
     ...(await socketAddresses(tracker, bind, advertise)),
     connect: true,
     connectedSends,

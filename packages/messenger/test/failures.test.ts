@@ -1,7 +1,7 @@
 import type { Address, Transport } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { forget } from '../src/group-session.ts';
+import { forget } from '../src/history.ts';
 import { Past } from '../src/group.ts';
 import { messagesOf, openRoom, screen, viewOf, type Room } from './support/world.ts';
 

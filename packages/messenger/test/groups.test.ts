@@ -189,3 +189,11 @@ test('the metrics of a group say that it uses ISIS', async () => {
     pub: undefined,
   });
 });
+
+test('a member that brings a key is warned if the channel is open', async () => {
+  const room = await openRoom();
+  await room.gather('pub', ['ann']);
+  const { messenger, events } = await room.add('bob');
+  for (const group of ['tea', 'pub']) await room.settle(messenger.join(group, { key: 'secret' }));
+  expect(events.filter(({ type }) => type === 'trouble')).toMatchObject([{ group: 'pub', code: 'MESSENGER_NO_KEY' }]);
+});

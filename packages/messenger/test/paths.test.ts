@@ -88,3 +88,28 @@ test('members that give addresses which nobody reaches talk directly, at those t
   await room.world.run(3_000);
   expect(screen(room.chatter('bob'), 'tea')).toEqual(['ann: hello']);
 });
+
+test('in FIFO order, a minority talks on without a path to the others', async () => {
+  const room = await openRoom();
+  await room.gather('tea', names);
+  room.world.network.partition(['ann', 'bob']);
+  await room.world.run(8_000);
+  for (const text of ['one', 'two', 'three']) room.chatter('ann').messenger.send('tea', text);
+  await room.world.run(100);
+  expect(screen(room.chatter('bob'), 'tea')).toEqual(['ann: one', 'ann: two', 'ann: three']);
+});
+
+test.each(orders)(
+  'with %s, the last line of a speaker reaches a member that learns of her exit first',
+  async (order) => {
+    const room = await openRoom();
+    await room.gather('tea', ['ann', 'bob', 'eve'], { order });
+    const { messenger } = room.chatter('ann');
+    await room.settle(messenger.tracker.request('policy', { group: 'tea', moderated: true }));
+    room.world.network.cut({ from: 'ann', to: 'eve' });
+    messenger.send('tea', 'last');
+    await room.settle(messenger.close());
+    await room.world.run(1_000);
+    expect(['bob', 'eve'].map((name) => screen(room.chatter(name), 'tea'))).toEqual([['ann: last'], ['ann: last']]);
+  },
+);
