@@ -8,6 +8,7 @@ import type { NodeEventBody } from '../http/events.ts';
 import type { Advertised, NodeFaults } from '../network/networks.ts';
 import type { Impaired, Unready } from './codes.ts';
 import { residentBytes } from './process-limits.ts';
+import { slownessWarning } from '../raft/group-reports.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 
 /** `starting`: the node was not started yet, or the first attempt to join is running. */
@@ -94,6 +95,7 @@ interface ReadinessParts {
   readonly groups?: () => readonly {
     readonly name: string;
     readonly damage: string | undefined;
+    readonly server?: Parameters<typeof slownessWarning>[0];
     readonly strangerWarning?: Impaired | undefined;
   }[];
   /** The data disk, if there is one. */
@@ -234,9 +236,10 @@ export class Readiness {
         found: isAwaited?.(role) ? awaited(role) : running.warning?.(),
       })),
       { role: 'node', found: retirement?.() } as const,
-      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning }) => [
+      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning, server }) => [
         { role, found: damageWarning(damage) },
         { role, found: strangerWarning },
+        { role, found: server && slownessWarning(server) },
       ]),
       ...capacities.map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,
