@@ -1,4 +1,4 @@
-import { createWorld } from '@grp/sim';
+import { chaos, createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { RaftClient, RaftNetwork } from '../src/index.ts';
 import type { ClientResponse } from '../src/network/frames.ts';
@@ -23,6 +23,7 @@ async function ask(
   call: (client: RaftClient) => Promise<unknown>,
 ): Promise<unknown> {
   const world = createWorld({ seed, nodes: [], start: () => ({}) });
+  chaos(world, { kinds: [] }); // a keep-alive that arrives in parts is no progress
   const servers = responders.map((nextResponse, at) => {
     world.addNode(`n${at}`);
     const host = world.host(`n${at}`);

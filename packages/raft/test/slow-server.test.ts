@@ -1,4 +1,5 @@
 // One slow server does not hold the others back, and slow lines everywhere cause few elections. `c` leads at first.
+import { chaos } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import { Script } from './support/script.ts';
 import { megabit, slowGroup } from './support/slow-group.ts';
@@ -37,6 +38,7 @@ async function lateCount(group: Group, seconds: number, bytes = 4_000): Promise<
 
 async function afterYield(): Promise<Group> {
   const group = await slowGroup();
+  chaos(group.world, { kinds: [] }); // frames arrive in parts
   limit(group, ['c']);
   await lateCount(group, 8);
   return group;

@@ -92,6 +92,8 @@ export class ClientConnection {
   #ticks = 0;
   #advancedTick = -Infinity;
   readonly #arrival = new Arrival();
+  /** The bytes that have arrived since the last whole frame. */
+  #partBytes = 0;
 
   constructor(
     dial: Dial,
@@ -115,7 +117,7 @@ export class ClientConnection {
           this.#ticksSilent = 0;
           const received = reader.push(bytes);
           if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
-          else if (received.length > 0) this.#arrival.end();
+          else if (received.length > 0) this.#endFrame();
           else this.#takePart(bytes.length);
         },
         onPartialRecord: (byteCount) => this.#takePart(byteCount),
@@ -245,7 +247,15 @@ export class ClientConnection {
     this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
   }
 
+  #endFrame(): void {
+    this.#arrival.end();
+    this.#partBytes = 0;
+  }
+
   #takePart(byteCount: number): void {
+    this.#partBytes += byteCount;
+    if (this.#partBytes < frames.partBytesMin) return;
+
     if (this.#arrival.advances(byteCount, this.#ticks * tickMs)) this.#advance();
     if (this.isMoving) this.#ticksSilent = 0;
   }

@@ -316,3 +316,9 @@ export function decodeServers(bytes: Uint8Array): readonly string[] | undefined 
   const servers = Array.from({ length: count }, () => reader.text());
   return reader.isBroken || reader.remaining > 0 ? undefined : servers;
 }
+
+/**
+ * Fewer bytes of a frame are no progress. A stream may split any frame, and keep-alives or pre-votes must neither delay an
+ * election nor keep a client at its server.
+ */
+export const partBytesMin = 256;
