@@ -485,17 +485,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   #settle(asked: Asked, response: ClientResponse | 'not-sent', address: Address): void {
     if (response === 'not-sent') return this.#again(asked);
-    if (response.type === 'done') {
-      this.#backoff.reset();
-      // The last responses of a server that was left must not bring the client back.
-      if (!isQuery(asked) || address === (this.#current?.address ?? address)) this.#servers.worked(address);
-      this.#failovers.succeeded(address);
-      this.#refused = undefined;
-      if (this.#ports.leader === undefined) this.#store.used(); // a follower knows its group
-      this.#stalls.progress();
-      asked.deadline = -Infinity; // the next sweep forgets it at other servers
-      return asked.done(response);
-    }
+    if (response.type === 'done') return this.#succeed(asked, response, address);
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
@@ -521,6 +511,18 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#failovers.retry(address, `${address} has refused the request: ${reason}`);
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
     return this.#again(asked, this.#servers.leader as Address | undefined);
+  }
+
+  #succeed(asked: Asked, response: DoneResponse, address: Address): void {
+    this.#backoff.reset();
+    // The last responses of a server that was left must not bring the client back.
+    if (!isQuery(asked) || address === (this.#current?.address ?? address)) this.#servers.worked(address);
+    this.#failovers.succeeded(address);
+    this.#refused = undefined;
+    if (this.#ports.leader === undefined) this.#store.used(); // a follower knows its group
+    this.#stalls.progress();
+    asked.deadline = -Infinity; // the next sweep forgets it at other servers
+    asked.done(response);
   }
 
   /** Chooses a server that this request has not tried yet, and marks it as tried. */

@@ -74,9 +74,13 @@ function isLeaderless({ manager }: ManagedServer): boolean {
   return members.length > 0 && members.every(({ view }) => view !== undefined && !hasQuorum(view));
 }
 
+function votersOf(server: ManagedServer): readonly string[] {
+  return server.status()?.configuration.voters ?? [];
+}
+
 /** Whether this server is still the only voter after a restore or a recovery. */
 function isRestoredAlone(server: ManagedServer): boolean {
-  return server.identity?.lineage !== undefined && server.status()?.configuration.voters.length === 1;
+  return server.identity?.lineage !== undefined && votersOf(server).length === 1;
 }
 
 /** The error for requests to a server that is fenced; undefined: it is not. */
@@ -89,6 +93,15 @@ function votersMissing(group: string, voters: readonly string[], missing: readon
   return raftError('RAFT_VOTERS_MISSING', {
     context: { group, count: voters.length, missing: listText(missing), steps },
   });
+}
+
+/** The names of the group's servers, if they are not those of this sorted list. */
+function differingServers(server: ManagedServer, listed: readonly string[]): string | undefined {
+  const configuration = server.status()?.configuration;
+  if (configuration === undefined) return undefined;
+  const nameOf = (id: string): string => (listed.includes(id) ? id : firstNodeOf(id));
+  const names = [...new Set(allServers(configuration).map(nameOf))].toSorted();
+  return names.join(' ') === listed.join(' ') ? undefined : listText(names);
 }
 
 /** A start, an election or a change of the servers takes less time. */
@@ -118,15 +131,12 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     const isStuck = code === 'not-added' && isLeaderless(server);
     watchReadiness(code && `${code} ${hasLostDisk} ${isStuck}`, notReady, hasLostDisk ? 0 : lastingMs);
 
-    const configuration = code === undefined && autopilot !== true ? server.status()?.configuration : undefined;
-    const nameOf = (server: string): string => (listed.includes(server) ? server : firstNodeOf(server));
-    const names = configuration && [...new Set(allServers(configuration).map(nameOf))].toSorted();
-    const differing = names?.join(' ') === listed.join(' ') ? undefined : names && listText(names);
+    const differing = code === undefined && autopilot !== true ? differingServers(server, listed) : undefined;
     watchList(differing, () =>
       raftError('RAFT_SERVERS_DIFFER', { context: { id, group, listed: listText(listed), servers: differing ?? '' } }),
     );
 
-    const voters = code === undefined && autopilot === true ? (server.status()?.configuration.voters ?? []) : [];
+    const voters = code === undefined && autopilot === true ? votersOf(server) : [];
     // Only the length of the list keeps the leader from taking the votes of missing servers.
     const isKeptByList = voters.length > votersMin && voters.length <= listed.length;
     const missing = isKeptByList ? voters.filter((voter) => !server.manager.running().includes(voter)) : [];

@@ -1,5 +1,14 @@
 // `propose` and `read` of a server of `openRaft`, and its `raft`.
-import { causeText, jsonCodec, type Clock, type Events, type GrpError, type Logger, type Millis } from '@grp/core';
+import {
+  causeText,
+  defined,
+  jsonCodec,
+  type Clock,
+  type Events,
+  type GrpError,
+  type Logger,
+  type Millis,
+} from '@grp/core';
 import { checkOptions, mayRetry, retryUntil, within } from '@grp/core/edge';
 import {
   responseTimeoutMs,
@@ -43,6 +52,18 @@ function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
   return server.status()?.isLowOnSpace === true || (isSlow && waitedMs >= behindMs);
 }
 
+/** Tells one read whether it has waited too long on a follower. The time of an election does not count. */
+function lagWatch(): (status: RaftStatus | undefined, waitedMs: Millis) => boolean {
+  let followed: ServerId | undefined;
+  let sinceMs: Millis = 0;
+  return (status, waitedMs) => {
+    const leader = status?.role === 'follower' ? status.leader : undefined;
+    if (leader !== followed) sinceMs = waitedMs;
+    followed = leader;
+    return leader !== undefined && waitedMs - sinceMs >= behindMs;
+  };
+}
+
 /** The query and its result pass through the codec, as those of a client do. @throws GrpError RAFT_QUERY_FAILED */
 function runQuery(
   query: Uint8Array,
@@ -77,8 +98,7 @@ export function createRequests<Command, Answer, Query, Result>(
 ) {
   const { server, client, values, clock, refusal } = parts;
   const { id, group, stateMachine, codec = jsonCodec, timeoutMs = responseTimeoutMs } = options;
-  const { consistency } = server;
-  const { versions } = consistency;
+  const { versions, check } = server.consistency;
 
   function requireOpen(): void {
     const error = refusal();
@@ -100,26 +120,26 @@ export function createRequests<Command, Answer, Query, Result>(
     // One more backoff, so that a read never gives up before its timeout.
     const retry = { clock, timeoutMs: waitMs + backoffMs, backoffMs, signal, retriesAfter, timedOut };
 
-    let followed: { readonly leader: ServerId | undefined; readonly sinceMs: Millis } | undefined;
+    const isLagging = lagWatch();
     return retryUntil(retry, async (waitedMs) => {
       const leftMs = Math.max(0, waitMs - waitedMs);
-      const wait = (ms: Millis): WaitOptions => ({ timeoutMs: ms, ...(signal && { signal }) });
-      const { role, leader } = server.status() ?? {};
-      if (followed === undefined || followed.leader !== leader) followed = { leader, sinceMs: waitedMs };
-      const isLagging = role === 'follower' && leader !== undefined && waitedMs - followed.sinceMs >= behindMs;
-      isForwarded = isLagging || lacksState(server, waitedMs);
-      if (isForwarded) return client.read(codec.decode(bytes) as Query, wait(leftMs));
+      const status = server.status();
+      isForwarded = isLagging(status, waitedMs) || lacksState(server, waitedMs);
+      if (isForwarded) return client.read(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
 
       // A leader waits for its round of heartbeats. That of a second attempt would be at the end of the queue.
-      const attemptMs = role === 'leader' ? leftMs : Math.min(leftMs, behindMs);
-      const result = await server.read(() => runQuery(bytes, options, parts), wait(attemptMs));
+      const attemptMs = status?.role === 'leader' ? leftMs : Math.min(leftMs, behindMs);
+      const result = await server.read(
+        () => runQuery(bytes, options, parts),
+        defined({ timeoutMs: attemptMs, signal }),
+      );
       return decodeValue(result, codec, 'query') as Result;
     });
   }
 
   function readStale(query: Query, how: ClientReadOptions): Result | Promise<Result> {
     how.signal?.throwIfAborted();
-    if (consistency.check.isAside) throw consistency.problem;
+    if (check.isAside) throw server.consistency.problem;
     if (server.isEmpty) return client.read(query, how);
     const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
     const result = (): Result | Promise<Result> => {

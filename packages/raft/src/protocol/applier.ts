@@ -111,18 +111,14 @@ function repair(state: RaftState): boolean {
 
 /** Starts a snapshot if enough entries were applied since the last one. */
 export function considerSnapshot(state: RaftState): void {
-  const { applied, applying, config, log, snapshot, applier, now } = state;
+  const { applied, applying, log, snapshot, applier, now } = state;
   if (applier.isTakingSnapshot || state.installing !== undefined || applied !== applying) return;
   if (applied < (applier.onDiskThrough ?? 0)) return; // the state has later entries than the snapshot would say
   const isRepairing = repair(state) && now >= applier.noSnapshotBefore;
   applier.isSnapshotWanted ||= isRepairing;
   const count = Math.max(applied - (snapshot?.index ?? 0), Number(isRepairing));
-  const share = shareOfPeriod(state);
-  // A large state is not written again because of a few entries. The entries must have at least half of the
-  // snapshot's size.
-  const isWorthIt = applier.bytesSince * 2 >= share * (snapshot?.sizeBytes ?? 0);
-  const isMuch = count >= share * config.snapshotEntries || applier.bytesSince >= share * config.snapshotBytes;
-  if (count < 1 || !(applier.isSnapshotWanted || (isMuch && isWorthIt && now >= applier.noSnapshotBefore))) return;
+  const isDue = isPeriodOver(state, count);
+  if (count < 1 || !(applier.isSnapshotWanted || (isDue && now >= applier.noSnapshotBefore))) return;
   // A snapshot must not contain entries that a crash of this server could remove.
   const term = log.term(applied);
   if (term === undefined || applied > log.durable) return;
@@ -130,9 +126,20 @@ export function considerSnapshot(state: RaftState): void {
   applier.isSnapshotWanted = false;
   applier.bytesTaken = applier.bytesSince;
   applier.bytesSince = 0;
-  applier.hasTurn = isMuch && isWorthIt;
+  applier.hasTurn = isDue;
   const { configuration } = state.configurations.entryAt(applied);
   emit(state, { type: 'take-snapshot', index: applied, term, configuration });
+}
+
+/** Whether the `count` entries since the last snapshot are enough for the next one. */
+function isPeriodOver(state: RaftState, count: number): boolean {
+  const { applier, config, snapshot } = state;
+  const share = shareOfPeriod(state);
+  // A large state is not written again because of a few entries. The entries must have at least half of the
+  // snapshot's size.
+  const isWorthIt = applier.bytesSince * 2 >= share * (snapshot?.sizeBytes ?? 0);
+  const isMuch = count >= share * config.snapshotEntries || applier.bytesSince >= share * config.snapshotBytes;
+  return isMuch && isWorthIt;
 }
 
 /**

@@ -242,12 +242,10 @@ class RaftNode implements Raft {
       onEffect: (effect) => {
         if (effect.type === 'configuration') storage.saveConfiguration(effect);
         if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
-          this.#events.emit(effect);
+          this.#announce(effect);
         else if (effect.type === 'apply')
           this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
         else if (effect.type === 'stopped') this.#fault(effect.reason);
-        if (effect.type === 'role' && effect.hasYielded === true)
-          this.#ports.logger.log('warn', 'raft.slow-leader', { group, id, hint: slowLeaderHint });
       },
       onRestored: () => void (this.#isRestoring = false),
       onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
@@ -265,6 +263,13 @@ class RaftNode implements Raft {
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
     this.#attachGuard(replica);
     replica.start();
+  }
+
+  #announce(event: RaftEvent): void {
+    const { id, group = 'raft' } = this.#options;
+    if (event.type === 'role' && event.hasYielded === true)
+      this.#ports.logger.log('warn', 'raft.slow-leader', { group, id, hint: slowLeaderHint });
+    this.#events.emit(event);
   }
 
   #sessioned(): SessionedStateMachine {

@@ -217,7 +217,7 @@ export class ReplicaCheck {
   }
 
   async #round(): Promise<void> {
-    const { clock, state } = this.#ports;
+    const { state } = this.#ports;
     const status = this.#ports.raft().status();
     const known = this.#difference;
     if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration))
@@ -230,13 +230,20 @@ export class ReplicaCheck {
     if (!status.isCaughtUp || state.digests === undefined || allServers(status.configuration).length < 2) return;
     const mark = this.#mark;
     if (!mark.isJudged) mark.isJudged = (await this.#compareStates(mark.index)) !== undefined;
+    if (!this.#isComparisonDue(status, mark)) return;
+    mark.at = this.#ports.clock.now();
+    await this.#begin(status);
+  }
+
+  /** Whether to compare the states again, after the comparison at `mark`. */
+  #isComparisonDue(status: RaftStatus, mark: { readonly index: LogIndex; readonly at: Millis }): boolean {
+    const { clock, state } = this.#ports;
+    if (this.#lacksLevel || this.#digest?.value === 'pending') return false;
     const isSuspect = this.#difference?.kind === 'state' && state.isStrict;
     const hasNews = status.role === 'leader' && this.#outcomes.span.through > mark.index;
     const pauseMs = isSuspect || mark.index === 0 ? pausesMs.short : pausesMs.long;
     const isDue = clock.now() >= mark.at + Math.max(pauseMs, pauseFactor * (this.#digest?.tookMs ?? 0));
-    if (!isDue || !(isSuspect || hasNews) || this.#lacksLevel || this.#digest?.value === 'pending') return;
-    mark.at = clock.now();
-    await this.#begin(status);
+    return isDue && (isSuspect || hasNews);
   }
 
   async #compareOutcomes({ id: self, configuration }: RaftStatus): Promise<void> {

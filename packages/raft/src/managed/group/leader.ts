@@ -56,6 +56,25 @@ function hasPreview(state: GroupState, status: RaftStatus): boolean {
   });
 }
 
+type Condition = Pick<ServerHealth, 'isFull' | 'isAside' | 'isCaughtUp'>;
+
+function ownCondition(state: GroupState, { isCaughtUp }: RaftStatus): Condition {
+  return { isFull: isFull(state), isAside: state.surroundings.isAside, isCaughtUp };
+}
+
+function peerCondition(state: GroupState, status: RaftStatus, id: ServerId): Condition {
+  const view = peerOf(state, id)?.facts.view;
+  const follower = status.followers[id];
+  const hasLog =
+    follower === undefined ||
+    (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
+  return {
+    isFull: follower?.isLowOnSpace === true || view?.isFull === true,
+    isAside: view?.isAside,
+    isCaughtUp: hasLog && view?.isCaughtUp !== false,
+  };
+}
+
 /** The health of each server. The leader knows the progress of its followers; other servers go by their responses. */
 export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
   const servers = allServers(status.configuration);
@@ -64,10 +83,6 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
   const healths = new Map(
     servers.map((id): [ServerId, ServerHealth] => {
       const facts = peerOf(state, id)?.facts;
-      const follower = status.followers[id];
-      const hasLog =
-        follower === undefined ||
-        (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
       const isSelf = id === status.id;
       const isUnknown = !isSelf && facts === undefined && !hasMutePeer(state);
       const isLearner = status.configuration.learners.includes(id);
@@ -75,9 +90,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
         id,
         {
           absentMs: running.includes(id) ? undefined : state.now - (state.absentSince.get(id) ?? state.now),
-          isFull: isSelf ? isFull(state) : follower?.isLowOnSpace === true || facts?.view?.isFull === true,
-          isAside: isSelf ? state.surroundings.isAside : facts?.view?.isAside,
-          isCaughtUp: isSelf ? status.isCaughtUp : hasLog && facts?.view?.isCaughtUp !== false,
+          ...(isSelf ? ownCondition(state, status) : peerCondition(state, status, id)),
           isLeaving: wantsToLeave(state, id),
           isReplaced: !running.includes(id) && runningNodes.has(nodeOf(state, id)),
           isBarred: neverVotes(state, id) || (isLearner && (isUnknown || isPinned(state, id))),
@@ -145,7 +158,8 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
 function addressSteps(state: GroupState, { configuration, id: self }: RaftStatus): readonly MembershipStep[] {
   return allServers(configuration).flatMap((id): MembershipStep[] => {
     const peer = peerOf(state, id);
-    const address = id === self ? state.options.address : peer?.reach === 'answers' ? peer.facts.peer : undefined;
+    const reported = peer?.reach === 'answers' ? peer.facts.peer : undefined;
+    const address = id === self ? state.options.address : reported;
     // For a server that the group has, this step changes only the address.
     return address === undefined || address === configuration.addresses[id]
       ? []

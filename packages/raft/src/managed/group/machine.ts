@@ -257,13 +257,15 @@ function isRelevant({ options }: GroupState, { node, peer, view }: PeerFacts): b
   return (node !== options.name || peer !== options.address) && (view?.label ?? options.label) === options.label;
 }
 
+function hasSameMembership(before: PeerFacts | undefined, { id, view }: PeerFacts): boolean {
+  if (before?.id !== id) return false;
+  return before.view?.phase === view?.phase && before.view?.groupId?.value === view?.groupId?.value;
+}
+
 function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   const before = peer.facts;
-  const was = before?.view;
-  const is = facts.view;
   // A request brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
-  if (before?.id !== facts.id || was?.phase !== is?.phase || was?.groupId?.value !== is?.groupId?.value)
-    peer.verdict = undefined;
+  if (!hasSameMembership(before, facts)) peer.verdict = undefined;
   // Another node has this address now.
   if (before !== undefined && before.node !== facts.node)
     peer.isInvited = state.surroundings.contacts.includes(peer.address);
@@ -308,7 +310,11 @@ function onResponse(state: GroupState, from: string, response: PeerAnswer | 'sil
   hear(state, peer, response);
   peer.verdict = response;
   if (peer.askedAt >= (peer.unconfirmedSince ?? Infinity)) peer.unconfirmedSince = undefined;
-  if (phaseOf(state) !== 'member') return;
+  if (phaseOf(state) === 'member') heedVerdict(state, peer, response);
+}
+
+/** A peer may say that the group of this server was replaced, or has removed it. */
+function heedVerdict(state: GroupState, peer: Peer, response: PeerAnswer): void {
   // A first voter that has stored nothing joins as a new server instead.
   if (response.isSuperseded === true && !mustStartOver(state))
     state.gaveWay ??= { cause: 'superseded', node: response.node, lineage: state.identity?.lineage };
@@ -335,7 +341,11 @@ function decide(state: GroupState, isPoll: boolean): void {
     state.goingSince.clear();
     return state.absentSince.clear();
   }
-  if (!isPoll && plansAtPolls(state)) return;
+  if (isPoll || !plansAtPolls(state)) planChange(state, status);
+}
+
+/** The leader begins the next change of the servers, unless one is under way. */
+function planChange(state: GroupState, status: RaftStatus): void {
   noteAbsences(state, status);
   if (state.isSaving || state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
   const pinned = status.isCaughtUp && !isChangePending(status) ? settledPins(state, status) : state.memory.pinned;
@@ -343,7 +353,7 @@ function decide(state: GroupState, isPoll: boolean): void {
   const steps = nextSteps(state, status);
   if (steps.length === 0) return;
   state.isChanging = true;
-  effects.push({ type: 'change', steps });
+  state.effects.push({ type: 'change', steps });
 }
 
 function rememberGivingWay(state: GroupState): void {
@@ -434,20 +444,32 @@ export function runningServers(state: GroupState): readonly ServerId[] {
   return allServers(status.configuration).filter((id) => id === status.id || peerOf(state, id)?.reach === 'answers');
 }
 
+function voterAddresses(state: GroupState): readonly string[] {
+  const { options, status } = state;
+  if (status === undefined) return [];
+  return allVoters(status.configuration).flatMap((id) => {
+    if (id === status.id) return options.address;
+    return peerOf(state, id)?.facts.peer ?? status.configuration.addresses[id] ?? [];
+  });
+}
+
+/** The last command that this server or its leader has applied. */
+function knownCommandIndex(state: GroupState): number {
+  const { leader, commandIndex = 0 } = state.status ?? {};
+  const leaderView = leader === undefined ? undefined : peerOf(state, leader)?.facts.view;
+  return Math.max(commandIndex, leaderView?.commandIndex ?? 0);
+}
+
 export function viewOf(state: GroupState): GroupFacts {
   const { options, status, identity, memory } = state;
-  const voters = status === undefined ? [] : allVoters(status.configuration);
-  const addressOf = (id: ServerId): string | undefined =>
-    id === status?.id ? options.address : (peerOf(state, id)?.facts.peer ?? status?.configuration.addresses[id]);
   const leader = status?.leader;
-  const leaderView = leader === undefined ? undefined : peerOf(state, leader)?.facts.view;
   return {
     ...memory,
     phase: phaseOf(state),
     label: options.label,
     lineage: identity?.lineage,
     lastIndex: status?.lastIndex ?? 0,
-    commandIndex: Math.max(status?.commandIndex ?? 0, leaderView?.commandIndex ?? 0),
+    commandIndex: knownCommandIndex(state),
     leader,
     leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
     isMoved: isMoved(state),
@@ -463,7 +485,7 @@ export function viewOf(state: GroupState): GroupFacts {
     hasSeeds: options.hasSeeds,
     votersMin: options.voters?.min ?? 0,
     runningCount: state.isRemoved ? 0 : runningServers(state).length,
-    voters: voters.flatMap((id) => addressOf(id) ?? []).slice(0, referralsMax),
+    voters: voterAddresses(state).slice(0, referralsMax),
   };
 }
 

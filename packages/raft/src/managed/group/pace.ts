@@ -80,13 +80,16 @@ function isWithLeader({ status }: GroupState, { facts }: Peer): boolean {
 function pauseFor(state: GroupState, { refusals, facts, reach }: Peer): Millis {
   const { status, leavingSince, now } = state;
   if (refusals > 0) return Math.min(refusedMs, quietMs * 2 ** (refusals - 1));
-  const isLeader = status?.leader !== undefined && facts?.id === status.leader;
+  const { role, leader } = status ?? {};
+  const isLeader = leader !== undefined && facts?.id === leader;
   if (isLeader && leavingSince !== undefined && now - leavingSince < hurryMs) return busyMs;
+  if (reach !== 'answers') return isUnsettled(state) ? 3 * busyMs : quietMs;
+
   // The leader removes a server that stops as soon as it has gone.
-  if (status?.role === 'leader' && facts?.view?.isLeaving === true && reach === 'answers') return 2 * busyMs;
-  if (isUnsettled(state)) return reach === 'answers' ? busyMs : 3 * busyMs;
-  const isFollower = status?.role === 'follower' && status.leader !== undefined;
-  return isFollower && !isLeader && reach === 'answers' && hasServer(state, facts?.id) ? rareMs : quietMs;
+  if (role === 'leader' && facts?.view?.isLeaving === true) return 2 * busyMs;
+  if (isUnsettled(state)) return busyMs;
+  const isFollower = role === 'follower' && leader !== undefined;
+  return isFollower && !isLeader && hasServer(state, facts?.id) ? rareMs : quietMs;
 }
 
 /** The least time between two requests to a peer that the size of the group allows. */
