@@ -3,7 +3,7 @@ import type { TraceOptions } from '@grp/sim';
 import { chooseLayout, dfsChaosRun, dfsReadsRun, type DfsChaosKind } from './dfs/chaos.ts';
 import type { RunOptions, RunReport } from './engine/run.ts';
 import { gmsFoundingRun } from './gms/founding.ts';
-import { gmsChaosRun, gmsLimitsRun, gmsPathRun } from './gms/run.ts';
+import { gmsChaosRun, gmsLimitsRun, gmsPathRun, gmsSlowRun } from './gms/run.ts';
 import * as ordering from './ordering/scenarios.ts';
 import { raftChaosRun } from './raft/chaos.ts';
 import * as raft from './raft/scenarios.ts';
@@ -60,6 +60,7 @@ const ofGms = {
   founding: (options) => gmsFoundingRun({ ...options, expect: Math.floor(options.nodeCount / 2) + 1 }),
   path: gmsPathRun,
   limits: gmsLimitsRun,
+  slow: gmsSlowRun,
 } satisfies Scenarios;
 
 /** All are in total order over plain datagrams, unless they say something else. */
