@@ -102,6 +102,18 @@ test('any messages arrive as they were, in order, through loss, doubling and reo
   );
 });
 
+test('a packet after a gap is kept once, so that the gap ends when it is filled', () => {
+  const { send, receive, flush, arrive, heard } = rig(200);
+  const sent = [filled(50, 0), filled(50, 1)];
+  const [first, second] = sent.flatMap((message) => {
+    send.add(message);
+    return flush(0);
+  }) as [Uint8Array, Uint8Array];
+  expect([second, second, first].map((packet) => arrive(packet, 1))).toEqual(['taken', 'duplicate', 'taken']);
+  expect(heard).toEqual(sent);
+  expect(receive.hasGap).toBe(false);
+});
+
 describe('numbers', () => {
   test('that wrap count an epoch, so that a packet from before is no news four billion packets later', () => {
     const { send, receive, flush, arrive, heard } = rig(200, -2);
