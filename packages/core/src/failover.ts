@@ -347,7 +347,7 @@ const endedByOtherAttempt = 'another attempt has ended the call';
  * @throws the error of an attempt, the signal's reason, or the error of `errorOf`
  */
 export function callServers<Result>(attempt: FailoverAttempt<Result>, options: FailoverCallOptions): Promise<Result> {
-  const { clock, timeoutMs, signal, errorOf, servers, hedgeMs } = options;
+  const { clock, timeoutMs, signal, errorOf, servers } = options;
   return new Promise((resolve, reject) => {
     const over = new AbortController();
     let isOver = false;
@@ -355,8 +355,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     // The machine finds the progress of an attempt by the time of the step that began it.
     let steppedAt: Millis = 0;
     let stopListening: Cancel | undefined;
-    /** The attempt that has advanced, while it is the only one. If several servers wait, none of them is the cause. */
-    let moving: Asked | undefined;
+    const pace = new Pace(options);
     const machine = new FailoverMachine({ ...options, deadline: clock.now() + timeoutMs });
     const end = (settle: () => void): void => {
       if (isOver) return;
@@ -368,39 +367,30 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       if (runningCount > 0) over.abort(endedByOtherAttempt);
     };
     const onAbort = (): void => {
-      const now = clock.now();
-      // Callers that give up early add up their waits, as they do at a silent server.
-      if (moving && now - servers.silentSince(moving.server, moving.askedAt) >= hedgeMs) leaveSlow(moving, options);
-      machine.abandon(now);
+      pace.aborted();
+      machine.abandon(clock.now());
       end(() => reject(signal?.reason));
     };
     const giveUp = (givenUp: GivenUp): void => {
-      if (moving !== undefined) leaveSlow(moving, options);
+      pace.timedOut();
       end(() => reject(errorOf(givenUp)));
-    };
-    const advance = (asked: Asked): void => {
-      const { server, askedAt } = asked;
-      const at = clock.now();
-      historyOf(servers).advances.note({ server, askedAt, at });
-      if (isOver || runningCount > 1) return;
-      moving = asked;
-      if (at - askedAt >= hedgeMs) leaveSlow(asked, options);
     };
     // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
     const ask = bindContext((server: string): void => {
       runningCount++;
-      moving = undefined;
+      pace.reset();
       const asked = { server, askedAt: steppedAt };
-      attempt(server, over.signal, () => advance(asked)).then(
+      const onProgress = (): void => pace.advanced(asked, { isAlone: !isOver && runningCount === 1 });
+      attempt(server, over.signal, onProgress).then(
         (outcome) => {
           if (isOver) return;
           if (isSetback(outcome)) {
             runningCount--;
-            moving = undefined;
+            pace.reset();
             driver.push({ type: 'setback', server, setback: outcome });
             return;
           }
-          advance(asked);
+          onProgress();
           runningCount--;
           if (!wasLeft(asked, servers)) servers.worked(server);
           end(() => resolve(outcome));
@@ -430,6 +420,44 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
 interface Asked {
   readonly server: string;
   readonly askedAt: Millis;
+}
+
+/** Records the progress of one call, and finds out whether its server is slow. */
+class Pace {
+  readonly #options: FailoverCallOptions;
+  /** The attempt that has advanced, while it is the only one. If several servers wait, none of them is the cause. */
+  #moving: Asked | undefined;
+
+  constructor(options: FailoverCallOptions) {
+    this.#options = options;
+  }
+
+  /** An attempt has begun or failed. */
+  reset(): void {
+    this.#moving = undefined;
+  }
+
+  advanced(asked: Asked, { isAlone }: { readonly isAlone: boolean }): void {
+    const { servers, clock, hedgeMs } = this.#options;
+    const { server, askedAt } = asked;
+    const at = clock.now();
+    historyOf(servers).advances.note({ server, askedAt, at });
+    if (!isAlone) return;
+    this.#moving = asked;
+    if (at - askedAt >= hedgeMs) leaveSlow(asked, this.#options);
+  }
+
+  timedOut(): void {
+    if (this.#moving !== undefined) leaveSlow(this.#moving, this.#options);
+  }
+
+  /** Callers that give up early add up their waits, as they do at a silent server. */
+  aborted(): void {
+    const { servers, clock, hedgeMs, onSlow } = this.#options;
+    if (this.#moving === undefined || onSlow === undefined) return;
+    const { server, askedAt } = this.#moving;
+    if (clock.now() - servers.silentSince(server, askedAt) >= hedgeMs) this.timedOut();
+  }
 }
 
 /** The attempt has taken too long. If the client is still at its server, it tries one that may be faster. */
