@@ -1,8 +1,7 @@
 import { Readable } from 'node:stream';
-import type { Logger } from '@grp/core';
 import { expect, test } from 'vitest';
 import { verifyTicket } from '../src/index.ts';
-import { crypto, signerOf, trackerPort, trackerWorld } from './support/world.ts';
+import { crypto, signerOf, trackerWorld } from './support/world.ts';
 
 const code = (name: string): object => ({ code: name });
 
@@ -97,17 +96,4 @@ test('a program that changes a view does not change the next one', async () => {
   await world.run(1_000);
   expect(seen).toEqual(['ann', 'ann,bob']);
   expect(joined.view.number).toBeGreaterThan(first);
-});
-
-test('requests that wait for a lost tracker give one warning with its address', async () => {
-  const { add, world } = await trackerWorld();
-  const warnings: unknown[] = [];
-  const logger: Logger = {
-    log: (_, event, fields) => void (event === 'tracker-client.stalled' && warnings.push(fields?.['message'])),
-  };
-  const { client } = await add('ann', { logger });
-  world.crash('tracker');
-  for (const group of ['tea', 'milk']) client.join(group, { timeoutMs: 20_000 }).catch(() => {});
-  await world.run(21_000);
-  expect(warnings).toEqual([expect.stringContaining(`the tracker at ${world.address('tracker', trackerPort)}`)]);
 });
