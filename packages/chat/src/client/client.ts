@@ -41,6 +41,7 @@ import {
   type ChatRoom,
   type ChatRoomDetails,
 } from './results.ts';
+import { historyPages, pageMax, roomPages, type Call } from './pages.ts';
 import { securityOf, type ChatClientTls, type GrpcCredentials } from './security.ts';
 import { watchRoom } from './watch.ts';
 
@@ -153,21 +154,12 @@ function checked<Options extends CallOptions>(
   return checkOptions(call, options, { ...waitChecks, ...more } as OptionChecks<Options>);
 }
 
-/** Sends one request to the servers. */
-type Call = <Name extends MethodName>(
-  method: Name,
-  request: Partial<RequestOf<Name>>,
-  options?: CallOptions,
-) => Promise<ResponseOf<Name>>;
-
 const markTimeoutMs = 2_000;
 /** Calls for which a server hashes a password. On a busy server, this takes a few hundred ms. */
 const hashing: readonly string[] = ['register', 'login', 'changePassword', 'deleteAccount'];
 const hashingFactor = 4;
 /** A search can take seconds on a busy server. This factor lengthens `attemptMs`, but not `hedgeMs`. */
 const searchFactor = 4;
-/** Most messages in one response. */
-const pageMax = 1_000;
 /** Far above each limit that a server can have, and below that of a request. */
 const textBytesMax = 200_000;
 
@@ -496,25 +488,16 @@ export class ChatClient {
         ...options
       } = checked('history', { room }, given, checks);
       const [from, limit] = [numberOf(first), most === Infinity ? 0 : numberOf(most)];
-      const all: ChatMessage[] = [];
-      // Without a limit, reads all messages from the first one on, page by page.
-      let next = from === 0 && limit === 0 ? 1 : from;
+      let start = from;
+      if (from === 0 && limit === 0) start = 1;
       if (from === 0 && limit > pageMax) {
         const [newest] = await this.history(room, { limit: 1, local, ...options });
-        next = Math.max(1, (newest?.sequence ?? 0) - limit + 1);
+        start = Math.max(1, (newest?.sequence ?? 0) - limit + 1);
       }
-      for (;;) {
-        const wanted = limit === 0 ? 0 : limit - all.length;
-        const request = { room, fromSequence: BigInt(next), limit: wanted, local };
-        const { messages, more, read } = await call('history', request, options);
-        all.push(...messages.map(messageOf));
-        const last = all.at(-1)?.sequence ?? 0;
-        if (!more || messages.length === 0 || (limit > 0 && all.length >= limit)) {
-          if (markRead && read !== undefined && last > read) await this.#markSeen(room, last);
-          return all;
-        }
-        next = last + 1;
-      }
+      const { messages, read } = await historyPages(call, { room, start, limit, local }, options);
+      const last = messages.at(-1)?.sequence ?? 0;
+      if (markRead && read !== undefined && last > read) await this.#markSeen(room, last);
+      return messages;
     });
   }
 
@@ -644,22 +627,6 @@ function checkTextBytes(text: string): void {
   if (bytes <= textBytesMax) return;
   const { code, kind, hint } = chatError('CHAT_TEXT_TOO_LONG');
   throw new GrpError({ code, kind, hint, message: `The message has ${bytes} bytes, more than any server accepts.` });
-}
-
-/** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
-async function roomPages(
-  call: Call,
-  method: 'listRooms' | 'unread',
-  options?: CallOptions,
-): Promise<readonly ChatRoom[]> {
-  const rooms: ChatRoom[] = [];
-  let from = 0;
-  do {
-    const page = await call(method, { limit: pageMax, from: BigInt(from) }, options);
-    rooms.push(...page.rooms);
-    from = page.next;
-  } while (from > 0);
-  return rooms;
 }
 
 /** The calls that have begun since the last `close`. `late` aborts those that take too long after the next one. */

@@ -1,0 +1,58 @@
+// Reads lists that need several responses.
+import type { MethodName, RequestOf, ResponseOf } from '../messages.ts';
+import { messageOf, type ChatMessage, type ChatRoom } from './results.ts';
+
+interface Wait {
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+}
+
+/** Sends one request to the servers. */
+export type Call = <Name extends MethodName>(
+  method: Name,
+  request: Partial<RequestOf<Name>>,
+  options?: Wait,
+) => Promise<ResponseOf<Name>>;
+
+/** Most messages in one response. */
+export const pageMax = 1_000;
+
+interface HistoryRange {
+  readonly room: string;
+  /** The first sequence. 0: the last `limit` messages. */
+  readonly start: number;
+  /** 0: all. */
+  readonly limit: number;
+  readonly local: boolean;
+}
+
+/** Returns messages, and the sequence up to which the account has read the room. */
+export async function historyPages(call: Call, { room, start, limit, local }: HistoryRange, options: Wait) {
+  const messages: ChatMessage[] = [];
+  let next = start;
+  for (;;) {
+    const wanted = limit === 0 ? 0 : limit - messages.length;
+    const page = await call('history', { room, fromSequence: BigInt(next), limit: wanted, local }, options);
+    messages.push(...page.messages.map(messageOf));
+    const last = page.messages.at(-1);
+    const hasEnough = limit > 0 && messages.length >= limit;
+    if (!page.more || last === undefined || hasEnough) return { messages, read: page.read };
+    next = last.sequence + 1;
+  }
+}
+
+/** Reads all pages of rooms. Servers before 0.1.0 may respond to the first request with all rooms. */
+export async function roomPages(
+  call: Call,
+  method: 'listRooms' | 'unread',
+  options?: Wait,
+): Promise<readonly ChatRoom[]> {
+  const rooms: ChatRoom[] = [];
+  let from = 0;
+  do {
+    const page = await call(method, { limit: pageMax, from: BigInt(from) }, options);
+    rooms.push(...page.rooms);
+    from = page.next;
+  } while (from > 0);
+  return rooms;
+}
