@@ -1,5 +1,6 @@
 // A thread that renews a lease while the event loop of its process is blocked, for example by `execSync`. The process
 // loads this file when it needs the thread, and the thread loads it again.
+import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import tls from 'node:tls';
@@ -51,7 +52,17 @@ interface Heartbeat {
 }
 
 /** When a successful renewal was sent, or why one has failed. */
-type RenewalResult = Millis | string;
+type RenewalResult = { readonly renewedAt: Millis } | { readonly problem: string };
+
+/** What the thread knows. */
+interface ThreadState {
+  last: Pick<Heartbeat, 'works' | 'target'>;
+  heardAt: Millis;
+  /** When the last successful renewal was sent, by the process or the thread. */
+  renewedAt: Millis;
+  /** Failed renewals in a row. Each heartbeat resets it, because a process that is not blocked notices failures itself. */
+  failures: number;
+}
 
 /** Node.js has these since 22.15 and 22.19. Before that, all threads trust the same CAs. */
 const trustStore = tls as object as {
@@ -112,8 +123,8 @@ export class LeaseThread {
   get ageMs(): Millis {
     for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port)) {
       const result = got.message as RenewalResult;
-      if (typeof result === 'number') this.#renewedAt = result;
-      else this.#options.onFailure(result);
+      if ('renewedAt' in result) this.#renewedAt = result.renewedAt;
+      else this.#options.onFailure(result.problem);
     }
     return Math.max(0, sharedNow() - this.#renewedAt);
   }
@@ -144,49 +155,63 @@ export class LeaseThread {
     this.#timer = undefined;
   }
 
-  /** Runs in the thread, until the process ends it. */
+  /**
+   * Runs in the thread, until the process ends it.
+   *
+   * Invariant: the process counts its lease from a time that is not later than the one from which the servers count. So the
+   * thread reports when a renewal was sent, and only after it has succeeded.
+   */
   static async run({ module, id, ttlMs, port }: ThreadData): Promise<never> {
     const { route } = (await import(module)) as RouteModule;
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
     parentPort?.postMessage('loaded'); // for tests, in which the sources load for longer than a lease lasts
-    let last: Heartbeat | undefined;
-    let heardAt = sharedNow();
-    let renewedAt = -Infinity;
-    let failures = 0;
-    let wake: (() => void) | undefined;
-    port.on('message', (heartbeat: Heartbeat) => {
-      last = heartbeat;
-      failures = 0;
-      if (heartbeat.certificates !== undefined) trust(heartbeat.certificates);
-      heardAt = sharedNow();
-      renewedAt = Math.max(renewedAt, heartbeat.renewedAt);
-      wake?.();
-    });
-    const nextHeartbeat = (): Promise<void> => new Promise((resolve) => (wake = resolve));
+    const last = { works: [], target: undefined };
+    const state: ThreadState = { last, heardAt: sharedNow(), renewedAt: -Infinity, failures: 0 };
+    port.on('message', (heartbeat: Heartbeat) => noteHeartbeat(state, heartbeat));
+    const heartbeatMs = ttlMs * heartbeatShare;
     for (;;) {
-      await sleep((ttlMs * heartbeatShare) / 2);
+      await sleep(heartbeatMs / 2);
+      const { works, target } = state.last;
       const askedAt = sharedNow();
-      const blockedMs = askedAt - heardAt - ttlMs * heartbeatShare;
-      if (last === undefined || last.works.length === 0) await nextHeartbeat();
-      else if (last.works.every(({ limitMs }) => blockedMs > limitMs)) {
-        warnOfBlock(last.works, blockedMs);
-        await nextHeartbeat();
-      } else if (askedAt - renewedAt >= ttlMs * lateShare) {
-        // Without a target, no majority can end the lease while this process is blocked.
-        const { target, works } = last;
-        if (target === undefined && blockedMs <= ttlMs * heartbeatShare) continue;
-        const timeoutMs = ttlMs * attemptShare;
-        const problem = target === undefined ? undefined : await renew(route, target, { id, timeoutMs });
+      const blockedMs = askedAt - state.heardAt - heartbeatMs;
+      const isNeeded = works.some(({ limitMs }) => blockedMs <= limitMs);
+      if (!isNeeded) {
+        if (works.length > 0) warnOfBlock(works, blockedMs);
+        await once(port, 'message');
+        continue;
+      }
+      if (askedAt - state.renewedAt < ttlMs * lateShare) continue;
 
-        if (problem === undefined) renewedAt = Math.max(renewedAt, askedAt);
-        // Each heartbeat resets the count, because a process that is not blocked notices failures itself.
-        failures = problem === undefined ? 0 : failures + 1;
-        if (failures === failuresBeforeWarning) warnOfRenewal(works, problem ?? '');
-        // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
-        if (failures <= 1) port.postMessage((problem ?? askedAt) satisfies RenewalResult);
+      if (target !== undefined) {
+        const problem = await renew(route, target, { id, timeoutMs: ttlMs * attemptShare });
+        report(state, port, problem === undefined ? { renewedAt: askedAt } : { problem });
+      } else if (blockedMs > heartbeatMs) {
+        // Without a target, no majority can end the lease while this process is blocked.
+        report(state, port, { renewedAt: askedAt });
       }
     }
   }
+}
+
+function noteHeartbeat(state: ThreadState, heartbeat: Heartbeat): void {
+  if (heartbeat.certificates !== undefined) trust(heartbeat.certificates);
+  state.last = heartbeat;
+  state.failures = 0;
+  state.heardAt = sharedNow();
+  state.renewedAt = Math.max(state.renewedAt, heartbeat.renewedAt);
+}
+
+/** The process gets each success, and the first failure in a row. */
+function report(state: ThreadState, port: MessagePort, result: RenewalResult): void {
+  if ('renewedAt' in result) {
+    state.renewedAt = Math.max(state.renewedAt, result.renewedAt);
+    state.failures = 0;
+  } else {
+    state.failures++;
+    if (state.failures === failuresBeforeWarning) warnOfRenewal(state.last.works, result.problem);
+  }
+  // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
+  if (state.failures <= 1) port.postMessage(result);
 }
 
 /** `--use-system-ca` and `tls.setDefaultCACertificates` count only for one thread. */
