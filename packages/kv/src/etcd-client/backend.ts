@@ -107,6 +107,10 @@ export class EtcdBackend implements KvBackend {
     });
   }
 
+  /**
+   * Invariant: the reader has all changes up to `position.reported`, and each connection continues after it. `position.seen`
+   * is never greater, and the store has had it. So a store below `seen` was restored or replaced.
+   */
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}): AsyncGenerator<WatchedEvents, void, void> {
     const over = signal === undefined ? this.closed : anySignal([signal, this.closed]);
     const from = range.fromRevision === 0 ? 1 : range.fromRevision; // for etcd, 0 means now
@@ -120,8 +124,7 @@ export class EtcdBackend implements KvBackend {
       try {
         const [watches, { revision, clusterId }] = await this.#endpoints.watches(range.key, over);
         const now = Number(revision);
-        const start = from === undefined ? now : from - 1;
-        position ??= { reported: start, seen: Math.min(start, from === undefined ? now : known), presumed };
+        position ??= firstPosition(from, { now, known });
         cluster ??= clusterId;
         if (now < position.seen || clusterId !== cluster) {
           watches.endIfUnused();
@@ -136,7 +139,11 @@ export class EtcdBackend implements KvBackend {
         }
       } catch (cause) {
         if (over.aborted) return;
-        if (cause instanceof GrpError && !skipsQuietPart(position, presumed, cause)) throw cause;
+        if (cause instanceof GrpError) {
+          const quietUntil = endOfQuietPart(cause, presumed);
+          if (position === undefined || quietUntil === undefined) throw cause;
+          position.reported = quietUntil;
+        }
       }
       await sleep(this.#clock, Math.max(0, startedAt + failoverDefaults.backoffMaxMs - this.#clock.now()), over);
     }
@@ -197,15 +204,25 @@ export class EtcdBackend implements KvBackend {
 }
 
 /**
+ * A watch may begin in the future. From revision 100, in a client that has only `known` revision 7, it has seen 7 and not 99.
+ * @param from undefined: after the revision `now`
+ */
+function firstPosition(from: number | undefined, { now, known }: { now: number; known: number }): Position {
+  if (from === undefined) return { reported: now, seen: now, presumed: 0 };
+  return { reported: from - 1, seen: Math.min(from - 1, known), presumed: 0 };
+}
+
+/**
  * Where etcd sends a quiet watch no progress notifications, the history after its last event may be compacted when it
  * connects again. It continues if an earlier connection has outlasted all those revisions without an event.
+ * @returns the last revision to skip. Undefined: the watch may have missed a change, or has failed for another reason.
  */
-function skipsQuietPart(position: Position | undefined, presumed: number, { code, context }: GrpError): boolean {
-  const { revision, oldest } = context;
-  if (position === undefined || code !== 'KV_COMPACTED' || typeof oldest !== 'number') return false;
-  if (oldest <= Number(revision) || oldest > presumed + 1 || context['wentBack'] === true) return false;
-  position.reported = oldest - 1;
-  return true;
+function endOfQuietPart({ code, context }: GrpError, presumed: number): number | undefined {
+  const { revision, oldest, wentBack } = context;
+  if (code !== 'KV_COMPACTED' || typeof oldest !== 'number' || wentBack === true) return undefined;
+  const lastCompacted = oldest - 1;
+  if (lastCompacted < Number(revision) || lastCompacted > presumed) return undefined;
+  return lastCompacted;
 }
 
 function rangeCall(request: kv.RangeRequest): EtcdCall {

@@ -108,13 +108,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const advanced = onProgress && guarded(warn, 'onProgress', onProgress);
       const isLong = advanced !== undefined && (text?.length ?? 0) >= longBodyLength;
       const attempt = isLong ? crypto.randomUUID() : about;
-      const headers = {
-        ...(attempt !== undefined && { 'grp-attempt': attempt }),
-        ...(body !== undefined && { 'content-type': 'application/json' }),
-        ...(token !== undefined && { authorization: `Bearer ${token}` }),
-        ...(storeId !== undefined && { 'grp-store': storeId }),
-        ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
-      };
+      const headers = headersOf({ attempt, hasBody: body !== undefined, token, storeId, timeoutMs });
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
       const sent = httpModule(url).request(url, options, (response) => {
         const { statusCode = 0 } = response;
@@ -142,6 +136,25 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
   return {
     post: (server, path, body, options) => send(server, path, options, body),
     get: (server, path, options) => send(server, path, options),
+  };
+}
+
+interface RequestFacts {
+  /** The id with which the client asks about the progress of a long request. */
+  readonly attempt: string | undefined;
+  readonly hasBody: boolean;
+  readonly token: string | undefined;
+  readonly storeId: string | undefined;
+  readonly timeoutMs: number;
+}
+
+function headersOf({ attempt, hasBody, token, storeId, timeoutMs }: RequestFacts): Record<string, string> {
+  return {
+    ...(attempt !== undefined && { 'grp-attempt': attempt }),
+    ...(hasBody && { 'content-type': 'application/json' }),
+    ...(token !== undefined && { authorization: `Bearer ${token}` }),
+    ...(storeId !== undefined && { 'grp-store': storeId }),
+    ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
   };
 }
 

@@ -116,39 +116,28 @@ async function* unencodedLines(
       : await openOne(stream, backend, asked, signal);
     yield first;
 
-    let reported = isList ? -1 : (first.head.revision ?? 0);
-    let [ledAt, reportedAt] = [clock.now(), -Infinity];
-    /** The store's revision at the last check. The changes of other backends take some time to reach their feed. */
-    let passed: number | undefined;
+    const progress = progressAfter(first, isList);
+    let ledAt = clock.now();
     scheduleCheck();
     while (!ends.some(({ aborted }) => aborted)) {
-      const now = isCheckDue ? clock.now() : undefined;
-      if (now !== undefined) {
+      if (isCheckDue) {
+        const now = clock.now();
         scheduleCheck();
         if (hasLeader()) ledAt = now;
         if (now - ledAt >= leaderlessMs) return;
-
-        const revision = backend instanceof KvService ? backend.revision : passed;
-        passed = backend.revision;
-        if (now - reportedAt < signOfLifeMs) continue;
-        reportedAt = now;
-        const behind = Array.from(stream.ready, ({ id }) => id);
-        if (isList) yield { head: { revision, behind }, changes: [] };
-        else if (behind.length === 0) {
-          yield { head: { signOfLifeMs } };
-          if (revision !== undefined && revision > reported) yield { head: { revision }, changes: [] };
-          reported = Math.max(reported, revision ?? 0);
-        }
+        yield* heartbeatLines(stream, progress, backend, now);
       } else if (stream.ready.size > 0) {
         for (const line of readReady(stream, isList)) {
-          if (!isList) [reported, passed] = [line.head.revision ?? reported, undefined];
+          noteChanges(progress, line);
           yield line;
         }
-      } else if (isList && reported < 0) {
+      } else if (isList && progress.reported < 0) {
         // The client merges only streams that have caught up, so it learns of this at once.
-        reported = backend.revision;
-        yield { head: { revision: reported, behind: [] }, changes: [] };
-      } else await new Promise<void>((resolve) => (stream.wake = resolve));
+        progress.reported = backend.revision;
+        yield { head: { revision: progress.reported, behind: [] }, changes: [] };
+      } else {
+        await new Promise<void>((resolve) => (stream.wake = resolve));
+      }
     }
   } catch (cause) {
     if (cause !== feedEnded) throw cause;
@@ -157,6 +146,42 @@ async function* unencodedLines(
     for (const end of ends) end.removeEventListener('abort', wake);
     for (const { feed } of stream.watches) feed.close();
   }
+}
+
+/** What a stream has told its client about the store's revision. */
+interface Progress {
+  readonly isList: boolean;
+  /** The last revision that was sent. -1: a list of watches has not caught up yet. */
+  reported: number;
+  heartbeatAt: Millis;
+  /** The store's revision at the last check. The changes of other backends take some time to reach their feed. */
+  passed: number | undefined;
+}
+
+function progressAfter({ head: { revision = 0 } }: Line, isList: boolean): Progress {
+  return { isList, reported: isList ? -1 : revision, heartbeatAt: -Infinity, passed: undefined };
+}
+
+/** In a list, the changes of one watch say nothing about the others. */
+function noteChanges(progress: Progress, { head }: Line): void {
+  if (progress.isList) return;
+  progress.reported = head.revision ?? progress.reported;
+  progress.passed = undefined;
+}
+
+/** The lines that are due at a check. A revision counts only for watches that have no unsent changes. */
+function heartbeatLines({ ready }: Stream, progress: Progress, backend: KvBackend, now: Millis): readonly Line[] {
+  const revision = backend instanceof KvService ? backend.revision : progress.passed;
+  progress.passed = backend.revision;
+  if (now - progress.heartbeatAt < signOfLifeMs) return [];
+  progress.heartbeatAt = now;
+
+  if (progress.isList) return [{ head: { revision, behind: Array.from(ready, ({ id }) => id) }, changes: [] }];
+  if (ready.size > 0) return [];
+  const signOfLife = { head: { signOfLifeMs } };
+  if (revision === undefined || revision <= progress.reported) return [signOfLife];
+  progress.reported = revision;
+  return [signOfLife, { head: { revision }, changes: [] }];
 }
 
 /** @throws GrpError KV_REQUEST_INVALID */

@@ -314,9 +314,9 @@ export class WatchStreams {
 
   /** Moves the accepted watches to their new stream, and reads it. */
   #adopt(opened: OpenedStream, asked: readonly Asked[]): void {
-    const { revision = 0, newest, refused = [], events = [] } = opened.first;
+    const { revision = 0, newest = 0, refused = [], events = [] } = opened.first;
     const refusedIds = new Set(refused.flatMap(({ watches }) => watches));
-    const stream = newStream(opened, asked.length === 1 && revision >= (newest ?? 0));
+    const stream = newStream(opened, asked.length === 1 && revision >= newest);
     for (const [id, { watch, next = revision + 1 }] of asked.entries()) {
       if (refusedIds.has(id)) continue;
       const wasWaiting = this.#waiting.has(watch);
@@ -329,14 +329,7 @@ export class WatchStreams {
       [watch.stream, watch.id] = [stream, id];
       stream.watches.set(id, watch);
       stream.bytes += watch.bytes;
-      if (!wasWaiting) continue;
-
-      watch.next ??= next;
-      watch.seen = Math.max(watch.seen, Math.min(watch.next - 1, newest ?? 0));
-      // A watch that nobody reads must not collect one such note for each failover.
-      if (watch.queue.at(-1)?.batch.isResumed !== true)
-        this.#enqueue(watch, { revision: watch.next - 1, events: [], ...(watch.hasBegun && { isResumed: true }) }, 0);
-      watch.hasBegun = true;
+      if (wasWaiting) this.#announceStart(watch, next, newest);
     }
 
     if (stream.watches.size === 0) opened.close();
@@ -352,6 +345,16 @@ export class WatchStreams {
         watches.flatMap((id) => asked[id] ?? []),
         new GrpError(error),
       );
+  }
+
+  /** Tells the reader of a watch that had no stream where it begins or resumes. */
+  #announceStart(watch: Watch, next: number, newest: number): void {
+    watch.next ??= next;
+    watch.seen = Math.max(watch.seen, Math.min(watch.next - 1, newest));
+    // A watch that nobody reads must not collect one such note for each failover.
+    if (watch.queue.at(-1)?.batch.isResumed !== true)
+      this.#enqueue(watch, { revision: watch.next - 1, events: [], ...(watch.hasBegun && { isResumed: true }) }, 0);
+    watch.hasBegun = true;
   }
 
   /** Never waits for the reader of a watch. */
