@@ -153,8 +153,10 @@ test('connectKv takes a list with spaces and a trailing comma', async () => {
   const asked = new Set<string>();
   const post = (server: string) => Promise.reject(new Error(`${asked.add(server).size}`));
   await using kv = connectKv({ servers: 'a:1, http://b:1 ,'.split(','), transport: { post, get: post } });
-  kv.get('a').catch(() => {});
+  const stop = new AbortController();
+  kv.get('a', { signal: stop.signal }).catch(() => {});
   await expect.poll(() => [...asked].toSorted()).toEqual(['a:1', 'b:1']);
+  stop.abort(); // otherwise, close waits for the call
 });
 
 test('the options of reads and watches take effect', async () => {
