@@ -57,7 +57,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal, cutShort } = this.armSignals();
-    const tracker = flags.tracker ?? (await findTracker(this, flags));
+    const tracker = await findTracker(this, flags);
     const { key, ...given } = await run.messengerInput({ ...flags, tracker });
     const timeoutMs = flags.timeout ?? 10_000;
     /** The events of the start, such as the message of the day. */
@@ -115,8 +115,12 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
 
 const trackerDefault = '127.0.0.1:7949';
 
-/** The tracker of `--node`, of the local cluster, at the default address, or of the node on this host. */
-async function findTracker(grp: GrpCommand, flags: GlobalFlags): Promise<string> {
+/** The tracker of `--tracker`, of `--node`, of the local cluster, at the default address, or of the node on this host. */
+async function findTracker(
+  grp: GrpCommand,
+  flags: GlobalFlags & { readonly tracker?: string | undefined },
+): Promise<string> {
+  if (flags.tracker !== undefined) return flags.tracker;
   const askNode = async (): Promise<string> => serviceAddress('tracker', await grp.client(flags), flags.node);
   if (grp.isTyped('node')) return askNode();
   // A node in a variable or a file may be meant for other commands, and have no tracker.
