@@ -198,5 +198,5 @@ test('a guess for one node gets no command for the whole cluster', () => {
 });
 
 test('a guess to start Raft names a role that the help lists', () => {
-  expect(unknownCommand('raft:start', ['raft:status']).hint).toContain('--role kv');
+  expect(unknownCommand('raft:start', ['raft:status']).hint).toContain('--role raft');
 });

@@ -75,6 +75,7 @@ test('all flags of 0.4.0 take shared values', () => {
     'dfs:ls --removed',
     'dfs:put --skip-unchanged',
     'dfs:restore --no-s3-keys',
+    'node:forget --declare-dead',
     'node:start --port',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),
   ];
