@@ -81,7 +81,7 @@ const bytesPerSecondMin = 65_536;
 /** A faster leader is busy, not slow. */
 const bytesPerSecondMax = 1_048_576;
 const probeBytes = 16_384;
-const trialPauseMs = 4_000;
+const trialPauseMs = 2_000;
 const trialPauseMsMax = 300_000;
 /** For how long operators see an excluded member as slow. */
 const findingMs = 60_000;
