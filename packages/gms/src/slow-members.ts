@@ -33,7 +33,8 @@ export interface SpeedState {
   /** The own requests before this one existed at the last check. */
   checkedRequest: number;
   doubt: Doubt | undefined;
-  trials: { readonly count: number; readonly lastAt: Millis };
+  /** `request`: the own one that waited at the last trial. */
+  trials: { readonly count: number; readonly lastAt: Millis; readonly request: number };
   /** Numbers the rounds of all trials, from 1. */
   probeNumber: number;
   /** The member that was last found slow. */
@@ -207,9 +208,11 @@ export function onCounted(group: GroupState, counts: LineCounts): void {
 function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt): void {
   const { speed, now } = group;
   const { count, lastAt } = speed.trials;
+  const request = group.own.firstUnordered;
+  if (request === speed.trials.request) return; // a long message gets one trial
   if (now - lastAt < Math.min(trialPauseMs * 2 ** (count - 1), trialPauseMsMax)) return;
   const isAfterCalm = now - lastAt > 2 * trialPauseMsMax;
-  speed.trials = { count: isAfterCalm ? 1 : count + 1, lastAt: now };
+  speed.trials = { count: isAfterCalm ? 1 : count + 1, lastAt: now, request };
 
   const followers = [...table.view.members.keys()].filter((rank) => rank !== 0 && rank !== table.selfRank);
   doubt.trial = { round: 0, repeatCount: 0, owed: new Map(followers.map((rank) => [rank, 0])), holders: new Set() };

@@ -89,7 +89,7 @@ export class GroupState {
     marks: [],
     checkedRequest: 0,
     doubt: undefined,
-    trials: { count: 0, lastAt: -Infinity },
+    trials: { count: 0, lastAt: -Infinity, request: 0 },
     probeNumber: 0,
     finding: undefined,
   };

@@ -89,11 +89,7 @@ test('a proposer adopts no view that a leaver has accepted without the messages 
   const ring = wholeRing(3);
   ring.loses = (_, { kind }) => kind === 'ordered';
   ring.post('n1');
-  const [, successor, leaver] = ring.peer('n1').machine.view?.members.map(({ name }) => name) as [
-    string,
-    string,
-    string,
-  ];
+  const [, successor = '', leaver = ''] = ring.peer('n1').machine.view?.members.map(({ name }) => name) ?? [];
   ring.send(leaver, { type: 'leave' });
   ring.runFor(500);
 
