@@ -55,7 +55,7 @@ const texts = {
   KV_COMPACTED: {
     kind: 'not-found',
     message: 'Revision $revision was deleted; the oldest available one is $oldest.',
-    hint: 'Read the current state, and watch from the revision after that of the store, which kv.revision returns. The history is limited by kv.limits.historyChangesMax and historyBytesMax.',
+    hint: 'Read the current state, and watch from the revision after that of the store. The history is limited by kv.limits.historyChangesMax and historyBytesMax.',
   },
   KV_REVISION_FUTURE: {
     kind: 'usage',
