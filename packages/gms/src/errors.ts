@@ -67,7 +67,7 @@ export const gmsError = defineErrors({
   GMS_LEAVE_UNCONFIRMED: {
     kind: 'unreachable',
     message: 'This member has ended before the others confirmed its leave, so they may count it as crashed.',
-    hint: 'If they are blocked now, start it again, or pass its name to group.down() on one of them.',
+    hint: 'If they are blocked now, start it again, or declare it dead on one of them.',
   },
   GMS_UNSENT: {
     kind: 'unreachable',
