@@ -107,7 +107,7 @@ test('on a network that tells nothing, a request for missing rounds backs off', 
   expect(group.packets.filter(of('fetch'))).toHaveLength(7);
 });
 
-test.each([120, 150, 190])(
+test.each([77, 230])(
   'at a delay of %i ms, a view change passes on a round that is longer than the queue of a link',
   (delay) => {
     const { world, member, setView, hasView } = linkedGroup(
