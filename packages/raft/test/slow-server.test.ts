@@ -112,12 +112,55 @@ describe('a leader whose queue keeps ageing', () => {
   });
 });
 
+describe('a leader whose writers wait for each response', () => {
+  /** Four writers keep its queue short, but never empty. */
+  async function termAfterWrites(group: Group): Promise<number> {
+    const write = (): void =>
+      void group
+        .server('c')
+        .propose(new Uint8Array(3_000))
+        .then(write, () => {});
+    for (let count = 0; count < 4; count++) {
+      write();
+      await group.world.run(110);
+    }
+    await group.world.run(8_000);
+    return group.term();
+  }
+
+  test('yields if its line is slow', async () => {
+    const group = await slowGroup();
+    limit(group, ['c']);
+    expect(await termAfterWrites(group)).toBe(2);
+    expect(leaderOf(group)).toBe('b');
+  });
+
+  test('stays if its followers are only far away', async () => {
+    const group = await slowGroup();
+    group.world.network.set({ delay: 150 });
+    expect(await termAfterWrites(group)).toBe(1);
+  });
+
+  test('stays if its own process is short of CPU', () => {
+    const script = new Script({ voters: names });
+    script.live(500);
+    for (let turn = 0; turn < 20; turn++) {
+      script.propose('c');
+      script.deliver(({ from }) => from !== 'c');
+      script.pass(200, []);
+      script.deliver(({ from }) => from === 'c');
+      script.pass(150, []);
+    }
+    expect(script.status('c')).toMatchObject({ role: 'leader', term: 1, commitIndex: 20 });
+  });
+});
+
 describe('if all lines are slow', () => {
   test('each further leader stays twice as long', async () => {
     const group = await slowGroup();
     limit(group, names);
     const terms: number[] = [];
-    for (const seconds of [10, 25, 10, 50, 20]) {
+    for (const seconds of [10, 20, 15, 45, 20]) {
       await lateCount(group, seconds);
       terms.push(group.term());
     }

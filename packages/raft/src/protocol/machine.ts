@@ -11,7 +11,7 @@ import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
 import * as repair from './repair.ts';
 import { becomeFollower } from './roles.ts';
-import { considerYielding, sitOutElection, wasSlow } from './slowness.ts';
+import { considerYielding, excusePause, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
 /** If a timer fires this much too late, the process or the machine was paused. */
@@ -100,6 +100,7 @@ export class RaftMachine implements Machine<Input, Effect> {
       if (due !== undefined && now - due > lateMs) {
         election.postponeElection(state, now - due);
         leader.postponeStepDown(state, now - due);
+        excusePause(state, now - due);
       }
       if (state.role === 'leader') considerYielding(state);
       runDeadlines(state);

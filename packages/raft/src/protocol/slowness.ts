@@ -17,6 +17,10 @@ const trialsMax = 6;
 const sitOutMs: Millis = 3_000;
 /** For so long after its queue was too old, a server reports that it is slow. */
 const reportMs: Millis = 60_000;
+/** One commit counts for at most this time, so that one long command makes no standing queue. */
+const commitMsMax: Millis = 1_000;
+/** A queue that moves faster is that of a busy group on good lines: 16 Mbit/s. */
+const slowBytesPerMs = 2_000;
 
 /** A longer wait behind other entries is too long: 2 s with the preset `lan`, and 4.8 s with `wan`. */
 function queueMsMax({ config }: RaftState): Millis {
@@ -64,6 +68,43 @@ function isQueueAgeing(state: RaftState): boolean {
   return usedAt - waitingSince > queueMsMax(state) || lagMs > lagMsMax;
 }
 
+/**
+ * If clients share the leader's line, TCP slows them down, and their requests age before they arrive. The leader's own queue
+ * then stays short, but never drains. Example: of ten writes a second, three arrive, and each waits for a second.
+ */
+function measureQueue(state: RaftState): void {
+  const { leading, config, commit, now } = state;
+  const { queue, uncommitted, uncommittedBytes, confirmedAt, confirmedRound } = leading;
+  if (confirmedRound === 0) return;
+  queue.peakLagMs = Math.max(queue.peakLagMs, now - confirmedAt);
+  queue.leastLagMs = Math.min(queue.leastLagMs, now - confirmedAt);
+  if (commit === queue.commit) return;
+
+  const isLate = queue.peakLagMs > queue.leastLagMs + config.quorumTimeoutMs;
+  const isRefilled = now - (uncommitted.at(-1)?.at ?? -Infinity) < commitMsMax;
+  const isSlow = uncommittedBytes < slowBytesPerMs * queue.peakLagMs;
+  const passedMs = now - queue.committedAt;
+  addStanding(state, isLate && isRefilled && isSlow ? Math.min(passedMs, commitMsMax) : -passedMs);
+  queue.commit = commit;
+  queue.committedAt = now;
+  queue.peakLagMs = 0;
+}
+
+function addStanding(state: RaftState, ms: Millis): void {
+  const { queue } = state.leading;
+  queue.standingMs = Math.min(Math.max(0, queue.standingMs + ms), 2 * queueMsMax(state));
+}
+
+/** A timer was this late. Rounds that wait for the CPU say nothing about the line, and the followers' CPUs may be as busy. */
+export function excusePause(state: RaftState, stillMs: Millis): void {
+  if (stillMs > state.config.heartbeatMs) addStanding(state, -2 * stillMs);
+}
+
+function isQueueStanding(state: RaftState): boolean {
+  const { standingMs, committedAt } = state.leading.queue;
+  return standingMs > queueMsMax(state) && state.now - committedAt < commitMsMax;
+}
+
 /** Whether a quorum without this server responds, and could commit entries. */
 function canOthersServe({ configuration, leading, config, now }: RaftState): boolean {
   const heardAt = quorumValue(configuration, (voter) => {
@@ -82,7 +123,9 @@ function canOthersServe({ configuration, leading, config, now }: RaftState): boo
  */
 export function considerYielding(state: RaftState): void {
   const { config, slowness, leading, handover, now } = state;
-  if (!isQueueAgeing(state) || !canOthersServe(state)) return;
+  measureQueue(state);
+  const isSlow = isQueueAgeing(state) || isQueueStanding(state);
+  if (!isSlow || !canOthersServe(state)) return;
   slowness.noticedAt = now;
   if (!config.checkQuorum) return;
 

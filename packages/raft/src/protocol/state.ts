@@ -249,6 +249,7 @@ export class LeadingState {
   readonly ranks = new Map<ServerId, number>();
   uncommittedBytes = 0;
   readonly uncommitted: { readonly index: LogIndex; readonly bytes: number; readonly at: Millis }[] = [];
+  readonly queue = new QueueState();
   /** The last time at which an entry was appended or a read needed a round. */
   usedAt: Millis;
   /** After this leader has asked another server to take over, it has no lease for the rest of the term. */
@@ -282,6 +283,19 @@ interface HandoverTarget {
   /** The next leader keeps the leadership although another server has a higher id. */
   readonly isLasting: boolean;
   isNotified: boolean;
+}
+
+/** Whether a leader's queue never drains: `measureQueue` in `slowness.ts`. */
+class QueueState {
+  /** The last commit index, with its time. */
+  commit: LogIndex = 0;
+  committedAt: Millis = -Infinity;
+  /** The greatest age of the confirmed round since then. */
+  peakLagMs: Millis = 0;
+  /** Its least age in this term, which is the round trip without a queue. */
+  leastLagMs: Millis = Infinity;
+  /** The time with a queue, less the time without one. */
+  standingMs: Millis = 0;
 }
 
 /** What a server remembers of being a slow leader: `slowness.ts`. */
