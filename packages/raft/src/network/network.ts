@@ -8,18 +8,19 @@ import {
   type Streams,
 } from '@grp/core';
 import { checkOptions, checkValue, guardedLogger, is, openChecks, required, type OptionChecks } from '@grp/core/edge';
-import { Arrival, isFinalName } from '@grp/core/internal';
+import { Arrival } from '@grp/core/internal';
 import { FrameReader, frameOf } from '@grp/core/wire';
 import { clockCheck } from '../checks.ts';
 import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../protocol/messages.ts';
 import { PeerRequests } from './peer-requests.ts';
 import { allServers, allVoters, smallGroupMax } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
+import { serveStream, type ServeClient } from './client-stream.ts';
 import { type Dial, dialer, type ResolveAddress } from './dial.ts';
 import { Link, PeerAddresses } from './link.ts';
 import type { Configuration, ServerId } from '../protocol/types.ts';
 import * as frames from './frames.ts';
-import type { ClientHello, ClientRequest, ClientResponse, Hello } from './frames.ts';
+import type { ClientHello, Hello } from './frames.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 
 /** Longest first frame of a stream: a hello, or a request of another node. */
@@ -626,77 +627,4 @@ class Group {
     this.#links.set(id, link);
     return link;
   }
-}
-
-/** Executes a request of a client. It calls `respond` once, at once or later. */
-type ServeClient = (payload: ClientRequest['payload'], respond: (response: ClientResponse) => void) => void;
-
-/** Pending requests of one client. More are refused with `overloaded`. */
-const openMax = 65_536;
-
-/** The server's side of one client's stream. */
-function serveStream(
-  stream: ByteStream,
-  payloads: PayloadCodec,
-  serve: ServeClient,
-  storeName: (() => string) | undefined,
-) {
-  const responses = new frames.FrameSender((bytes) => {
-    const hasRoom = stream.write(bytes);
-    // If a client does not read its responses, the server stops reading its requests. This limits the memory for
-    // waiting responses.
-    if (!hasRoom) stream.pause();
-    return hasRoom;
-  });
-  let openCount = 0;
-  let openQueryCount = 0;
-  // The list that was sent last. Even an empty one is sent, because a client holds its queries back until it has a
-  // list.
-  let sentServers: string | undefined;
-  let sentStore: string | undefined;
-  const announceStore = (): void => {
-    const name = storeName?.();
-    if (name !== undefined && name !== sentStore) responses.frame((writer) => frames.writeStoreName(writer, name));
-    sentStore = name;
-  };
-  const say = (ticket: number, response: ClientResponse): void => {
-    // The client of a new group may leave this server before the next tick.
-    if (sentStore !== undefined && !isFinalName(sentStore)) announceStore();
-    responses.frame((writer) => frames.writeClientResponse(writer, ticket, response));
-  };
-  return {
-    keepalive: frames.serverKeepalive,
-    // An open query came before the arriving request. It waits for this server, not for the line.
-    progress: () => (openQueryCount === 0 ? frames.serverProgress : undefined),
-    take(frame: Uint8Array): boolean {
-      if (frames.isClientKeepalive(frame)) return true;
-      const request = frames.decodeClientRequest(frame, payloads);
-      if (request === undefined) return false;
-      const { ticket, payload } = request;
-      if (openCount >= openMax) say(ticket, { type: 'not-done', reason: 'overloaded', leader: '' });
-      else {
-        const isQuery = payload.type === 'query';
-        openCount++;
-        if (isQuery) openQueryCount++;
-        serve(payload, (response) => {
-          openCount--;
-          if (isQuery) openQueryCount--;
-          say(ticket, response);
-        });
-      }
-      return true;
-    },
-    drained(): void {
-      stream.resume();
-      responses.drained();
-    },
-    /** Sends the name of the store and then the addresses of the servers to the client, unless it has them. */
-    sendServers(servers: readonly string[]): void {
-      announceStore();
-      const sent = servers.join(' ');
-      if (sent === sentServers) return;
-      sentServers = sent;
-      responses.frame((writer) => frames.writeServers(writer, servers));
-    },
-  };
 }
