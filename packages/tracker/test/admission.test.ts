@@ -6,7 +6,15 @@ import { admissionOf } from '../src/server/admission.ts';
 import type { Group, Person } from '../src/server/state.ts';
 import { signSuccession } from '../src/succession.ts';
 import { shortKey } from '../src/wire/messages.ts';
-import { nicks, signerOf, story, trackerWorld, type Chatter, type TrackerWorldOptions } from './support/world.ts';
+import {
+  adminToken,
+  nicks,
+  signerOf,
+  story,
+  trackerWorld,
+  type Chatter,
+  type TrackerWorldOptions,
+} from './support/world.ts';
 
 /** Ann owns the group, and Bob is a member. */
 async function meet(options?: TrackerWorldOptions) {
@@ -93,10 +101,10 @@ test.each(['has quit', 'was kicked', 'has lost the nick to a member', 'has lost 
     if (how === 'was kicked') await ask(ann, 'kick', { nick: 'bob' });
     await settle(bob.client.close());
     expect(await ask(ann, 'role', { nick: 'bob', role: 'owner' })).toBe('TRACKER_MEMBER_UNKNOWN');
+    expect(await ask(await add('mia'), 'role', { nick: 'bob', role: 'member' })).toBe('TRACKER_NOT_MEMBER');
     if (how.includes('nick')) {
       const eve = await add('eve', { nick: 'bob' });
       await ask(eve, 'join');
-      expect(await ask(eve, 'role', { nick: 'bob', role: 'member' })).toBe('TRACKER_NOT_ALLOWED');
       if (how.includes('visitor')) await ask(eve, 'leave');
     }
     await cutPower();
@@ -384,4 +392,14 @@ test.each([
   ['2001:db8:0:0::', ['2001:db8:0:0::', '2001:DB8::1', '[2001:0db8::1]', '[2001:db8::1]:80', '2001:db8::/64']],
 ])('a list names the host %s in every spelling', (host, spellings) => {
   expect(spellings.map((one) => hostOfPattern(`host:${one}`))).toEqual(spellings.map(() => host));
+});
+
+test.each([true, false])('only an administrator is one again after a restart (with a disk: %s)', async (hasDisk) => {
+  const { ann, bob, ask, world, cutPower } = await meet({ hasDisk });
+  await ask(ann, 'admin', { token: adminToken });
+  await ask(bob, 'admin', { token: 'a wrong token' });
+  await cutPower();
+  await world.run(10_000);
+  expect(await ask(ann, 'metrics')).toBe('done');
+  expect(await ask(bob, 'metrics')).toBe('TRACKER_ADMIN_ONLY');
 });
