@@ -31,11 +31,6 @@ const tickMs = 500;
 const helloTicksMax = 6;
 /** Shortest time between two keep-alives on a stream. */
 const keepaliveGapMs = 400;
-/**
- * Fewer bytes of a frame are no progress. A stream may split any frame, and the keep-alives and pre-votes of a former
- * leader must not delay an election.
- */
-const partBytesMin = 256;
 /** A client whose encrypted record has not advanced for this long gets no more keep-alives, so it tries another server. */
 const trickleMs = 1_500;
 
@@ -224,7 +219,7 @@ export class RaftNetwork {
     };
     const advance = (byteCount: number): void => {
       partBytes += byteCount;
-      if (partBytes < partBytesMin || !arrival.advances(byteCount, clock.now())) return;
+      if (partBytes < frames.partBytesMin || !arrival.advances(byteCount, clock.now())) return;
       // A client hears only of frames that take time. Otherwise, each new request would hide that earlier ones are stuck.
       hasAdvanced ||= hasBegun;
       hasBegun = true;

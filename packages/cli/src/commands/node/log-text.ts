@@ -95,6 +95,8 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'raft.removed': 'This server was removed from $group.',
   'raft.replicas-differ': 'The replicas of $group differ: $problem',
   'raft.restore-interrupted': '$draft has an unfinished restore of $group.',
+  'raft.slow-follower': 'The server $follower of $group is slow.',
+  'raft.slow-leader': 'This server was too slow to lead $group.',
   'raft.superseded': 'The data of $group is outdated: $reason',
   'raft.votes-kept': 'This node could not hand over its votes within $timeoutMs ms.',
   's3.failed': 'The S3 request $request has failed: $problem',
