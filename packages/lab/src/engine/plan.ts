@@ -93,22 +93,27 @@ export function parsePlan(value: unknown): Plan | string {
   const [min, max] = Array.isArray(delayMs) && delayMs.length === 2 ? (delayMs as unknown[]) : [];
   if (!isTime(min) || !isTime(max) || min > max) return 'delayMs is two times in ms, the smaller one first';
   if (delivery !== undefined && delivery !== 'agreed' && delivery !== 'safe') return 'delivery is agreed or safe';
-  const { w, r } = isRecord(quorum) ? quorum : {};
-  if (quorum !== undefined && !(isWhole(w, 1, founders) && isWhole(r, 1, founders)))
-    return 'quorum has w and r, each of 1 … founders';
+  const sizes = readQuorum(quorum, founders);
+  if (quorum !== undefined && sizes === undefined) return 'quorum has w and r, each of 1 … founders';
+
+  const problem = stepsProblem(steps);
+  if (problem !== undefined) return problem;
+  return { founders, settleMs, delayMs: [min, max], steps: steps as Step[], ...defined({ delivery, quorum: sizes }) };
+}
+
+function readQuorum(quorum: unknown, founders: number): Plan['quorum'] {
+  if (!isRecord(quorum)) return undefined;
+  const { w, r } = quorum;
+  return isWhole(w, 1, founders) && isWhole(r, 1, founders) ? { w, r } : undefined;
+}
+
+function stepsProblem(steps: unknown): string | undefined {
   if (!Array.isArray(steps) || steps.length > stepsMax) return `steps is a list of at most ${stepsMax}`;
   for (const [index, step] of steps.entries()) {
     const problem = stepProblem(step);
     if (problem !== undefined) return `step ${index + 1}: ${problem}`;
   }
-  return {
-    founders,
-    settleMs,
-    delayMs: [min, max],
-    steps: steps as Step[],
-    ...defined({ delivery }),
-    ...(isWhole(w, 1, 32) && isWhole(r, 1, 32) && { quorum: { w, r } }),
-  };
+  return undefined;
 }
 
 function stepProblem(step: unknown): string | undefined {
