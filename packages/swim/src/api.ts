@@ -91,7 +91,7 @@ export interface QueryResult {
 export interface JoinOptions extends WaitOptions {
   /**
    * Tries again until a seed responds; `timeoutMs` then has no default. A member that is one of its own seeds continues
-   * alone after some seconds. Afterwards, the member keeps contacting seeds that are missing from its list.
+   * alone within about 20 s. After the call has resolved, the member keeps contacting seeds that are missing from its list.
    */
   readonly keepTrying?: boolean | undefined;
 }
@@ -198,7 +198,10 @@ export interface OpenedSwim extends Swim, AsyncDisposable {
   leave(options?: WaitOptions): Promise<void>;
   /** The payload is empty by default. */
   sendEvent(name: string, payload?: Uint8Array, options?: { readonly coalesce?: boolean }): void;
-  /** Removes a member that is down or has left from the lists of all members. It can join again. Others are ignored. */
+  /**
+   * Removes a member from all lists in which it is down or has left. They report `forget`, and no longer try to reach
+   * it. It can join again. A member that is live here is ignored.
+   */
   forget(name: string): void;
   /** A key is bytes or base64. @throws GrpError SWIM_NO_KEYRING, SWIM_TIMEOUT */
   readonly keys: {

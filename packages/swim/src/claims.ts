@@ -1,6 +1,6 @@
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
-import { afterDeparture, makeRoomInList, pruneMember } from './departure.ts';
+import { afterDeparture, makeRoomInList, noteLeaveIntent } from './departure.ts';
 import { encodeAlive, encodeDead, sendDatagram, spread, spreadAlive, spreadJoin } from './gossip.ts';
 import {
   isLive,
@@ -139,12 +139,10 @@ export function onDead(swim: SwimState, accusation: Accusation, { origin = false
   if (isOtherStart(record, accusation)) return onEndOfOtherStart(swim, record, accusation);
   if (!isLive(record.status) && !isLateLeave(record, accusation)) return;
 
-  const { list, now, config } = swim;
+  const { list, now } = swim;
   const intent = swim.claims.leaveIntents.get(node);
-  const left = from === node || intent !== undefined;
-  // This verdict has waited in the socket while this node was paused. The member may have been paused, too.
-  const isLate = canSweep(swim) && sender !== undefined && now - swim.resumedAt < config.probeTimeoutMinMs;
-  if (isLate && !left) return onSuspect(swim, { node, incarnation, from }, { sender });
+  const left = from === node || intent?.prune === false;
+  if (!left && hasWaitedInSocket(swim, sender)) return onSuspect(swim, { node, incarnation, from }, { sender });
   swim.claims.leaveIntents.delete(node);
   record.isUnconfirmed = origin && !left && swim.claims.suspicions.get(node)?.wasInWideOutage === true;
   endSuspicion(swim, record);
@@ -153,12 +151,22 @@ export function onDead(swim: SwimState, accusation: Accusation, { origin = false
   emitMember(swim, left ? 'leave' : 'down', record);
   const part = encodeDead(record, from);
   if (!record.isUnconfirmed) spread(swim, node, part, { urgent: origin, twice: true, alsoTo: record.address });
-  // A member that has left gets no gossip, so it is sent this message directly. If it has returned with an old
-  // incarnation, it learns which one it must exceed.
-  if (left && sender !== undefined && sender !== record.address)
-    sendDatagram(swim, record.address, [part], { piggyback: false });
+  if (left) tellLeaver(swim, record, part, sender);
   afterDeparture(swim, record);
-  if (intent?.prune === true) pruneMember(swim, record);
+  if (intent?.prune === true) noteLeaveIntent(swim, node, true);
+}
+
+/** Whether a verdict has arrived while this node was paused. The member may have been paused, too. */
+function hasWaitedInSocket(swim: SwimState, sender: Address | undefined): boolean {
+  return canSweep(swim) && sender !== undefined && swim.now - swim.resumedAt < swim.config.probeTimeoutMinMs;
+}
+
+/**
+ * A member that has left gets no gossip, so it is sent its leave directly. If it has returned with an old incarnation, it
+ * learns which one it must exceed.
+ */
+function tellLeaver(swim: SwimState, { address }: MemberRecord, leave: Uint8Array, sender: Address | undefined): void {
+  if (sender !== undefined && sender !== address) sendDatagram(swim, address, [leave], { piggyback: false });
 }
 
 /** Serf agents and members of 0.5.0 do not say which start has ended. Then the incarnation alone decides. */
@@ -416,7 +424,8 @@ function correctSender(swim: SwimState, record: MemberRecord, sender: Address | 
   if (sender === undefined) return;
   const { name, status } = record;
   if (status === 'down' && record.isUnconfirmed) return;
-  const from = status === 'left' ? name : swim.self.name;
+  if (record.isForcedOut && sender !== record.address) return; // the sender may still reach it
+  const from = status === 'left' && !record.isForcedOut ? name : swim.self.name;
   sendDatagram(swim, sender, [encodeDead(record, from)], { piggyback: false });
 }
 

@@ -64,7 +64,7 @@ import {
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
 import type { Effect, Input } from './effects.ts';
 import { swimError } from './errors.ts';
-import { joinStall, LastingJoins } from './joiner.ts';
+import { isBackgroundJoin, joinStall, LastingJoins } from './joiner.ts';
 import { SwimMachine } from './machine.ts';
 import { checkJoined, Requests, resolveLiteral } from './requests.ts';
 import { userEventBytes } from './serf/events.ts';
@@ -156,7 +156,13 @@ export class SwimNode implements OpenedSwim {
     const attemptMs = this.#config.streamTimeoutMs;
     const swim: Pick<Swim, 'join' | 'members'> = {
       join: (seeds, how) =>
-        this.#running(how, () => this.#requests.contact(seeds, { timeoutMs: attemptMs, signal: how?.signal })),
+        this.#running(how, () =>
+          this.#requests.contact(seeds, {
+            timeoutMs: attemptMs,
+            signal: how?.signal,
+            isBackground: isBackgroundJoin(how),
+          }),
+        ),
       members: () => this.members(),
     };
     const resolve = ports.resolve ?? (async (seeds: readonly string[]) => resolveLiteral(seeds));
@@ -188,7 +194,8 @@ export class SwimNode implements OpenedSwim {
       const own = [...seeds];
       if (keepTrying) return this.#joins.join(own, wait);
       const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
-      const joined = this.#requests.contact(own, { timeoutMs, signal }).then(checkJoined);
+      const isBackground = isBackgroundJoin(wait);
+      const joined = this.#requests.contact(own, { timeoutMs, signal, isBackground }).then(checkJoined);
       // In a simulation, a finished join's promise may never settle. `isIdle` then saves building the member list for
       // each check of the stall.
       return this.#stalls.during(joined, () => (this.#requests.isIdle ? undefined : joinStall(this, own)));

@@ -22,7 +22,13 @@ export function scheduleHeal({ deadlines, now, config }: SwimState): void {
   if (deadlines.get('heal') === undefined) deadlines.set('heal', now + config.healIntervalMs);
 }
 
-/** A Serf agent says that this member leaves; one that is down already has left. With `prune` it is forgotten too. */
+/**
+ * Somebody says that this member leaves. With `prune`, as from `forget`, it is also removed from the list. A member that
+ * is down is forced out: nobody tries to reach it any more, as if it had left.
+ *
+ * Invariant: such a member is passed on as failed, never as left. Example: ann is cut off, lists bob as down, and forgets
+ * him. The others would believe that bob has left, but they check a failure themselves.
+ */
 export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): void {
   const { list, now } = swim;
   const record = list.get(name);
@@ -32,12 +38,12 @@ export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): 
     if (list.hasSerfAgents) swim.claims.leaveIntents.set(name, { prune });
     return;
   }
-  if (record.status === 'down') {
-    list.setStatus(record, 'left', record.incarnation, now);
-    emitMember(swim, 'leave', record);
-    afterDeparture(swim, record);
-  }
   if (prune) pruneMember(swim, record);
+  if (record.status === 'left') return;
+  list.setStatus(record, 'left', record.incarnation, now);
+  record.isForcedOut = true;
+  if (!prune) emitMember(swim, 'leave', record);
+  afterDeparture(swim, record);
 }
 
 /**
@@ -45,8 +51,7 @@ export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): 
  * it, old gossip would add the member again, and a Serf agent that returns would not learn which incarnation it must
  * exceed.
  */
-export function pruneMember(swim: SwimState, record: MemberRecord): void {
-  invariant(record.status === 'left', 'only a member that has left is pruned');
+function pruneMember(swim: SwimState, record: MemberRecord): void {
   if (swim.claims.pruned.has(record)) return;
   swim.claims.pruned.add(record);
   emitMember(swim, 'forget', record);

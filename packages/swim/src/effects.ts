@@ -12,7 +12,13 @@ export type Input =
   | { readonly type: 'no-reply'; readonly ticket: number; readonly reason: StreamEnd | 'malformed' }
   /** Another member has opened a stream with a request. An effect `answer` or `hang-up` with this ticket follows. */
   | { readonly type: 'request'; readonly ticket: number; readonly from: Address; readonly message: StreamMessage }
-  | { readonly type: 'join'; readonly ticket: number; readonly addresses: readonly Address[] }
+  | {
+      readonly type: 'join';
+      readonly ticket: number;
+      readonly addresses: readonly Address[];
+      /** No call of the application waits for it: the member looks for missing seeds. */
+      readonly isBackground?: boolean;
+    }
   /** The time for this join is over. Seeds without a response fail with this reason. */
   | { readonly type: 'end-join'; readonly ticket: number; readonly reason: string }
   | { readonly type: 'leave' }

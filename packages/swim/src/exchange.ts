@@ -17,6 +17,8 @@ const smallMembersMax = 32;
 const skippedMax = 3;
 /** The ages of more failures do not fit into the header of a list. */
 const agesMax = 16_000;
+/** The age in seconds of a failed member that was forced out. For 0.6.0, such a failure has expired. */
+const forcedOutAge = 0xffff_ffff;
 
 export function startPushPull(swim: SwimState): void {
   const { config, random, deadlines, now } = swim;
@@ -65,8 +67,9 @@ export function pushPullRound(swim: SwimState): void {
 }
 
 /** Starts one exchange; returns its ticket. */
-export function exchangeLists(swim: SwimState, to: Address, join = false): number {
-  return startExchange(swim, { to, join, isFirst: join && swim.now < swim.sync.newUntil }, localList(swim, join));
+export function exchangeLists(swim: SwimState, to: Address, join = false, isRejoin = false): number {
+  const isFirst = join && swim.now < swim.sync.newUntil;
+  return startExchange(swim, { to, join, isFirst, isRejoin }, localList(swim, join));
 }
 
 function startExchange(swim: SwimState, exchange: Exchange, message: PushPull): number {
@@ -121,13 +124,36 @@ export function localList(swim: SwimState, join: boolean): PushPull {
   const heard = join ? [...swim.reconnect.heard.values()] : [];
   const nodes = [...records.map(stateOf), ...heard.map(({ node }) => node)];
 
-  const failures = [...records.filter(({ status }) => status === 'down'), ...heard].slice(0, agesMax);
+  const failures = [...records.filter(hasFailed), ...heard].slice(0, agesMax);
   const ages = new Uint8Array(4 * failures.length);
   const view = new DataView(ages.buffer);
-  for (const [index, { changedAt }] of failures.entries())
-    view.setUint32(4 * index, Math.ceil((swim.now - changedAt) / 1_000));
+  for (const [index, failure] of failures.entries()) {
+    const isForcedOut = 'isForcedOut' in failure && failure.isForcedOut;
+    view.setUint32(4 * index, isForcedOut ? forcedOutAge : Math.ceil((swim.now - failure.changedAt) / 1_000));
+  }
 
   return { type: 'push-pull', join, nodes, userState: localSerfState(swim), ...(ages.length > 0 && { ages }) };
+}
+
+/** A dead entry in the list of a peer. */
+export interface Failure {
+  readonly node: NodeState;
+  /** 0 if the peer sends no ages. */
+  readonly ageMs: Millis;
+  readonly isForcedOut: boolean;
+}
+
+export function failuresIn({ nodes, ages = new Uint8Array(0) }: PushPull): readonly Failure[] {
+  const view = new DataView(ages.buffer, ages.byteOffset, ages.length);
+  const dead = nodes.filter(({ state }) => state === 'dead');
+  return dead.map((node, index) => {
+    const age = 4 * index + 4 <= ages.length ? view.getUint32(4 * index) : 0;
+    return { node, ageMs: 1_000 * age, isForcedOut: age === forcedOutAge };
+  });
+}
+
+function hasFailed({ status, isForcedOut }: MemberRecord): boolean {
+  return status === 'down' || isForcedOut;
 }
 
 function isPassedOn({ status, isOutdated }: MemberRecord): boolean {
@@ -145,8 +171,8 @@ export function differences(members: readonly MemberRecord[]): PushPull {
 }
 
 /** A member as other members receive it. It is the received object if possible, because that is already encoded. */
-function stateOf({ facts, name, address, meta, incarnation, versions, status }: MemberRecord): NodeState {
-  const state = status === 'down' ? 'dead' : status;
+function stateOf({ facts, name, address, meta, incarnation, versions, status, isForcedOut }: MemberRecord): NodeState {
+  const state = status === 'down' || isForcedOut ? 'dead' : status;
   if (facts.state === state && facts.incarnation === incarnation) return facts as NodeState;
   return { name, address, meta, incarnation, versions, state };
 }

@@ -54,6 +54,14 @@ const seedsPerCheckMax = 8;
 /** About so many members check their aliases in one interval, however large the cluster is. */
 const aliasCheckersMax = 16;
 
+/** Marks the options of `Swim.join`. It is a symbol, because programs cannot set it. */
+const background = Symbol('background');
+
+/** Whether a `Joiner` makes this call for a member that is ready already. */
+export function isBackgroundJoin(options: WaitOptions = {}): boolean {
+  return background in options;
+}
+
 /**
  * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
  * be the first one of the cluster. So it is ready alone if no other seed responds within `foundingPatienceMs`.
@@ -173,16 +181,21 @@ export class Joiner {
   }
 
   async #rejoin(missing: readonly string[]): Promise<void> {
-    const { swim, config, logger, logPrefix } = this.#options;
-    const { signal } = this.#abort;
-    if (missing.length === 0 || signal.aborted) return;
+    const { logger, logPrefix } = this.#options;
+    if (missing.length === 0 || this.#abort.signal.aborted) return;
 
-    const result = await swim.join(missing, { timeoutMs: config.joinTimeoutMs, signal }).catch(() => undefined);
+    const result = await this.#join(missing).catch(() => undefined);
     if (result === undefined || result.contacted.length === 0) return;
 
     const ids = this.#alive().map(({ id }) => id);
     for (const address of this.#unlisted(result.contacted)) if (ids.length > 0) this.#aliases.set(address, ids);
     logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
+  }
+
+  #join(seeds: readonly string[]): Promise<JoinResult> {
+    const { swim, config } = this.#options;
+    const wait = { timeoutMs: config.joinTimeoutMs, signal: this.#abort.signal };
+    return swim.join(seeds, { ...wait, ...(this.ready && { [background]: true }) });
   }
 
   #alive(): readonly Member[] {
@@ -218,11 +231,11 @@ export class Joiner {
 
   /** True: the attempt failed, and another one may succeed. */
   async #attempt(attempt: number): Promise<boolean> {
-    const { swim, seeds, remembered, logger, logPrefix, config } = this.#options;
+    const { seeds, remembered, logger, logPrefix } = this.#options;
     const { signal } = this.#abort;
     this.#isAttempting = true;
     try {
-      const result = await swim.join([...seeds, ...remembered], { timeoutMs: config.joinTimeoutMs, signal });
+      const result = await this.#join([...seeds, ...remembered]);
       logger.log('info', `${logPrefix}.joined`, { through: result.contacted.join(','), attempt });
       this.noteJoined(result);
       return false;

@@ -14,7 +14,7 @@ import {
 } from './claims.ts';
 import { forgetMember, isListed } from './departure.ts';
 import type { Effect, Input } from './effects.ts';
-import { compareLists, onPushPullDue, pushPullRound, startPushPull } from './exchange.ts';
+import { compareLists, onPushPullDue, startPushPull } from './exchange.ts';
 import { gossipRound, repeatUrgent, sendUrgent } from './gossip.ts';
 import { agePayload, announceAgain, onRivalReply } from './name-guard.ts';
 import {
@@ -39,7 +39,7 @@ import { sendEvent } from './serf/events.ts';
 import { sendPruneIntent } from './serf/intents.ts';
 import { manageKeys, receiveSerf } from './serf/layer.ts';
 import { askQuery, cancelQuery, expireQueries, respond, takeEarlyQueries } from './serf/queries.ts';
-import { checkSleep } from './sleep.ts';
+import { checkSleep, wakeUp } from './sleep.ts';
 import { canSweep, drop, emit, SwimState, type DeadlineKey, type MachineOptions } from './state.ts';
 import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from './sync.ts';
 
@@ -133,7 +133,7 @@ function onInput(swim: SwimState, input: Input | Wake): void {
     case 'request':
       return onRequest(swim, input);
     case 'join':
-      startJoin(swim, input.ticket, input.addresses);
+      startJoin(swim, input.ticket, input.addresses, input.isBackground);
       return settleJoins(swim);
     case 'end-join':
       endJoin(swim, input.ticket, input.reason);
@@ -251,7 +251,7 @@ function onDeadline(swim: SwimState, key: DeadlineKey): void {
     case 'heal':
       return heal(swim);
     case 'awake':
-      return pushPullRound(swim);
+      return wakeUp(swim);
     case 'earlier':
       return releaseEarlierStart(swim, subject);
     case 'guard':

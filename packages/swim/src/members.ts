@@ -31,6 +31,8 @@ export interface MemberRecord {
   heardAt: Millis;
   /** It was declared down in a wide outage. This node may be cut off itself, so it notifies nobody. */
   isUnconfirmed: boolean;
+  /** It has the status `left` only because somebody has removed it after a failure: see `noteLeaveIntent`. */
+  isForcedOut: boolean;
   /** This node has slept, and has had no news of the member since: `sleep.ts`. */
   isOutdated: boolean;
   /** A later start of the member has ended, so one failed probe shows that this start has ended, too. */
@@ -225,6 +227,7 @@ export class MemberList {
       changedAt: now,
       heardAt: now,
       isUnconfirmed: false,
+      isForcedOut: false,
       isOutdated: false,
       isSuperseded: false,
       doesNotKnowUs: false,
@@ -277,6 +280,7 @@ export class MemberList {
     this.redundantAlives.delete(record);
     this.#toggleInDigest(record);
     record.status = status;
+    record.isForcedOut = false;
     record.incarnation = incarnation;
     record.changedAt = now;
     if (status === 'down') this.down.set(record.name, record);
@@ -314,6 +318,14 @@ export class MemberList {
       this.#cycle++; // all have been probed
     }
     return undefined;
+  }
+
+  /** The members that another live member has to probe in these rounds. */
+  scheduledFor({ name }: MemberRecord, rounds: readonly number[]): MemberRecord[] {
+    const ring = this.#ring;
+    const position = ring.indexOf(name);
+    const targets = rounds.map((round) => ring[(position + 1 + (round % (ring.length - 1))) % ring.length]);
+    return this.#live.filter((record) => targets.includes(record.name));
   }
 
   /** Marks the member as probed in this cycle. */

@@ -36,6 +36,7 @@ export function startProbe(
     widenedAt: now,
     directUntil: now + probeTimeoutMs(swim, target),
     isLate: false,
+    isQuiet: false,
     cause: undefined,
     stream: 'unused',
     dialledAt: now,

@@ -31,8 +31,9 @@ const redialsMax = 2;
 const targetAttemptsMax = 3;
 
 export function probeRound(swim: SwimState): void {
-  const { list } = swim;
-  swim.probing.round = Math.max(swim.probing.round, clockRound(swim));
+  const { list, now, config } = swim;
+  // A timer that is a little late keeps its round. Otherwise, busy members would skip a target at the end of a round.
+  if (swim.probing.round < clockRound(swim, now - config.stallMs)) swim.probing.round = clockRound(swim);
   // A target that is being probed already needs no second probe; the next on the ring gets this round.
   for (let attempt = 0; attempt < targetAttemptsMax; attempt++) {
     const target = list.nextToProbe(swim.probing.round);
@@ -42,9 +43,9 @@ export function probeRound(swim: SwimState): void {
 }
 
 /** Rounds are counted by wall-clock time, so that members with about the same clock agree on them. */
-function clockRound(swim: SwimState): number {
-  const { now, wallMs, config } = swim;
-  return Math.floor(wallMs(now) / config.probeIntervalMs);
+function clockRound(swim: SwimState, at: Millis = swim.now): number {
+  const { wallMs, config } = swim;
+  return Math.floor(wallMs(at) / config.probeIntervalMs);
 }
 
 /** Each target has its own time within a round, the same for all members. So probes are spread over the interval. */
@@ -100,6 +101,7 @@ export function onHintDue(swim: SwimState, name: string): void {
 /** A step of a probe is over without an ack. */
 export function onProbeTimeout(swim: SwimState, sequence: number): void {
   const probe = runningProbe(swim, sequence);
+  if (probe.isQuiet && !probe.isWide) return endProbe(swim, probe);
   probe.isLate = true;
   // A member that is down is only probed directly, to notice its return. Relays are not used.
   if (!probe.isWide && isLive(probe.target.status) && swim.now < probe.endsAt) widen(swim, probe);
@@ -254,25 +256,36 @@ export function askAgain(swim: SwimState, sequence: number): void {
   askRelays(swim, probe);
   const at = now + againMs(config);
   if (at < probe.endsAt) deadlines.set(`again:${probe.sequence}`, at);
-  if (probe.relays.size > 0) sweep(swim, probe);
+  if (probe.relays.size > 0 && canSweep(swim)) sweep(swim, probe, swim.list.live());
 }
 
 /**
- * Probes all members that have been silent since this probe began. If several members fail together, their turns in
+ * Probes these members if they have been silent since `cause` began. If several members fail together, their turns in
  * the schedule fail with them, and a single survivor would need one interval for each. A node that has been losing
  * messages for some time does not sweep, because more probes would only give more wrong suspicions.
  */
-function sweep(swim: SwimState, cause: Probe): void {
-  const { list, health, now, config } = swim;
+function sweep(swim: SwimState, cause: Probe, members: readonly MemberRecord[]): void {
+  const { health, now, config } = swim;
   const isSilent = ({ heardAt }: MemberRecord): boolean => heardAt < cause.startedAt;
-  if (!canSweep(swim) || health.score > 1 || !isSilent(cause.target)) return;
+  if (members.length === 0 || health.score > 1 || !isSilent(cause.target)) return;
   if (cause.startedAt < swim.probing.sweptAt + config.probeIntervalMs) return;
   swim.probing.sweptAt = now;
-  for (const member of list.live()) {
+  for (const member of members) {
     if (member === cause.target || member.status !== 'alive' || !isSilent(member)) continue;
     const probe = startProbe(swim, member);
     if (probe !== undefined) probe.cause = cause;
   }
+}
+
+/**
+ * In a large cluster, the first member that finds a failure takes over the failed member's turns: those of the last two
+ * rounds, this one and the next. Example: three neighbours in the ring crash. Otherwise, nobody would probe the third for
+ * two rounds, because it is the turn of the other two.
+ */
+function missedTargets(swim: SwimState, failed: MemberRecord): readonly MemberRecord[] {
+  if (failed.status !== 'alive' || swim.config.sweepMembersMax === 0 || isOverloaded(swim)) return [];
+  const round = clockRound(swim);
+  return swim.list.scheduledFor(failed, [round - 2, round - 1, round, round + 1]);
 }
 
 /** Ends the probe, or shortens its deadline, if no relay and no TCP connection can bring an ack any more. */
@@ -316,7 +329,7 @@ function fail(swim: SwimState, probe: Probe): void {
   // messages were only lost.
   if (cause !== undefined && Math.max(target.heardAt, cause.target.heardAt) >= cause.startedAt) return;
   const evidence = probe.stream === 'refused' ? 'refused' : 'silent';
-  sweep(swim, probe);
+  sweep(swim, probe, canSweep(swim) ? swim.list.live() : missedTargets(swim, target));
   // If the relays do not respond either, this node's own network may be the problem (Lifeguard §IV-A). A refused
   // connection says nothing about it.
   if (evidence === 'silent' && relays.size > 0) swim.health.worsen(relays.size);

@@ -1,7 +1,7 @@
 import { pick } from '@grp/core';
 import { encodeMessage, type NodeState } from '@grp/memberlist-wire';
 import { scheduleHeal } from './departure.ts';
-import { exchangeLists, type PushPull } from './exchange.ts';
+import { exchangeLists, type Failure } from './exchange.ts';
 import { sendDatagram } from './gossip.ts';
 import { isOversized } from './members.ts';
 import { newSequence, startProbe } from './ping.ts';
@@ -56,14 +56,13 @@ export function onHeardAck(swim: SwimState, sequence: number): boolean {
  *
  * Invariant: a failure keeps its age when it is passed on, so it expires however often the members are replaced.
  */
-export function noteHeardFailures(swim: SwimState, { nodes, ages = new Uint8Array(0) }: PushPull): void {
+export function noteHeardFailures(swim: SwimState, failures: readonly Failure[]): void {
   const { heard } = swim.reconnect;
-  const view = new DataView(ages.buffer, ages.byteOffset, ages.length);
-  for (const [index, node] of nodes.filter(({ state }) => state === 'dead').entries()) {
+  for (const { node, ageMs, isForcedOut } of failures) {
     if (swim.list.get(node.name) !== undefined || isOversized(node) || !understands(node.versions)) continue;
-    if (node.incarnation <= (heard.get(node.name)?.node.incarnation ?? -1)) continue;
-    const ageMs = 4 * index + 4 <= ages.length ? 1_000 * view.getUint32(4 * index) : 0;
-    heard.set(node.name, { node, changedAt: swim.now - ageMs });
+    const known = heard.get(node.name)?.node.incarnation ?? -1;
+    if (isForcedOut && node.incarnation >= known) heard.delete(node.name);
+    else if (node.incarnation > known) heard.set(node.name, { node, changedAt: swim.now - ageMs });
   }
 
   trimHeardFailures(swim);

@@ -17,6 +17,7 @@ type Joined = Extract<Effect, { type: 'joined' }>;
 interface Attempt {
   readonly seeds: readonly string[];
   readonly signal: AbortSignal | undefined;
+  readonly isBackground: boolean;
   failures: ResolvedSeeds['failures'];
   /** The seeds whose lookup is slow. */
   unresolved: readonly string[];
@@ -53,11 +54,12 @@ export class Requests {
    */
   async contact(
     seeds: readonly string[],
-    { timeoutMs, signal }: { timeoutMs: number; signal: AbortSignal | undefined },
+    { timeoutMs, signal, isBackground }: { timeoutMs: number; signal: AbortSignal | undefined; isBackground: boolean },
   ) {
     const attempt: Attempt = {
       seeds,
       signal,
+      isBackground,
       failures: [],
       unresolved: [],
       early: [],
@@ -95,7 +97,7 @@ export class Requests {
     attempt.unresolved = [];
     if (!this.#isWanted(ticket, attempt)) return;
     const rest = attempt.hasJoinedEarly ? addresses.filter((address) => !attempt.early.includes(address)) : addresses;
-    this.#push({ type: 'join', ticket, addresses: rest });
+    this.#push({ type: 'join', ticket, addresses: rest, isBackground: attempt.isBackground });
   }
 
   /** If none of these addresses responds, they are tried again with the others, so that the result has each failure. */
@@ -110,7 +112,7 @@ export class Requests {
     const own = ++this.#ticket;
     attempt.earlyTickets.push(own);
     this.#waiting.set(own, { resolve: (joined) => onJoined(joined as Joined), reject() {} }); // the call gets errors, too
-    this.#push({ type: 'join', ticket: own, addresses });
+    this.#push({ type: 'join', ticket: own, addresses, isBackground: attempt.isBackground });
   }
 
   /** Resolves when the machine has notified the other members, after `timeoutMs`, or when `signal` aborts. */

@@ -1,5 +1,5 @@
 import { invariant } from '@grp/core';
-import { encodeAlive, encodeDead, spread } from './gossip.ts';
+import { encodeAlive, encodeDead, sendDatagram, spread } from './gossip.ts';
 import { sendJoinIntent, sendLeaveIntent } from './serf/intents.ts';
 import { emit, emitMember, type SwimState } from './state.ts';
 
@@ -46,6 +46,7 @@ export function startLeave(swim: SwimState): void {
   list.setStatus(self, 'left', self.incarnation, now);
   if (list.hasSerfAgents) swim.leaveRounds = -1;
   else sayLeave(swim);
+  sayLeaveToFailed(swim);
   for (const key of ['round', 'push-pull', 'compare', 'heal', 'awake', 'guard'] as const) deadlines.delete(key);
   if (list.live().length === 0) emit(swim, { type: 'left' });
   else deadlines.set('leave', now + config.gossipIntervalMs);
@@ -64,4 +65,13 @@ export function leaveRound(swim: SwimState): void {
 function sayLeave(swim: SwimState): void {
   const { self } = swim;
   spread(swim, self.name, encodeDead(self, self.name), { urgent: true });
+}
+
+/** After an outage of its own, this node lists running members as down. Gossip would not reach them. */
+function sayLeaveToFailed(swim: SwimState): void {
+  const { self, list, config } = swim;
+  // A Serf agent needs the intent first.
+  const failed = [...list.down.values()].filter(({ startedAt }) => startedAt !== undefined);
+  for (const { address } of failed.toReversed().slice(0, config.broadcastMembersMax))
+    if (address !== self.address) sendDatagram(swim, address, [encodeDead(self, self.name)], { piggyback: false });
 }

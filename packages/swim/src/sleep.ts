@@ -1,5 +1,7 @@
 import type { Millis } from '@grp/core';
+import { pushPullRound } from './exchange.ts';
 import type { MemberRecord } from './members.ts';
+import { startProbe } from './ping.ts';
 import type { SwimState } from './state.ts';
 
 // After a long pause, the list of this node is outdated. Example: a laptop sleeps for an hour. Meanwhile bob leaves, and
@@ -9,6 +11,8 @@ import type { SwimState } from './state.ts';
 
 /** A pause of so many probe intervals is a sleep. */
 const sleepIntervals = 30;
+/** The most members that this node pings after a sleep. It learns of further ones from the lists of others. */
+const wakePingsMax = 64;
 
 /** Begins each step. `lateMs`: by how much the step is late. */
 export function checkSleep(swim: SwimState, lateMs: Millis): void {
@@ -23,8 +27,20 @@ export function checkSleep(swim: SwimState, lateMs: Millis): void {
     record.isOutdated = true;
     gossip.queue.drop(record.name);
   }
-  // Until then, this node reads old messages from its sockets. Then it asks for a current list.
+  // Until then, this node reads old messages from its sockets.
   deadlines.set('awake', now + config.probeTimeoutMinMs);
+}
+
+/**
+ * Asks for a current list, and pings the members: if all hosts were suspended, or all clocks were set, nobody has such a
+ * list. The network may not be back yet, so these pings make no suspects.
+ */
+export function wakeUp(swim: SwimState): void {
+  pushPullRound(swim);
+  for (const record of swim.list.sampleLive(wakePingsMax)) {
+    const probe = startProbe(swim, record);
+    if (probe !== undefined) probe.isQuiet = true;
+  }
 }
 
 /** A message or a list shows that this member is live. */

@@ -65,6 +65,8 @@ export class SwimState {
   strainedUntil: Millis = -Infinity;
   /** The last member that has refuted a suspicion, and when. */
   falseAlarm: { readonly name: string; readonly at: Millis } | undefined = undefined;
+  /** When two members have last refuted suspicions in quick succession. */
+  alarmBurstAt: Millis = -Infinity;
   /** When the list last changed. Lists are compared only some time after a change. */
   changedAt: Millis = 0;
   /** The application has asked this node to leave. This is final. */
@@ -189,6 +191,8 @@ export interface Probe {
   readonly directUntil: Millis;
   /** The next ack may be late or may respond to a repeated ping, so it gives no round trip. */
   isLate: boolean;
+  /** It only asks whether the target is still there, and silence counts for nothing: see `wakeUp`. */
+  isQuiet: boolean;
   /** In a sweep, the probe without a response that has started it. */
   cause: Probe | undefined;
   stream: 'unused' | 'open' | 'silent' | 'refused';
@@ -227,6 +231,8 @@ export interface Exchange {
   readonly compares?: boolean;
   /** It belongs to this node's first join, so the user events from before are skipped. */
   readonly isFirst?: boolean;
+  /** This node looks for its own cluster by itself, so no user event is skipped. */
+  readonly isRejoin?: boolean;
 }
 
 /** The search for failed members: `reconnect.ts`. */
@@ -278,6 +284,8 @@ export function canSweep({ list, config }: SwimState): boolean {
 const overloadIntervals = 5;
 /** A member is strained for so many probe intervals after the last false alarm. */
 const strainIntervals = 15;
+/** A burst of false alarms counts for so many probe intervals. Strain hides the overload, so this outlasts it. */
+const burstIntervals = 120;
 
 /**
  * Whether this member of a large cluster has just been paused, and so starts no probes besides its regular ones. If all
@@ -290,19 +298,23 @@ export function isOverloaded({ list, config, now, resumedAt, health }: SwimState
 
 /**
  * Another member has refuted a suspicion. This member of a large cluster probably shares an overloaded machine with it if
- * it was paused itself, or if its timers are late and the last false alarm was about yet another member. It is then
- * strained: it probes a quarter as often, and waits four times as long.
+ * it was paused itself, or if its timers are late and false alarms about different members have come in a burst and
+ * continue. It is then strained: it probes a quarter as often, and waits four times as long.
  *
- * Invariant: neither packet loss alone, nor a busy event loop with one slow neighbour, makes a member strained.
+ * Invariant: neither packet loss alone, nor a busy event loop with one slow neighbour at a time, makes a member strained.
+ * Example: bob pauses, and cid ten seconds later. If all busy members were strained then, they would find a crash late.
  */
 export function noteFalseAlarm(swim: SwimState, name: string): void {
   const { config, now, lateAt, resumedAt, falseAlarm: last } = swim;
   const strainMs = strainIntervals * config.probeIntervalMs;
+  const recentMs = overloadIntervals * config.probeIntervalMs;
+  const gapMs = last === undefined || last.name === name ? Infinity : now - last.at;
   swim.falseAlarm = { name, at: now };
+  if (gapMs < recentMs) swim.alarmBurstAt = now;
 
   const wasPaused = now - resumedAt < strainMs;
-  const isLate = now - lateAt < overloadIntervals * config.probeIntervalMs;
-  const isRepeated = last !== undefined && last.name !== name && now - last.at < strainMs;
+  const isLate = now - lateAt < recentMs;
+  const isRepeated = gapMs < strainMs && now - swim.alarmBurstAt < burstIntervals * config.probeIntervalMs;
   if (!canSweep(swim) && (wasPaused || (isLate && isRepeated))) swim.strainedUntil = now + strainMs;
 }
 

@@ -1,7 +1,8 @@
+// Merges the lists of other members into this one, and joins a cluster by an exchange with each seed.
 import type { Address } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
 import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from './claims.ts';
-import { differences, exchangeLists, localList, type PushPull } from './exchange.ts';
+import { differences, exchangeLists, failuresIn, localList, type PushPull } from './exchange.ts';
 import { isLive, readMeta } from './members.ts';
 import { isRightlyAccused, noteJoiner } from './reachability.ts';
 import { noteHeardFailures } from './reconnect.ts';
@@ -10,14 +11,13 @@ import { mergeSerfState } from './serf/layer.ts';
 import { noteCurrent } from './sleep.ts';
 import { drop, emit, type Exchange, type Join, type SwimState } from './state.ts';
 
-// Merges the lists of other members into this one, and joins a cluster by an exchange with each seed.
-
 /** Exchanges lists with all seeds at the same time. */
-export function startJoin(swim: SwimState, ticket: number, addresses: readonly Address[]): void {
+export function startJoin(swim: SwimState, ticket: number, addresses: readonly Address[], isBackground = false): void {
+  const isRejoin = isBackground && swim.sync.newUntil < Infinity; // it has known other members
   const join: Join = { ticket, open: new Map(), contacted: [], failed: [] };
   swim.sync.joins.add(join);
   for (const address of new Set(addresses))
-    if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, true), address);
+    if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, true, isRejoin), address);
 }
 
 /** The application no longer waits, so seeds without a response count as failed. */
@@ -75,7 +75,7 @@ function contradict(swim: SwimState, { to, join }: Exchange): void {
   const { now, config } = swim;
   if (now < swim.sync.contradictAt) return;
   swim.sync.contradictAt = now + config.digestSyncMinMs;
-  exchangeLists(swim, to, join);
+  exchangeLists(swim, to, join, true);
 }
 
 /** Responds to an exchange. The member's list is merged first, so that the response includes its news. */
@@ -104,48 +104,84 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
  * Merges a list. Returns undefined, or the reason why it was refused. `exchange`: this node has asked for the list.
  */
 function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): string | undefined {
-  const { nodes, userState, join } = message;
-  const { list, self } = swim;
-  const asked = exchange?.to;
-  for (const { state, versions, name } of nodes) {
-    if (isLiveState(state) && !understands(versions)) return `${name} speaks no protocol ${protocolSpoken}`;
-  }
-  // If a peer joins through this node, or this node through the peer, all members should hear of it at once.
-  const origin = join || exchange?.join === true;
-  // A new member must not send the received list back as gossip, and what a comparison brings is known to many.
-  const isKnown = exchange?.compares === true || (asked !== undefined && list.live().length === 0);
-  const sender = asked === undefined ? undefined : list.at(asked);
-  const isNewHere = exchange?.join === true && (exchange.isFirst === true || !isOwnCluster(swim, nodes, exchange.to));
-  for (const node of nodes) {
-    const { name, incarnation, state } = node;
-    const record = list.get(name);
-    if (record?.isOutdated === true && state === 'alive') noteCurrent(swim, record);
-    if (state === 'alive' && isKnownAlive(swim, name, incarnation)) continue; // most entries of long lists
-    const isAccused = state === 'suspect' || state === 'dead';
-    if (asked !== undefined && isAccused && isOwnRun(swim, node) && isRightlyAccused(swim)) continue;
-    if (isLiveState(state)) onAlive(swim, node, { origin, known: isKnown, isFirstHand: node === nodes[0] });
-    if (state !== 'alive') mergeAccusation(swim, node, sender?.name ?? self.name);
-  }
+  const { nodes, userState } = message;
+  const foreign = nodes.find(({ state, versions }) => isLiveState(state) && !understands(versions));
+  if (foreign !== undefined) return `${foreign.name} speaks no protocol ${protocolSpoken}`;
 
-  noteHeardFailures(swim, message);
   // Only a new member skips earlier events. The other side may still receive events of the new member.
-  if (userState.length > 0) mergeSerfState(swim, userState, isNewHere, nodes);
+  const skipsEvents = exchange !== undefined && isNewHere(swim, nodes, exchange);
+  const source = sourceOf(swim, message, exchange);
+  for (const node of nodes) mergeEntry(swim, node, source);
+
+  const failures = failuresIn(message);
+  noteHeardFailures(swim, failures);
+  const left = nodes.filter(({ state }) => state === 'left');
+  const forcedOut = failures.filter(({ isForcedOut }) => isForcedOut).map(({ node }) => node);
+  if (userState.length > 0) mergeSerfState(swim, userState, skipsEvents, [...left, ...forcedOut]);
   return undefined;
 }
 
+/** How a list came here. */
+interface ListSource {
+  readonly isResponse: boolean;
+  /** A peer joins through this node, or this node through the peer. All members should hear of it at once. */
+  readonly origin: boolean;
+  /** A new member must not send the received list back as gossip, and what a comparison brings is known to many. */
+  readonly known: boolean;
+  /** The name under which the list's failures become suspicions. */
+  readonly accuser: string;
+  /** The entry of the peer itself. */
+  readonly first: NodeState | undefined;
+}
+
+function sourceOf({ list, self }: SwimState, { join, nodes: [first] }: PushPull, exchange?: Exchange): ListSource {
+  if (exchange === undefined) return { isResponse: false, origin: join, known: false, accuser: self.name, first };
+  return {
+    isResponse: true,
+    origin: join || exchange.join,
+    known: exchange.compares === true || list.live().length === 0,
+    accuser: list.at(exchange.to)?.name ?? self.name,
+    first,
+  };
+}
+
+function mergeEntry(swim: SwimState, node: NodeState, { isResponse, origin, known, accuser, first }: ListSource): void {
+  const { name, incarnation, state } = node;
+  const record = swim.list.get(name);
+  if (record?.isOutdated === true && state === 'alive') noteCurrent(swim, record);
+  if (state === 'alive' && isKnownAlive(swim, name, incarnation)) return; // most entries of long lists
+
+  const isAccused = state === 'suspect' || state === 'dead';
+  if (isResponse && isAccused && isOwnRun(swim, node) && isRightlyAccused(swim)) return;
+  if (isLiveState(state)) onAlive(swim, node, { origin, known, isFirstHand: node === first });
+  if (state !== 'alive') mergeAccusation(swim, node, accuser);
+}
+
+/** Whether this node enters the peer's cluster for the first time. Only a call of the application changes the cluster. */
+function isNewHere(swim: SwimState, nodes: readonly NodeState[], { to, join, isFirst, isRejoin }: Exchange): boolean {
+  if (!join || isRejoin === true) return false;
+  return isFirst === true || !isOwnCluster(swim, nodes, to);
+}
+
 /**
- * Whether this node has been in the cluster of a seed before: it knows the seed, or one side misses a member that runs on
- * the other. Other live members in both lists prove nothing, because the seed has just merged this node's list.
+ * Whether this node has been in the cluster of a seed before: it knows the seed or a member that the seed knew before, or
+ * one side misses a member that runs on the other. Other live members in both lists prove nothing, because the seed has
+ * just merged this node's list.
  */
 function isOwnCluster(swim: SwimState, nodes: readonly NodeState[], seed: Address): boolean {
   const { list, self, reconnect } = swim;
   if (list.at(seed) !== undefined) return true;
 
+  // A grp seed lists itself first, and the others as it has met them. Those that it has from this node follow this node.
+  const [first] = nodes;
+  const isInOrder = first?.address === seed && readMeta(first.meta).startedAt !== undefined;
+  const metBeforeCount = isInOrder ? nodes.findIndex(({ name }) => name === self.name) : 1;
   return nodes.some((node, index) => {
     if (node.name === self.name) return node.state !== 'alive' && isOwnRun(swim, node);
     if (!isLiveState(node.state)) return false;
     const record = list.get(node.name);
-    return record === undefined ? reconnect.heard.has(node.name) : index === 0 || !isLive(record.status);
+    if (record === undefined) return reconnect.heard.has(node.name);
+    return index < metBeforeCount || !isLive(record.status);
   });
 }
 

@@ -1,7 +1,7 @@
 import { encodeSerf } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
 import { Pool } from './support/pool.ts';
-import { accuse, addressOf, alive, epochMs, Solo } from './support/solo.ts';
+import { accuse, addressOf, alive, epochMs, sentIn, Solo } from './support/solo.ts';
 
 describe('an end belongs to one start', () => {
   test('a crash after a leave and a restart is a crash', async () => {
@@ -112,6 +112,87 @@ test('forget reaches a member that was cut off', async () => {
   world.network.heal();
   await world.run(30_000);
   expect(pool.status('c', 'x')).toBeUndefined();
+});
+
+describe('forget is no leave', () => {
+  test('healthy members stay if one that was cut off has forgotten them', async () => {
+    const pool = await new Pool().start('abcdt');
+    const { world } = pool;
+    const tidy = world.node('t');
+    tidy.on('down', ({ member }) => tidy.forget(member.name));
+    const events = [pool.watch('a', 'b'), pool.watch('b', 'c'), pool.watch('c', 'd'), pool.watch('d', 'a')];
+    world.network.partition(['t']);
+    await world.run(10_000);
+    expect(tidy.members()).toHaveLength(1);
+
+    world.network.heal();
+    await world.run(10_000);
+    expect(events.flat().filter((type) => type !== 'alive')).toEqual([]);
+    expect(pool.isWhole(['a', 'b', 'c', 'd', 't'])).toBe(true);
+  });
+
+  test('only the forgotten member itself is corrected, and as a failure', () => {
+    const solo = new Solo().know('b', 'c');
+    solo.datagram('c', accuse('dead', 'b', 10, 'c'));
+    solo.give({ type: 'forget', name: 'b' });
+    expect(solo.events()).toEqual(['down b@10', 'forget b@10']);
+    expect(sentIn(solo.datagram('c', alive('b')))).toEqual([]);
+    expect(sentIn(solo.datagram('b', alive('b')))).toMatchObject([{ messages: [{ type: 'dead', from: 'a' }] }]);
+  });
+});
+
+test.each([
+  { end: 'leave', isCalled: false },
+  { end: 'crash and forget', isCalled: false },
+  { end: 'crash', isCalled: true },
+])(
+  'only the address of a member that is down is still called, also by later members: %j',
+  async ({ end, isCalled }) => {
+    const pool = await new Pool().start('abx');
+    const { world } = pool;
+    if (end === 'leave') await pool.leave('x');
+    else world.crash('x');
+    await world.run(4_000);
+    await pool.start('n');
+    world.network.partition(['n']); // so it misses the gossip
+    if (end === 'crash and forget') world.node('a').forget('x');
+    await world.run(10_000);
+    world.network.heal();
+    await world.run(10_000);
+
+    const before = world.counts()['drop.closed-port'];
+    await world.run(20_000);
+    expect(world.counts()['drop.closed-port'] > before).toBe(isCalled);
+  },
+);
+
+test('a leave right after an outage of the member counts', async () => {
+  const pool = await new Pool().start('abc');
+  const events = pool.watch('a', 'c');
+  pool.world.network.partition(['c']);
+  await pool.world.run(10_000);
+  pool.world.network.heal();
+  await pool.leave('c');
+  await pool.world.run(100);
+  expect(events).toEqual(['down', 'leave']);
+});
+
+test('after all clocks were set, a joiner gets the whole list', async () => {
+  const pool = await new Pool().start('abcdefghijkl');
+  const { world } = pool;
+  for (const name of world.names) world.setClock(name, { jumpMs: 40_000 });
+  await world.run(1_500);
+  await pool.start('n');
+  expect(world.node('n').members()).toHaveLength(13);
+});
+
+test('the pings after a sleep make no suspects', () => {
+  const solo = new Solo().know(...'bcdefghijk'.split(''));
+  solo.give({ type: 'start' });
+  solo.stall(60_000);
+  expect(new Set(sentIn(solo.run(150)).map(({ to }) => to)).size).toBe(10);
+  solo.run(2_500);
+  expect(solo.events().length).toBeLessThanOrEqual(2); // from its regular probes
 });
 
 test('a full list forgets its oldest dead member, and refuses a joiner if all are alive', async () => {

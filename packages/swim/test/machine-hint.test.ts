@@ -235,3 +235,38 @@ test.each([
   solo.hint('b');
   expect(solo.dialled()).toHaveLength(given.probes);
 });
+
+test.each([
+  { gapsMs: [0, 8_000, 8_000], probes: 1 },
+  { gapsMs: [0, 1_000, 30_000, 8_000], probes: 0 },
+  { gapsMs: [0, 1_000, 130_000, 8_000], probes: 1 },
+])('rare false alarms strain a busy member only for a while after a burst: %j', ({ gapsMs, probes }) => {
+  const names = Array.from({ length: 20 }, (_, index) => String.fromCharCode(98 + index));
+  const solo = new Solo({ config: { probeIntervalMs: 1_000, stallMs: 250, sweepMembersMax: 16 } }).know(...names);
+  for (const [index, gapMs] of gapsMs.entries()) {
+    const name = names[index + 2] as string;
+    solo.run(gapMs);
+    solo.datagram('c', accuse('suspect', name, 10, 'c'));
+    solo.stall((solo.machine.nextDeadline() ?? 0) - solo.now + 100);
+    solo.datagram('c', alive(name, { incarnation: 11 }));
+  }
+
+  solo.take();
+  solo.hint('b');
+  expect(solo.dialled()).toHaveLength(probes);
+});
+
+test('a timer that is a little late probes the member of its own round', () => {
+  function firstTarget(startMs: number, lateMs: number): string | undefined {
+    const solo = new Solo({ config: { stallMs: 250 } }).know(...'bcdefghijk'.split(''));
+    solo.run(startMs);
+    solo.give({ type: 'start' });
+    solo.take();
+    solo.stall((solo.machine.nextDeadline() ?? 0) - solo.now + lateMs);
+    return solo.sent().find(({ messages }) => messages[0]?.type === 'ping')?.to;
+  }
+  const starts = Array.from({ length: 10 }, (_, round) => round * 1_000);
+  const punctual = starts.map((ms) => firstTarget(ms, 0));
+  expect(punctual).not.toContain(undefined);
+  expect(starts.map((ms) => firstTarget(ms, 240))).toEqual(punctual);
+});

@@ -87,6 +87,39 @@ test('a rejoin through a member that has started meanwhile skips no user event',
   expect(heard).toEqual(['during']);
 });
 
+test('a join after a suspension skips no user event, although the seed is new', async () => {
+  const pool = await new Pool(1, { config: { healIntervalMs: 60_000 } }).start('abc');
+  const { world } = pool;
+  const heard: string[] = [];
+  world.node('c').on('user-event', ({ name }) => heard.push(name));
+  world.pause('c');
+  world.network.partition(['c']);
+  await world.run(10_000);
+  world.node('a').sendEvent('during');
+  await world.run(5_000);
+  await pool.start('s');
+
+  world.network.heal();
+  void pool.join('c', ['s']);
+  world.resume('c');
+  await world.run(60_000);
+  expect(heard).toEqual(['during']);
+});
+
+test('a rejoin with keepTrying skips no user event, even if all other members were replaced', async () => {
+  const pool = await new Pool().start('as');
+  const { world } = pool;
+  const heard: string[] = [];
+  await pool.leave('s');
+  await pool.start('c', ['a', 's'], keepTrying);
+  world.node('c').on('user-event', ({ name }) => heard.push(name));
+  await pool.leave('a');
+  await pool.start('s', []);
+  world.node('s').sendEvent('during');
+  await world.run(10_000);
+  expect(heard).toEqual(['during']);
+});
+
 describe('failures in the list of another member', () => {
   /** `x0` has failed a second ago, `x1` two seconds ago, and so on. */
   const failed = (count: number): NodeState[] =>

@@ -37,6 +37,8 @@ interface OutageOptions extends ClusterOptions {
   readonly failures: number;
   readonly kind: (typeof failureKinds)[number];
   readonly loss?: number;
+  /** Default: random ones. */
+  readonly victims?: readonly string[];
   /** What happens before the failures. */
   readonly before?: (world: World<Swim>) => void;
 }
@@ -54,8 +56,8 @@ function blockRepeatedly(world: World<Swim>, name: string, blockMs: () => number
   world.at(world.now + below(world.random, 1_000), block);
 }
 
-/** All event loops block for 100 ms each second. One member pauses until it is suspected, and refutes. */
-function busyWithFalseAlarm(world: World<Swim>): void {
+/** All event loops block for 100 ms each second. There are two false alarms, 6 to 15 s apart. */
+function busyWithFalseAlarms(world: World<Swim>): void {
   for (const name of world.names)
     blockRepeatedly(
       world,
@@ -63,8 +65,15 @@ function busyWithFalseAlarm(world: World<Swim>): void {
       () => 100,
       () => 800 + below(world.random, 200),
     );
-  world.runFor(5_000);
+  world.runFor(1_000);
+  causeFalseAlarm(world);
+  world.runFor(5_500 + below(world.random, 8_000));
+  causeFalseAlarm(world);
+  world.runFor(500 + below(world.random, 9_500));
+}
 
+/** One member pauses until it is suspected, and refutes. */
+function causeFalseAlarm(world: World<Swim>): void {
   const running = world.names.filter((name) => world.state(name) === 'running');
   const [slow = '', witness = ''] = sample(world.random, running, 2);
   const isSuspected = (): boolean =>
@@ -75,14 +84,13 @@ function busyWithFalseAlarm(world: World<Swim>): void {
   world.pause(slow);
   while (!isSuspected()) world.runFor(50);
   world.resume(slow);
-  world.runFor(500 + below(world.random, 3_000));
 }
 
 /** A trial of the time bound in a busy service: 20 or 50 members, 0 or 3 % loss, and one to three hosts lose power. */
 export function measureBusyOutage(seed: number): ReturnType<typeof measureOutage> {
   const nodeCount = seed % 2 === 0 ? 20 : 50;
   const loss = seed % 4 < 2 ? 0 : 0.03;
-  return measureOutage({ seed, nodeCount, loss, failures: 1 + (seed % 3), kind: 'host', before: busyWithFalseAlarm });
+  return measureOutage({ seed, nodeCount, loss, failures: 1 + (seed % 3), kind: 'host', before: busyWithFalseAlarms });
 }
 
 /**
@@ -91,7 +99,7 @@ export function measureBusyOutage(seed: number): ReturnType<typeof measureOutage
  */
 export function measureOutage({ failures, kind, loss = 0, before, ...options }: OutageOptions) {
   const { world, verdicts } = formed(options);
-  const victims = sample(world.random, world.names, failures);
+  const victims = options.victims ?? sample(world.random, world.names, failures);
   const survivorCount = options.nodeCount - failures;
   world.network.set({ loss });
   before?.(world);

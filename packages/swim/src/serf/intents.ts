@@ -1,6 +1,6 @@
 import { encodeSerf, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
-import { isListed, listedMembers, noteLeaveIntent, pruneMember } from '../departure.ts';
-import type { MemberRecord } from '../members.ts';
+import { isListed, listedMembers, noteLeaveIntent } from '../departure.ts';
+import { isLive, type MemberRecord } from '../members.ts';
 import type { SwimState } from '../state.ts';
 import { isLamportTime } from './lamport.ts';
 import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax } from './limits.ts';
@@ -98,18 +98,21 @@ export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }
   }
 }
 
-/** A pruned member has left in the peer's list, but is missing in its Serf state. So a missed prune arrives later. */
+/**
+ * Applies a forced leave or a prune that this node has missed. `gone` are the members that have left or were forced out in
+ * the peer's list. The pruned ones among them are missing in its Serf state.
+ */
 export function mergePrunes(
   swim: SwimState,
   { statusTimes, leftMembers }: MemberState,
-  nodes: readonly NodeState[],
+  gone: readonly NodeState[],
 ): void {
   const shown = new Set(leftMembers);
-  for (const { name, state, incarnation } of nodes) {
-    if (state !== 'left' || shown.has(name) || statusTimes.has(name)) continue;
+  for (const { name, incarnation } of gone) {
     const member = swim.list.get(name);
-    if (member?.status === 'left' && member !== swim.self && member.incarnation === incarnation)
-      pruneMember(swim, member);
+    if (member?.incarnation !== incarnation || isLive(member.status) || member === swim.self) continue;
+    const isPruned = !shown.has(name) && !statusTimes.has(name);
+    noteLeaveIntent(swim, name, isPruned);
   }
 }
 

@@ -36,14 +36,14 @@ export function localSerfState(swim: SwimState): Uint8Array {
 }
 
 /**
- * The user state of the other side, after its member list (`nodes`) has been merged. `isFirstJoin`: this node is new, so
- * events from before are not replayed.
+ * The user state of the other side, after its member list has been merged. `isFirstJoin`: this node is new, so
+ * events from before are not replayed. `gone`: see `mergePrunes`.
  */
 export function mergeSerfState(
   swim: SwimState,
   state: Uint8Array,
   isFirstJoin: boolean,
-  nodes: readonly NodeState[] = [],
+  gone: readonly NodeState[] = [],
 ): void {
   const message = decodeSerf(state);
   if (isMalformed(message) || message.type !== 'push-pull') {
@@ -53,7 +53,7 @@ export function mergeSerfState(
   const { queryTime } = message;
   if (isLamportTime(queryTime) && queryTime > 0) swim.queries.clock.witness(queryTime - 1);
   mergeIntents(swim, message);
-  mergePrunes(swim, message, nodes);
+  mergePrunes(swim, message, gone);
   mergeEvents(swim, message, isFirstJoin);
 }
 
