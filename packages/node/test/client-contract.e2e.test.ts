@@ -75,7 +75,11 @@ describe.concurrent('the client of', () => {
     for (const [call, error] of client.refused) {
       const [refusal, beside] = await Promise.all([outcomeOf(call()), outcomes(client, {})]);
       expect(refusal).toMatch(error);
-      for (const outcome of [...beside, ...(await outcomes(client, {}))]) expect(outcome).toMatch(/^\w+ ok$/);
+      for (const outcome of beside) expect(outcome).toMatch(/^\w+ ok$/);
+
+      expect(await outcomeOf(call())).toMatch(error);
+      await sleep(300); // the connection of the refused call returns to its pool
+      for (const outcome of await outcomes(client, {})) expect(outcome).toMatch(/^\w+ ok$/);
     }
   });
 

@@ -7,7 +7,7 @@ import { dfs } from '@grp/dfs-server';
 import { DfsClient } from '@grp/dfs/node';
 import { createHost, type HostOptions } from '@grp/host';
 import { httpApi } from '@grp/http-server';
-import { connectKv, type Kv } from '@grp/kv';
+import { connectKv, type Kv, type KvService } from '@grp/kv';
 import { kv, openKv } from '@grp/kv-server';
 import { connectEtcd } from '@grp/kv/etcd';
 import { connectRaft, openRaft } from '@grp/raft/node';
@@ -107,7 +107,9 @@ async function embeddedKv(place: Place, how: { thread?: boolean; share?: boolean
     dataDir: join(place.dataDir, 'own'),
     config: { leaveTimeoutMs: 0 },
   };
-  const open = (logger: Logger) => openKv({ ...options, roles: [httpApi()], logger });
+  // A shared client would learn the address of the HTTP API, and hide a blocked connection with a second attempt.
+  const roles = how.thread ? [httpApi()] : [];
+  const open = (logger: Logger) => openKv({ ...options, roles, logger });
   const [first, ...crashes] = await Promise.all([
     open(how.share ? { log() {} } : place.logger),
     ...[second, third].map((port) => startHost(place, port, { ...group, roles: [swim(), kv()] })),
@@ -115,7 +117,8 @@ async function embeddedKv(place: Place, how: { thread?: boolean; share?: boolean
   place.defer(() => first.close());
   return {
     ...ofKv(how.share ? await open(place.logger) : first, place, /^KV_\w+_TOO_LARGE/),
-    hasStream: () => isAboveZero(own + 7, 'grp_kv_watchers'),
+    hasStream: async () =>
+      how.thread ? isAboveZero(own + 7, 'grp_kv_watchers') : (first.backend as KvService).watcherCount > 0,
     crash: () => Promise.all(crashes.map((crash) => crash())).then(() => second + 4),
   };
 }
