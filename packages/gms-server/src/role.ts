@@ -75,7 +75,7 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
       await member.close();
     },
     service: group,
-    peers: () => [...former.recent(), ...(group.view?.members ?? [])],
+    peers: () => [...(group.view?.members ?? []), ...former.recent()], // the console asks only the first ones
     hearsPeer: (peer) => former.hears(peer),
     forgetPeer: (peer, { isDeclaredDead }) => former.forget(peer, isDeclaredDead),
     warning: () => slowMember(group, clock.now()),
