@@ -1,7 +1,7 @@
 import { performance } from 'node:perf_hooks';
 import type { HandshakeReport } from '@grp/transport-udp';
 import type { RoleCapacity } from './capacity.ts';
-import type { DiskStatus } from '../data/data-dir.ts';
+import type { DiskStatus } from '../data/data-disk.ts';
 import { Registry, type Sample } from '@grp/core/metrics';
 import { openDescriptors, processLimits } from './process-limits.ts';
 import type { NodeWarning, NotReady } from './status.ts';

@@ -3,7 +3,7 @@ import type { Cancel, Clock, Logger, Millis, NodeId } from '@grp/core';
 import type { HandshakeReport } from '@grp/transport-udp';
 import { CapacityLog, capacityWarning, type RoleCapacity } from './capacity.ts';
 import { certificateWarning, type TlsFiles } from '../clients/tls-files.ts';
-import type { DataDisk, DiskStatus } from '../data/data-dir.ts';
+import type { DataDisk, DiskStatus } from '../data/data-disk.ts';
 import type { NodeEventBody } from '../http/events.ts';
 import type { Advertised, NodeFaults } from '../network/networks.ts';
 import type { Impaired, Unready } from './codes.ts';

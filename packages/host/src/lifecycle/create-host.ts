@@ -1,7 +1,8 @@
 import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
 import { guardedLogger, opening, settlesWithin } from '@grp/core/edge';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
-import { DataDisk, forbiddenIn, openDataDir } from '../data/data-dir.ts';
+import { forbiddenIn, openDataDir } from '../data/data-dir.ts';
+import { DataDisk } from '../data/data-disk.ts';
 import { History } from '../data/history.ts';
 import { contentFoldersOf } from '../data/layout.ts';
 import { checkHostOptions } from '../options/host-options.ts';
