@@ -93,7 +93,9 @@ export function differences(recorded: unknown, today: unknown, path = ''): reado
   if (typeof recorded === 'object' && recorded !== null) {
     if (typeof today !== 'object' || today === null) return [`${path}: ${JSON.stringify(today)}`];
     const found = today as Readonly<Record<string, unknown>>;
-    return Object.entries(recorded).flatMap(([name, one]) => differences(one, found[name], `${path}.${name}`));
+    return Object.entries(recorded).flatMap(([name, one]) =>
+      volatile.has(name) ? [] : differences(one, found[name], `${path}.${name}`),
+    );
   }
   if (isDeepStrictEqual(recorded, today)) return [];
   return [`${path}: ${JSON.stringify(today)} instead of ${JSON.stringify(recorded)}`];

@@ -17,7 +17,7 @@ export const longFiles: readonly string[] = [
   'packages/lab/test/raft-broken.test.ts',
   // Real processes that are killed, frozen, restored or given a failing disk
   'packages/cli/test/{chat-disk,chat-rot,dfs-power-cut,dfs-recovery,gms-storm,raft-recovery,s3-restore}.e2e.test.ts',
-  'packages/cli/test/{messenger-alone,messenger-faults,messenger-page,store-faults}.e2e.test.ts',
+  'packages/cli/test/{access-failures,messenger-alone,messenger-faults,messenger-page,store-faults}.e2e.test.ts',
   'packages/gms/test/socket-io-faults.e2e.test.ts',
   'packages/dfs/test/nodejs/{badfs,processes}.e2e.test.ts',
   'packages/node/test/{dfs-departure,jobs-blocking,raft-rolling}.e2e.test.ts',
