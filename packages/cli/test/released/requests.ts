@@ -28,7 +28,15 @@ export interface Asked {
 }
 
 /** These change with time, chance or place, not with what is stored. */
-const volatile: ReadonlySet<string> = new Set(['replicas', 'path', 'members', 'durationMs', 'next', 'isOverdue']);
+const volatile: ReadonlySet<string> = new Set([
+  'replicas',
+  'path',
+  'members',
+  'durationMs',
+  'next',
+  'isOverdue',
+  'absent',
+]);
 
 export interface Account {
   readonly name: string;
