@@ -128,11 +128,8 @@ export function createRequests<Command, Answer, Query, Result>(
       if (isForwarded) return client.read(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
 
       // A leader waits for its round of heartbeats. That of a second attempt would be at the end of the queue.
-      const attemptMs = status?.role === 'leader' ? leftMs : Math.min(leftMs, behindMs);
-      const result = await server.read(
-        () => runQuery(bytes, options, parts),
-        defined({ timeoutMs: attemptMs, signal }),
-      );
+      const wait = defined({ timeoutMs: status?.role === 'leader' ? leftMs : Math.min(leftMs, behindMs), signal });
+      const result = await server.read(() => runQuery(bytes, options, parts), wait);
       return decodeValue(result, codec, 'query') as Result;
     });
   }

@@ -118,7 +118,7 @@ function canOthersServe({ configuration, leading, config, now }: RaftState): boo
 /**
  * A leader cannot tell whether its own line is slow or all lines are. So it lets another server try.
  *
- * Invariant: while a server rests, trials become rarer. Example: all lines are too slow for the load. `c` yields after 2 s.
+ * Invariant: while a server rests, trials become rarer. Example: all lines are too slow for the load. `c` yields first.
  * `b` sees that `c` rests after one trial, and stays for 30 s. `a` sees two trials, and stays for 60 s.
  */
 export function considerYielding(state: RaftState): void {
