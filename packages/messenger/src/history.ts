@@ -150,7 +150,11 @@ export function onHistory(group: GroupState, from: NodeId, body: Uint8Array): vo
   const { historyMax: countMax, textBytesMax } = shared.config;
   if (asking?.asked.has(from) !== true) return;
   const response = decodeHistory(body, { group: group.group, order, self, countMax, textBytesMax });
-  if (response?.view === asking.view) endAsking(group, response.messages);
+  if (response?.view !== asking.view) return;
+  // A member that has joined at the same time knows nothing, and says so faster than the first one sends the history.
+  const first = [...asking.asked.keys()].find((id) => group.peers.has(id));
+  if (response.messages.length === 0 && asking.hasBegun && from !== first) return;
+  endAsking(group, response.messages);
 }
 
 export function onHistoryAsk(group: GroupState, from: NodeId, body: Uint8Array): void {
