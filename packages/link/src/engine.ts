@@ -29,10 +29,9 @@ const pacePeers = 16;
 /** The most by which the delay of acks grows: a datagram that is lost is repeated after this delay. */
 const paceMax = 20;
 
-export interface EngineOptions extends Pick<Node, 'datagramBytes' | 'transmit'> {
+export interface EngineOptions extends Pick<Node, 'settings' | 'datagramBytes' | 'transmit'> {
   /** The advertised address. */
   readonly self: Address | undefined;
-  readonly settings: LinkSettings;
   readonly random: Random;
   /** Such a peer may be busy although it sends no datagrams. */
   readonly hasStream?: (peer: Address) => boolean;

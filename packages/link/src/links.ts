@@ -34,7 +34,7 @@ import {
 import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type EngineOptions, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';
-import { frameBytesOf } from './send-window.ts';
+import { frameBytesOf, type SendSettings } from './send-window.ts';
 import { PeerStreams } from './streams.ts';
 
 /** A transport that reports when no process listens on a peer's port, as connected sockets of transport-udp do. */
@@ -174,7 +174,9 @@ export class LinkDriver implements OpenedLinks {
   #armedAt: Millis = Infinity;
   #cancelTimer: Cancel = () => {};
 
-  constructor(options: LinksOptions & Pick<EngineOptions, 'onDial' | 'followsPorts'>) {
+  constructor(
+    options: LinksOptions & Pick<EngineOptions, 'onDial' | 'followsPorts'> & Pick<SendSettings, 'burstWaitMs'>,
+  ) {
     const { transport, clock = systemClock(), random = systemRandom(), defer } = options;
     const logger = guardedLogger(options.logger);
     const report = reporterOf({ onError: options.onError });
@@ -196,7 +198,7 @@ export class LinkDriver implements OpenedLinks {
     this.#writables = new Events(this.#onListenerError);
     this.#problems = new Events(this.#onListenerError);
     this.#engine = new Engine({
-      settings: this.#settings,
+      settings: { ...this.#settings, burstWaitMs: options.burstWaitMs },
       self: transport.self,
       datagramBytes,
       random,

@@ -2,7 +2,7 @@ import type { Address, Deadlines, Millis } from '@grp/core';
 import type { LinkSettings } from './config.ts';
 import type { EventQueue } from './event-queue.ts';
 import type { ChunkPool } from './packer.ts';
-import { SendWindow } from './send-window.ts';
+import { SendWindow, type SendSettings } from './send-window.ts';
 import {
   ackBytes,
   dataHeaderBytes,
@@ -27,7 +27,7 @@ import {
 /** What all peers of one node share. */
 export interface Node {
   /** The acks of many peers wait longer. */
-  readonly settings: LinkSettings & { ackDelayMs: Millis };
+  readonly settings: SendSettings & { ackDelayMs: Millis };
   /** The longest datagram that the transport can send. */
   readonly datagramBytes: number;
   /** Sends a datagram. The bytes change after the call. */

@@ -17,6 +17,14 @@ const rowsMin = 8;
 const fruitlessMax = 4;
 // Below that, a busy event loop would look like a loss.
 const probeMinMs = 10;
+// Copies of this many datagrams do little harm, even on a slow line.
+const burstDatagrams = 4;
+
+/** The settings of a link, and one that only other packages of grp set. */
+export interface SendSettings extends LinkSettings {
+  /** The shortest time between a probe and the repetition of a whole burst (default 0). */
+  readonly burstWaitMs?: Millis | undefined;
+}
 
 /** A datagram, from when it is full until the peer has it and all before it. */
 interface Packet {
@@ -44,7 +52,7 @@ export interface Stamp {
 export class SendWindow {
   readonly roundTrips: RoundTrips;
   readonly congestion: CongestionWindow;
-  readonly #settings: LinkSettings;
+  readonly #settings: SendSettings;
   readonly #datagramBytes: number;
   readonly #packer: Packer;
   #first: number;
@@ -82,7 +90,7 @@ export class SendWindow {
   timeoutCount = 0;
 
   /** @param first the number of the first packet. Always 0, except in tests of the wrap of packet numbers */
-  constructor(settings: LinkSettings, datagramBytes: number, pool: ChunkPool, first: number = 0) {
+  constructor(settings: SendSettings, datagramBytes: number, pool: ChunkPool, first: number = 0) {
     this.#first = this.#next = this.#end = this.#recoverUntil = first | 0;
     this.#settings = settings;
     this.#datagramBytes = datagramBytes;
@@ -221,8 +229,17 @@ export class SendWindow {
       const last = this.#at(this.#next - 1);
       this.#lose(last.state === inFlight ? last : this.#at(this.#first));
     }
-    this.retransmitAt = now + this.roundTrips.timeoutMs;
+    this.retransmitAt = now + Math.max(this.roundTrips.timeoutMs, this.#burstWaitMs());
     return true;
+  }
+
+  /**
+   * Round trips of short packets do not show that a line is slow. Example: at 64 kbit/s, a ping needs 25 ms, and a full
+   * datagram 150 ms. A timeout of 50 ms would repeat the burst before its first ack. A gap shows a real loss.
+   */
+  #burstWaitMs(): Millis {
+    if (this.#receivedCount > 0 || this.inFlightBytes <= burstDatagrams * this.#datagramBytes) return 0;
+    return this.#settings.burstWaitMs ?? 0;
   }
 
   /** Starts again with the first packet, because the peer has restarted and has received none of them. */

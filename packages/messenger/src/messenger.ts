@@ -128,10 +128,10 @@ const networkChecks = { meter: is.anything, self: is.anything, bound: is.anythin
 const goodbyeMs = 100;
 const linkCloseMs = 50;
 /**
- * On a slow line, a link repeats its window several times before it knows the speed. With the default windows, only copies
- * would arrive for longer than `silentMs`. These are ten datagrams at first, as in TCP (RFC 6928), and at least four.
+ * Longer than a full datagram needs at 32 kbit/s. Without this wait, a link fills a slow line with copies, and nothing new
+ * arrives for longer than `silentMs`.
  */
-const linkSettings = { closeMs: linkCloseMs, windowBytesInitial: 12_000, windowBytesMin: 4_800 };
+const burstWaitMs = 400;
 const reportGroupsMax = 16;
 const pastMax = 256;
 /** The largest view of `@grp/ordering`. The tracker refuses further members of a group that a messenger has created. */
@@ -202,14 +202,15 @@ class MessengerNode implements Messenger<unknown> {
       direct: new LinkDriver({
         ...link,
         transport,
-        config: linkSettings,
+        config: { closeMs: linkCloseMs },
+        burstWaitMs,
         followsPorts: false,
         random: random.fork('link'),
       }),
       relay: createLinks({
         ...link,
         transport: this.#relay,
-        config: { ...linkSettings, ...relayLinkSettings },
+        config: { closeMs: linkCloseMs, ...relayLinkSettings },
         random: random.fork('relay'),
       }),
     };

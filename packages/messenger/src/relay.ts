@@ -7,7 +7,7 @@ const underWayMax = 64;
 const waitingMax = 64;
 
 /** The relay delays datagrams rather than losing them. So a link repeats them late, and its window fits into the queue. */
-export const relayLinkSettings = { windowBytesMax: 32_768, rtoMinMs: 1_000, rtoInitialMs: 1_000 };
+export const relayLinkSettings = { windowBytesMax: 65_536, rtoMinMs: 1_000, rtoInitialMs: 1_000 };
 
 interface Datagram {
   /** Gives the order of sending. */

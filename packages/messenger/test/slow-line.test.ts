@@ -41,6 +41,17 @@ describe('the history of 100 KB', () => {
     expect(screen(dan, 'tea')).toHaveLength(50);
   });
 
+  test('is not replaced by the empty one of a member that joins at the same time', async () => {
+    const room = await openRoom({ network: { delay: 10 } });
+    await room.gather('tea', ['ann']);
+    for (let count = 0; count < 50; count++) room.chatter('ann').messenger.send('tea', `${count} `.padEnd(2_000, 'x'));
+    const late = [await room.add('bob'), await room.add('cat')];
+    room.world.network.set({ bandwidth: 40_000 }, { from: 'ann' });
+    await room.settle(Promise.all(late.map(({ messenger }) => messenger.join('tea'))));
+    await room.world.run(8_000);
+    expect(late.map((one) => screen(one, 'tea').length)).toEqual([50, 50]);
+  });
+
   test('is reported as missing if its sender falls silent', async () => {
     const { room, dan } = await joinLate(['ann'], slowAnn);
     dan.messenger.send('tea', 'new');
@@ -49,6 +60,15 @@ describe('the history of 100 KB', () => {
     await room.until(() => screen(dan, 'tea').length > 0, 'dan reads', 12_000);
     expect([screen(dan, 'tea'), troubles(dan)]).toEqual([['dan: new'], ['MESSENGER_NO_HISTORY']]);
   });
+});
+
+test('on a fast line, a pasted text of 50 KB needs no second round trip', async () => {
+  const room = await openRoom({ network: { delay: 20 } });
+  await room.gather('tea', ['ann', 'bob'], { order: 'fifo' });
+  await room.world.run(2_000);
+  for (let count = 0; count < 50; count++) room.chatter('ann').messenger.send('tea', `${count} `.padEnd(1_000, 'x'));
+  await room.world.run(39);
+  expect(screen(room.chatter('bob'), 'tea')).toHaveLength(50);
 });
 
 test.each([10, 60])(
