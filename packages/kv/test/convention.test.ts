@@ -351,8 +351,22 @@ test('the release of a lease that is gone is no failure, and close ends the repe
 
   state.hasMajority = false;
   await after(2_100, held.close());
-  await after(0, kv.close());
+  expect(await after(600, kv.close())).toBeUndefined();
   expect(clock.pendingCount).toBe(0);
+});
+
+test.each([
+  ['a pause', 2_100],
+  ['an attempt that hangs', 3_000],
+])('close releases a lock if the store has returned during %s', async (_, outageMs) => {
+  const { kv, service, state, after } = start({ logger: recordingLogger() });
+  const lock = await kv.lock('a', { ttlMs: 600_000 });
+  state.hasMajority = false;
+  await after(outageMs, lock.close());
+  state.hasMajority = true;
+  expect(service.revision).toBe(lock.token);
+  await after(0, kv.close());
+  expect(service.revision).toBe(lock.token + 1);
 });
 
 test.each([

@@ -495,9 +495,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   #end(error: Error | undefined): Promise<void> {
     const release = async (): Promise<void> => {
+      for (const attempt of this.#client.releases.close()) void this.#calls.track(attempt);
       const finishing = this.#calls.finish(this.backend.closed);
       if (finishing !== undefined) await finishing;
-      this.#client.releases.close();
       await this.#backend.close();
       this.#events.close();
       await this.#onClose();

@@ -9,6 +9,8 @@ import { LeaseRevokeRequest } from '../messages.ts';
 import { codeOf } from './following.ts';
 
 const attemptMs: Millis = 2_000;
+/** Enough for a store that works again, and short, because an outage delays `kv.close()` by this time. */
+const lastAttemptMs: Millis = 500;
 const pauses = { firstMs: 250, maxMs: 4_000 };
 /** Concurrent requests, once a server responds again. */
 const togetherMax = 64;
@@ -26,7 +28,7 @@ export class Releases {
   readonly #clock: Clock;
   readonly #logger: OpenOptions['logger'];
   /** The ids of the leases, in the order of their last attempts. */
-  readonly #waiting: bigint[] = [];
+  readonly #waiting = new Set<bigint>();
   readonly #closed = new AbortController();
   #isRepeating = false;
 
@@ -51,20 +53,21 @@ export class Releases {
     detached(() => void this.#repeat());
   }
 
-  /** The remaining leases end by themselves. */
-  close(): void {
+  /** Returns a last attempt for each waiting release, because the store may have returned during a pause. */
+  close(): readonly Promise<unknown>[] {
     this.#closed.abort();
+    return [...this.#waiting].map((id) => this.#attempt(id, lastAttemptMs));
   }
 
   async #repeat(): Promise<void> {
     const closed = this.#closed.signal;
     const backoff = new FailoverBackoff(pauses);
     let hasFailed = true;
-    while (this.#waiting.length > 0) {
+    while (this.#waiting.size > 0) {
       if (hasFailed) await sleep(this.#clock, backoff.next(), closed);
       if (closed.aborted) return;
 
-      const ids: readonly bigint[] = this.#waiting.splice(0, hasFailed ? 1 : togetherMax);
+      const ids: readonly bigint[] = [...this.#waiting].slice(0, hasFailed ? 1 : togetherMax);
       const problems = await Promise.all(ids.map((id) => this.#attempt(id)));
       hasFailed = problems.some((problem) => problem !== undefined);
     }
@@ -72,14 +75,16 @@ export class Releases {
   }
 
   /** If it fails, the lease waits for another attempt, and the result says why. */
-  async #attempt(id: bigint): Promise<string | undefined> {
+  async #attempt(id: bigint, timeoutMs: Millis = attemptMs): Promise<string | undefined> {
     try {
       const value = create(LeaseRevokeRequest, { ID: id });
-      await this.#backend.execute({ case: 'leaseRevoke', value }, { timeoutMs: attemptMs });
+      await this.#backend.execute({ case: 'leaseRevoke', value }, { timeoutMs });
+      this.#waiting.delete(id);
       return undefined;
     } catch (cause) {
+      this.#waiting.delete(id);
       if (finalCodes.includes(codeOf(cause))) return undefined;
-      this.#waiting.push(id);
+      this.#waiting.add(id);
       return causeText(cause);
     }
   }
