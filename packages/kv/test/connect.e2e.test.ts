@@ -59,6 +59,11 @@ test('requests without progress give one warning, which names the server and its
 });
 
 test('a host without a port is asked as it is, and then at the default port', () => {
-  expect(withDefaultPort(['a:1', 'b'])).toEqual({ servers: ['a:1', 'b', 'b:7953'], first: 'b' });
+  expect(withDefaultPort(['b'])).toEqual({ servers: ['b', 'b:7953'], first: 'b' });
   expect(withDefaultPort(['a:1', '[::1]:2'])).toEqual({ servers: ['a:1', '[::1]:2'] });
+});
+
+test('clients with hosts without a port begin at different ones of the given addresses', () => {
+  const given = ['a:1', 'b', 'c'];
+  expect(new Set(Array.from({ length: 200 }, () => withDefaultPort(given).first))).toEqual(new Set(given));
 });

@@ -1,4 +1,12 @@
-import { silentLogger, tryParseAddress, type Clock, type OpenOptions, type Random } from '@grp/core';
+import {
+  pick,
+  silentLogger,
+  systemRandom,
+  tryParseAddress,
+  type Clock,
+  type OpenOptions,
+  type Random,
+} from '@grp/core';
 import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
@@ -70,7 +78,7 @@ export function connectKv(given: KvClientOptions): Kv {
     return { module: route.module, target: () => ({ ...known(), token: token?.toString(), tokenFile, tls }) };
   };
   const backend = new KvHttpClient({
-    ...(transport === undefined ? withDefaultPort(places.map(placeOf)) : { servers: places.map(placeOf) }),
+    ...(transport === undefined ? withDefaultPort(places.map(placeOf), random) : { servers: places.map(placeOf) }),
     transport: transport ?? httpTransport({ token, tokenFile, tls }),
     timeoutMs,
     clock,
@@ -84,9 +92,13 @@ export function connectKv(given: KvClientOptions): Kv {
 }
 
 /** A host without a port can be a proxy at port 80 or 443, which is asked first, or a node at its default port. */
-export function withDefaultPort(given: readonly string[]): Pick<KnownServers, 'servers' | 'first'> {
+export function withDefaultPort(
+  given: readonly string[],
+  random: Random = systemRandom(),
+): Pick<KnownServers, 'servers' | 'first'> {
   const hosts = given.filter((server) => tryParseAddress(`${server}:${defaultPort}`) !== undefined);
-  return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: hosts[0] };
+  if (hosts.length === 0) return { servers: given };
+  return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: pick(random, given) };
 }
 
 function warnOfPath(server: string, logger: OpenOptions['logger']): void {
