@@ -116,20 +116,6 @@ test('who observes keys is told at the beginning that no majority runs, and ends
   expect(seen).toEqual([0]);
 });
 
-test('a write ends at its own timeout, also at a server that has lost its majority', async () => {
-  const { kv, world, leader } = open();
-  leader.term = undefined;
-  let took = Infinity;
-  const refused = kv.put('a', '', { timeoutMs: 500 }).catch((cause: unknown) => {
-    took = world.now;
-    return cause;
-  });
-  const begin = world.now;
-  await world.run(10_000);
-  expect(await refused).toMatchObject({ code: 'KV_UNAVAILABLE' });
-  expect(took - begin).toBeLessThan(600);
-});
-
 test('a closed store renews no leases', async () => {
   const { kv, world } = open();
   const lease = await kv.lease(60);

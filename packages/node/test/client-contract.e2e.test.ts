@@ -88,7 +88,7 @@ describe.concurrent('the client of', () => {
     const expectTimeouts = async (): Promise<void> => {
       // Timers fire in order, also on a busy machine.
       const short = await Promise.race([outcomes(client, { timeoutMs: 300 }), sleep(1_500, ['still waiting'])]);
-      for (const outcome of short) expect(outcome).toMatch(/^\w+ [A-Z_]+: /);
+      for (const outcome of short) expect(outcome).toMatch(client.timedOut);
     };
     const port = await client.crash();
     await expectTimeouts();

@@ -28,6 +28,8 @@ export interface Contract {
   readonly calls: Readonly<Record<string, (wait: Wait) => Promise<unknown>>>;
   /** Wrong calls, each with what its error says. */
   readonly refused: readonly (readonly [() => Promise<unknown>, RegExp])[];
+  /** The error of a call whose timeout passes in an outage. */
+  readonly timedOut: RegExp;
   /** Iterators that become quiet. */
   readonly iterators: readonly (() => AsyncIterableIterator<unknown>)[];
   /** Whether an iterator takes a stream at the server. Undefined: none ever does. */
@@ -87,6 +89,7 @@ function ofKv(store: Kv, { defer }: Place, tooLarge: RegExp): Omit<Contract, 'cr
       [() => store.put('a', text(1_700_000)), tooLarge],
       [() => store.put('a', text(3_000_000)), tooLarge],
     ],
+    timedOut: /KV_UNAVAILABLE:/,
     iterators: [
       () => store.watch('quiet'),
       () => store.observe('quiet'),
@@ -154,6 +157,7 @@ async function chatClient(place: Place): Promise<Contract> {
       [() => client.send('@nobody', 'hello'), /^CHAT_USER_UNKNOWN/],
       [() => client.send('general', text(300_000)), /^CHAT_\w+_TOO_L/],
     ],
+    timedOut: /CHAT_UNREACHABLE:/,
     iterators: [() => client.watch('quiet')],
     // The server allows one stream, so a second watch gets nothing.
     async hasStream() {
@@ -183,6 +187,7 @@ async function dfsClient(place: Place): Promise<Contract> {
       [() => client.read('missing'), /^DFS_NOT_FOUND/],
       [() => client.put('a', new Uint8Array(3_000_000), { ifVersion: 99 }), /^DFS_\w*CONFLICT/],
     ],
+    timedOut: /DFS_TIMEOUT:/,
     iterators: [() => client.events()],
     crash,
   };
@@ -205,6 +210,7 @@ async function raftClient({ dataDir, logger, defer }: Place): Promise<Contract> 
       [() => client.read('other'), /no such query/],
       [() => client.propose(text(3_000_000)), /^RAFT_\w+_TOO_L/],
     ],
+    timedOut: /RAFT_(?:NO_LEADER|OUTCOME_UNKNOWN):/,
     iterators: [() => client.events()],
     crash: () => server.close().then(() => port),
   };
@@ -222,6 +228,7 @@ async function trackerClient({ logger, defer }: Place): Promise<Contract> {
       [() => client.request('leave', { group: 'none' }), /^TRACKER_(?:NOT_MEMBER|\w*GROUP)/],
       [() => client.join(text(300_000)), /^\w+_(?:INVALID|TOO_LONG)/],
     ],
+    timedOut: /TRACKER_(?:LOST|TIMEOUT):/,
     iterators: [() => client.events()],
     crash: () => server.close().then(() => port),
   };
