@@ -11,14 +11,14 @@ const advice = {
   prototype: 'JSON keeps no prototypes. Save plain data, and rebuild such objects in restore.',
 } as const;
 type Kind = keyof typeof advice;
-const kinds = Object.keys(advice) as readonly Kind[];
+const changeKinds = Object.keys(advice) as readonly Kind[];
 
 /** The search for an object in two places remembers at most so many objects. */
 export const rememberedMax = 32_768;
 
 /** The search in one state. Each `in…` method describes a change, unless one of its kind is known already. */
 export class StateChanges {
-  readonly #wanted = new Set(kinds.filter((kind) => !warned.has(advice[kind])));
+  readonly #wanted = new Set(changeKinds.filter((kind) => !warned.has(advice[kind])));
   readonly #found: { readonly kind: Kind; readonly value: string }[] = [];
   #stoppedFor: Kind | undefined;
   #remembered = new Set<object>();

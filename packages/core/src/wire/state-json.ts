@@ -22,10 +22,10 @@ interface EncodedState {
 }
 
 /**
- * Uses the oldest format that can hold the state.
+ * Uses the oldest format that can hold the state. With `isExport`, the value has rows of a database, whose prototypes and
+ * identities mean nothing.
  * @param level the level of the last snapshot, which this one must keep
  * @param groupLevel the level of the Raft group. If the state raises it, a warning names the value.
- * @param options.isExport the value has rows of a database, whose prototypes and identities mean nothing
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeState(
