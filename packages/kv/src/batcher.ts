@@ -179,21 +179,22 @@ function resolveAll(batch: readonly Waiting[], result: Uint8Array): void {
 }
 
 /**
- * Invariant: the response to a part fits into one frame, because the part has one command or returns few values. For
- * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts.
+ * Invariant: the response to a part fits into one frame, because it has few values, or only those of one command. For
+ * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts. Over HTTP, parts
+ * can overtake each other, so a command without values never begins one.
  */
 function splitByResponses(batch: readonly Waiting[]): readonly (readonly Waiting[])[] {
   if (batch.length === 1) return [batch];
-  const parts: Waiting[][] = [];
-  let room = -Infinity;
+  const parts: Waiting[][] = [[]];
+  let partValues = 0;
   for (const waiting of batch) {
     const values = waiting.hasLongResult ? mostValues(codec.decodeCommand(waiting.command)?.request) : 0;
-    if (values > room) {
+    if (values > 0 && partValues > 0 && partValues + values > entryValuesMax) {
       parts.push([]);
-      room = entryValuesMax;
+      partValues = 0;
     }
     parts.at(-1)?.push(waiting);
-    room -= values;
+    partValues += values;
   }
   return parts;
 }

@@ -269,3 +269,14 @@ test.each([
   await next;
   service.close();
 });
+
+test('plain writes stay in the entry of a command that returns a range', async () => {
+  const { entries, service } = open();
+  const [write, clear] = [put('a', ''), del('a', 'z', true)];
+  const results = [write, clear, write, clear, write].map((request) => service.execute(request));
+  await new Promise(setImmediate);
+  expect(entries.map(({ command }) => commandsOfBatch(command)?.length)).toEqual([3, 2]);
+  for (const { commit } of entries) commit();
+  await Promise.all(results);
+  service.close();
+});
