@@ -95,3 +95,11 @@ test('a state that exceeds the free memory is skipped, and loads with more', asy
   expect(await load(300e6)).toBe('memory'); // the process starts, and reaches its heap limit
   expect(await load(600e6)).toBeUndefined();
 });
+
+test('a state is skipped if no process can be started', async () => {
+  const file = await fileOf('chat', [noSessions, head(1)]);
+  const { execPath } = process;
+  onTestFinished(() => void (process.execPath = execPath));
+  process.execPath = `${file}.missing`;
+  expect(await loadState(file, { bytes: 100, signal })).toBe('no-process');
+});

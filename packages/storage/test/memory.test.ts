@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { readCgroupLimit, hardLimitOf } from '../src/nodejs/memory.ts';
+import { readCgroupLimit, readFreeMemory, hardLimitOf } from '../src/nodejs/memory.ts';
 
 const limitsIn = (folder: string) => ({
   '/proc/self/cgroup': '5:cpu:/\n4:memory:/docker/1f\n',
@@ -15,6 +15,10 @@ test.each<[string, Record<string, string>, number, number]>([
 ])('the hard limit is found if Node.js reports %s', (_, files, reported, hard) => {
   expect(hardLimitOf(reported, (file) => files[file] ?? '')).toBe(hard);
 });
+
+function readerOf(own: string, files: Record<string, string>): (file: string) => string {
+  return (file) => (file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? ''));
+}
 
 const v2 = '0::/apps.slice/grp.service\n';
 const v1 = '4:memory:/apps/grp\n0::/\n';
@@ -42,7 +46,27 @@ test.each<[string, string, Record<string, string>, number]>([
   ['v1: only as a soft limit', v1, { 'memory/apps/memory.soft_limit_in_bytes': '128\n' }, Infinity],
   ['no cgroups', '', {}, Infinity],
 ])('the smallest limit of the own cgroup and its parents counts (%s)', (_, own, files, bytes) => {
-  const read = (file: string): string =>
-    file === '/proc/self/cgroup' ? own : (files[file.replace('/sys/fs/cgroup/', '')] ?? '');
-  expect(readCgroupLimit(read)).toBe(bytes);
+  expect(readCgroupLimit(readerOf(own, files))).toBe(bytes);
+});
+
+const full = { 'memory.max': '512\n', 'memory.current': '512\n' };
+
+test.each<[string, string, Record<string, string>, number]>([
+  ['v2: full of cached files', v2, { ...full, 'memory.stat': 'anon 112\ninactive_file 300\nactive_file 100\n' }, 400],
+  ['v2: full of files in tmpfs', v2, { ...full, 'memory.stat': 'file 400\nshmem 400\nactive_file 0\n' }, 0],
+  ['v2: a sibling uses the slice', v2, { 'apps.slice/memory.max': '512\n', 'apps.slice/memory.current': '500\n' }, 12],
+  ['v2: the host has less', v2, { ...full, 'memory.max': '4096\n' }, 1_000],
+  [
+    'v1: full of cached files',
+    v1,
+    {
+      'memory/memory.limit_in_bytes': '512\n',
+      'memory/memory.usage_in_bytes': '512\n',
+      'memory/memory.stat': 'active_file 1\ntotal_inactive_file 300\ntotal_active_file 100\n',
+    },
+    400,
+  ],
+  ['no cgroups', '', {}, 1_000],
+])('free memory includes the file cache, within all limits (%s)', (_, own, files, bytes) => {
+  expect(readFreeMemory(readerOf(own, files), 1_000)).toBe(bytes);
 });

@@ -16,6 +16,7 @@ export {
 } from './backups.ts';
 export { replaceFile } from './replace-file.ts';
 export { diskSpace } from './disk-space.ts';
+export { readFreeMemory } from './memory.ts';
 export { salvagedParts } from './salvage.ts';
 export { decideMoves, exists, finishMoves, movesOf, type Move } from './moves.ts';
 export { readOnlyDisk } from './node-disk.ts';

@@ -1,6 +1,6 @@
 // The memory that Node.js and the system allow this process.
 import { readFileSync } from 'node:fs';
-import { totalmem } from 'node:os';
+import { freemem, totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
 import { resourceLimits } from 'node:worker_threads';
 
@@ -54,18 +54,45 @@ export function hardLimitOf(reportedBytes: number, read: (file: string) => strin
  */
 export function readCgroupLimit(read: (file: string) => string): number {
   const { version, folders } = readCgroups(read);
-  const readLimits = (folder: string): readonly (string | undefined)[] =>
+  return Math.min(...folders.map((folder) => readLimit(folder, version, read)));
+}
+
+function readLimit(folder: string, version: 1 | 2, read: (file: string) => string): number {
+  const limits =
     version === 2
       ? [read(`${folder}/memory.max`), read(`${folder}/memory.high`)]
       : [
           read(`${folder}/memory.limit_in_bytes`),
           // This figure includes the parents that a container cannot see.
-          /^hierarchical_memory_limit (\d+)$/m.exec(read(`${folder}/memory.stat`))?.[1],
+          figureIn(read(`${folder}/memory.stat`), 'hierarchical_memory_limit'),
         ];
 
   // `max` and a missing file give no positive number.
-  const limits = folders.flatMap(readLimits).map(Number);
-  return Math.min(...limits.filter((bytes) => bytes > 0));
+  return Math.min(...limits.map(Number).filter((bytes) => bytes > 0));
+}
+
+function figureIn(stat: string, name: string): number {
+  return Number(new RegExp(`^${name} (\\d+)$`, 'm').exec(stat)?.[1] ?? 0);
+}
+
+const usageNames = {
+  1: { file: 'memory.usage_in_bytes', caches: ['total_active_file', 'total_inactive_file'] },
+  2: { file: 'memory.current', caches: ['active_file', 'inactive_file'] },
+} as const;
+
+/**
+ * The memory that a child process can get. `process.availableMemory` counts the file cache of a container as used, so it
+ * reports almost nothing once the container has written enough. It also ignores the parents of a cgroup.
+ */
+export function readFreeMemory(read = readSystemFile, hostBytes = freemem()): number {
+  const { version, folders } = readCgroups(read);
+  const { file, caches } = usageNames[version];
+  const freeIn = (folder: string): number => {
+    const stat = read(`${folder}/memory.stat`);
+    const cachedBytes = caches.reduce((sum, name) => sum + figureIn(stat, name), 0);
+    return readLimit(folder, version, read) - Number(read(`${folder}/${file}`)) + cachedBytes;
+  };
+  return Math.max(0, Math.min(hostBytes, ...folders.map(freeIn)));
 }
 
 interface MemoryLimits {

@@ -3,7 +3,7 @@ import { execFile, type ExecFileException } from 'node:child_process';
 import { promisify } from 'node:util';
 import { ownThreadOptions } from '@grp/core/edge';
 import type { LoadVerdict } from '@grp/host/recovery';
-import { memoryLimits } from '@grp/storage/node';
+import { readFreeMemory } from '@grp/storage/internal';
 import { loaderEntry } from '../../entry.ts';
 import { cliError } from '../../frame/errors.ts';
 
@@ -36,7 +36,7 @@ interface Loading {
  */
 export async function loadState(
   file: string,
-  { bytes, signal, freeBytes = Math.min(process.availableMemory(), memoryLimits.memoryBytes) }: Loading,
+  { bytes, signal, freeBytes = readFreeMemory() }: Loading,
 ): Promise<SkipReason | undefined> {
   // Long values lie outside the heap, and need about as much memory as in the file.
   const heapBytes = usedShare * freeBytes - processBytes - bytes;
