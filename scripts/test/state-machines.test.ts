@@ -1,4 +1,5 @@
 // One property of every replicated state machine: a machine that is restored from a snapshot continues as the original.
+// The tracker has a journal instead: see packages/tracker/test/restored.test.ts.
 import { createHash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { deserialize, serialize } from 'node:v8';
@@ -28,12 +29,14 @@ import { command as kvCommand } from '../../packages/kv/test/random-commands.ts'
 import * as kv from '../../packages/kv/test/support.ts';
 import { builtIn } from '../../packages/node/src/roles.ts';
 import type { Entry } from '../../packages/raft/src/protocol/types.ts';
+import type { DiskState } from '../../packages/raft/src/state/disk-state.ts';
 import { encodeMapCommand, MapStateMachine } from '../../packages/raft/src/state/map-state-machine.ts';
 import { SessionedStateMachine, type StateMachine } from '../../packages/raft/src/state/state-machine.ts';
 import { valueMachine } from '../../packages/raft/src/state/value-machine.ts';
 
 interface Replica<Step> {
   readonly machine: StateMachine;
+  readonly onDisk?: DiskState | undefined;
   /** The first commands of the log. They raise the limits of sizes to their maxima, and lower those of counts. */
   readonly opening: readonly Uint8Array[];
   encode(step: Step, index: number): Uint8Array;
@@ -173,10 +176,16 @@ interface Page {
   readonly previous: Page | null;
 }
 
+const edits = fc.record({ key: fc.constantFrom(...keys), text: rarely(fc.string(), largestValue, '$n1', '\ud800') });
+const ports = {
+  levels: () => ({ obtain: async () => undefined }),
+  report: (error: Error) => expect.fail(error.message),
+};
+
 /** A program that keeps the bytes of its commands, and changes them later. */
 function program(codec: Codec, isInParts: boolean): Subject<Edit> {
   return {
-    step: fc.record({ key: fc.constantFrom(...keys), text: rarely(fc.string(), largestValue, '$n1', '\ud800') }),
+    step: edits,
     open() {
       let pages = new Map<string, Page>();
       const own = {
@@ -189,13 +198,38 @@ function program(codec: Codec, isInParts: boolean): Subject<Edit> {
         snapshot: () => (isInParts ? [...pages].values() : pages),
         restore: (saved: unknown) => void (pages = new Map(saved as typeof pages)),
       };
-      const levels = () => ({ obtain: async () => undefined });
-      const { stateMachine } = valueMachine(own, { codec, levels, report: (error) => expect.fail(error.message) });
+      const { stateMachine } = valueMachine(own, { ...ports, codec });
       const encode = (edit: Edit) => codec.encode(codec === jsonCodec ? edit : { ...edit, counts: Uint8Array.of(1) });
       return { machine: stateMachine, opening: [], encode, facts: () => pages };
     },
   };
 }
+
+type Row = Edit & { readonly id: bigint; readonly blob: Uint8Array };
+
+/** Exports and imports its rows one by one, and stores its applied index with them. */
+const database: Subject<Edit> = {
+  step: edits,
+  open() {
+    let rows: Row[] = [];
+    const own = {
+      isDatabase: true,
+      appliedIndex: () => Number(rows.at(-1)?.id ?? 0),
+      apply(edit: Edit, index: number) {
+        rows = rows.filter(({ key }) => key !== edit.key);
+        return rows.push({ ...edit, id: BigInt(index), blob: Uint8Array.of(index) });
+      },
+      snapshot: () => Readable.from(rows),
+      async restore(saved: unknown) {
+        rows = [];
+        for await (const row of saved as AsyncIterable<Row>) rows.push(row);
+      },
+    };
+    const { stateMachine: machine, onDisk } = valueMachine(own, { ...ports, codec: jsonCodec });
+    expect(onDisk).toBeDefined();
+    return { machine, onDisk, opening: [], encode: (edit) => jsonCodec.encode(edit), facts: () => rows };
+  },
+};
 
 const v8Codec: Codec = { encode: serialize, decode: deserialize };
 const subjects: Readonly<Record<string, Subject<unknown>>> = {
@@ -207,6 +241,7 @@ const subjects: Readonly<Record<string, Subject<unknown>>> = {
   'a program in parts': program(jsonCodec, true),
   'a program with a codec': program(v8Codec, false),
   'a program with a codec, in parts': program(v8Codec, true),
+  'a database': database,
 };
 
 function resultOf(machine: SessionedStateMachine, entry: Entry): string {
@@ -221,7 +256,8 @@ function* cut(bytes: Uint8Array, pieceBytes: number): Generator<Uint8Array> {
 /** Returns the size of the snapshot. */
 async function checkRun<Step>(subject: Subject<Step>, run: Run<Step>): Promise<number> {
   const [original, copy] = [subject.open(), subject.open()];
-  const [first, second] = [new SessionedStateMachine(original.machine), new SessionedStateMachine(copy.machine)];
+  const first = new SessionedStateMachine(original.machine, undefined, original.onDisk);
+  const second = new SessionedStateMachine(copy.machine, undefined, copy.onDisk);
   let index = 0;
   let session = 0;
   const entryOf = (command: Uint8Array, sequence = index): Entry => ({
