@@ -1,5 +1,4 @@
 // Members that stop a multicast group: the failure detector still reaches them, so the group does not exclude them.
-import { groupBy } from '@grp/core/compat';
 import { isThere, type ClusterModel, type NodeRow, type Reason } from './cluster-state.ts';
 import type { Finding } from './finding.ts';
 
@@ -16,12 +15,8 @@ const words = {
  */
 export function stuckMemberFindings({ rows }: Pick<ClusterModel, 'rows'>): readonly Finding[] {
   const members = rows.filter((row) => isThere(row) && row.roles.includes('gms'));
-  return [...groupBy(members, ({ group }) => group?.group).values()].flatMap(findingsInGroup);
-}
-
-function findingsInGroup(members: readonly NodeRow[]): readonly Finding[] {
   return members.flatMap((member) => {
-    const others = members.filter((row) => row !== member);
+    const others = members.filter((row) => row !== member && mayShareGroup(row, member));
     const blaming = others.filter((row) => [named(row, 'isDeafTo'), named(row, 'isIgnoredBy')].includes(member.name));
     const isFollower = named(member, 'isDeafTo') !== undefined;
     if (!isFollower && isMost(blaming, others))
@@ -29,12 +24,17 @@ function findingsInGroup(members: readonly NodeRow[]): readonly Finding[] {
 
     const leader = others.find((row) => named(row, 'waitsFor') === member.name);
     if (leader === undefined || named(member, 'isDeafTo') !== leader.name) return [];
-    const followers = members.filter((row) => row !== leader);
+    const followers = [member, ...others].filter((row) => row !== leader);
     const deaf = followers.filter((row) => [named(row, 'isDeafTo'), named(row, 'isIgnoredBy')].includes(leader.name));
     // Of two members, neither has a majority without the other.
     if (followers.length < 2 || isMost(deaf, followers)) return [];
     return stopAdvice(member, [leader], `the leader ${leader.name} waits for it, and does not get through`);
   });
+}
+
+/** A node that does not respond may be in any group. */
+function mayShareGroup({ group: a }: NodeRow, { group: b }: NodeRow): boolean {
+  return a === undefined || b === undefined || a.group === b.group;
 }
 
 function isMost(some: readonly NodeRow[], all: readonly NodeRow[]): boolean {
