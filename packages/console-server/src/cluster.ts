@@ -1,7 +1,6 @@
 import { promisify } from 'node:util';
 import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
-import { groupBy } from '@grp/core/compat';
 import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
 import { EventHub, type EventSink, type Subscription } from '@grp/host/api';
@@ -207,7 +206,7 @@ interface ClusterEventsParts {
   readonly config: HostConfig;
   /** This node's own events. */
   readonly hub: EventHub;
-  readonly self: () => { readonly name: string };
+  readonly self: () => { readonly name: string; readonly http?: string };
   /** Other nodes, the most reliable addresses first. */
   readonly peers: () => readonly PeerAddress[];
   /** Listens over HTTP. */
@@ -303,21 +302,23 @@ export class ClusterEvents {
   #poll(): void {
     const { clock, peers } = this.#parts;
     for (const [name, followed] of this.#followed) this.#newSecond(name, followed);
-    // Of several nodes with one address, only the first runs.
-    const byAddress = groupBy(peers().slice(0, askedMax), ({ host, port }) => `${host} ${port}`);
-    for (const [peer] of byAddress.values()) if (peer && !this.#followed.has(peer.name)) this.#follow(peer);
+    const known = peers().slice(0, askedMax);
+    for (const peer of known) if (!this.#followed.has(peer.name)) this.#follow(peer, known);
     this.#cancelPoll = clock.wakeAt(clock.now() + pollIntervalMs, () => this.#poll());
   }
 
-  #follow(peer: PeerAddress): void {
-    const { listen, channel, isSealed } = this.#parts;
+  #follow(peer: PeerAddress, known: readonly PeerAddress[]): void {
+    const { listen, channel, isSealed, self } = this.#parts;
     const { name } = peer;
     const url = urlOf(peer, isSealed ? 'https' : 'http');
     if (url === undefined) return;
     const followed: Followed = { cancel: () => {}, isOpen: false, count: 0, deliveries: 0, dropped: 0 };
     this.#followed.set(name, followed);
     const credentials = credentialsFor(peer, this.#token, isSealed);
-    const ways = [(to: PeerStream) => listen({ url, credentials }, to)];
+    // A new node may have the address of a former one. Only the port of a role checks the name.
+    const hasTwin = known.some((other) => other !== peer && other.host === peer.host && other.port === peer.port);
+    const needsName = channel !== undefined && (hasTwin || url === self().http);
+    const ways = needsName ? [] : [(to: PeerStream) => listen({ url, credentials }, to)];
     if (channel !== undefined) ways[isLoopback(peer.host) ? 'push' : 'unshift']((to) => channel.listen(peer, to));
     const tryNext = (): void => {
       const open = followed.isOpen ? undefined : ways.shift();

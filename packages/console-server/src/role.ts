@@ -84,10 +84,7 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
 /** The other nodes known from the membership, or else from its roles, and the servers of its Raft groups. */
 function peersOf({ name: self, membership, options, host }: RoleContext): readonly PeerAddress[] {
   const servers = host.groups().flatMap((group) => peersOfGroup(group));
-  const members = membership
-    ?.members()
-    .toSorted((a, b) => rankOf(a) - rankOf(b))
-    .flatMap((member) => (member.id === membership.self.id ? [] : peerOfMember(member)));
+  const members = membership?.members().filter(({ id }) => id !== membership.self.id);
   const ofRoles = (): readonly PeerAddress[] =>
     [...options.ports].flatMap(
       ([role, { offset }]) =>
@@ -99,10 +96,9 @@ function peersOf({ name: self, membership, options, host }: RoleContext): readon
   const further = new Map([...(members === undefined ? ofRoles() : []), ...servers].map((peer) => [peer.name, peer]));
   // After a restart, the membership does not list a server that has stayed away.
   for (const name of [self, ...(members ?? []).map((member) => member.name)]) further.delete(name);
-  return [...(members ?? []), ...further.values()];
-}
 
-/** Only the first nodes are asked, so former members must not take the places of those that run. */
-function rankOf({ status }: { readonly status: string }): number {
-  return ['down', 'left'].indexOf(status);
+  // Only the first nodes are asked, so former members come last.
+  const having = (...statuses: readonly string[]): readonly PeerAddress[] =>
+    members?.filter(({ status }) => statuses.includes(status)).map(peerOfMember) ?? [];
+  return [...having('alive', 'suspect'), ...further.values(), ...having('down'), ...having('left')];
 }

@@ -4,6 +4,7 @@ import { EventHub } from '@grp/host/api';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
 import { ClusterEvents } from '../src/cluster.ts';
+import type { PeerChannel } from '../src/peer-channel.ts';
 import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/peers.ts';
 
 interface Peer {
@@ -13,7 +14,7 @@ interface Peer {
   isCancelled: boolean;
 }
 
-function cluster(places: readonly PeerAddress[], isSealed = false) {
+function cluster(places: readonly PeerAddress[], isSealed = false, channel?: Pick<PeerChannel, 'listen'>) {
   const clock = new ManualClock();
   const config = hostConfig.resolve({ eventClientsMax: 2 });
   const hub = new EventHub(clock, config);
@@ -23,8 +24,8 @@ function cluster(places: readonly PeerAddress[], isSealed = false) {
     peers.push(peer);
     return () => void (peer.isCancelled = true);
   };
-  const self = () => ({ name: 'ann' });
-  const events = new ClusterEvents({ clock, config, hub, self, peers: () => places, listen, isSealed });
+  const self = () => ({ name: 'ann', http: 'http://127.0.0.1:9000' });
+  const events = new ClusterEvents({ clock, config, hub, self, peers: () => places, listen, channel, isSealed });
   return { clock, hub, peers, events };
 }
 
@@ -139,4 +140,18 @@ test('peers share 1,000 deliveries a second, and everything else that happens st
   await clock.advance(1_000);
   peers[0]?.stream.event('{"noun":"gms","type":"message"}');
   expect(ofType('message')).toBe(1_001);
+});
+
+test('nodes that share an HTTP address, also with this node, are followed only over the port of a role', () => {
+  const asked = new Map<string, PeerStream>();
+  const listen: PeerChannel['listen'] = ({ name }, stream) => {
+    asked.set(name, stream);
+    return () => {};
+  };
+  const places = [{ ...bob, name: 'former' }, bob, { ...bob, name: 'before-ann', port: 9_000 }, far];
+  const { events, peers } = cluster(places, false, { listen });
+  reader(events);
+  for (const stream of asked.values()) stream.closed();
+  expect([...asked.keys()]).toEqual(places.map(({ name }) => name));
+  expect(peers.map(({ url }) => url)).toEqual(['http://10.0.0.9:7953']);
 });

@@ -6,6 +6,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { json } from 'node:stream/consumers';
 import { defineRole } from '@grp/host';
+import { freePorts } from '@grp/testkit/free-ports';
 import { until } from '@grp/testkit/until';
 import { expect, onTestFinished, test } from 'vitest';
 import { createNode, type NodeOptions } from '../src/index.ts';
@@ -59,4 +60,21 @@ test('the console asks running nodes before former members', async () => {
   await expect
     .poll(async () => (await fetch(`${first.http}/v1/cluster/nodes`)).json())
     .toMatchObject({ nodes: [{ name: 'first' }, { name: 'new' }, { name: 'former' }] });
+});
+
+test('without swim, a new member at an old address comes first, and its events have its name', async () => {
+  const [seed = '', bind] = (await freePorts(2, 10)).map((port) => `127.0.0.1:${port}`);
+  const first = await open({ name: 'first', roles: ['gms'], bind: seed });
+  const common = { roles: ['gms'], join: [seed], bind } as const;
+  await (await open({ ...common, name: 'former' })).node.stop();
+  await open({ ...common, name: 'new' });
+
+  const [events] = (await once(request(`${first.http}/v1/cluster/events`).end(), 'response')) as [IncomingMessage];
+  onTestFinished(() => void events.destroy());
+  let text = '';
+  events.setEncoding('utf8').on('data', (part: string) => (text += part));
+  await expect.poll(() => text).toContain('"node":"new","state":"open"');
+  const nodes: unknown = await (await fetch(`${first.http}/v1/cluster/nodes`)).json();
+  expect(text).not.toContain('"node":"former"');
+  expect(nodes).toMatchObject({ nodes: [{ name: 'first' }, { name: 'new' }, { name: 'former', reach: 'refused' }] });
 });
