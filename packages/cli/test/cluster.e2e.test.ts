@@ -149,6 +149,9 @@ describe('a detached cluster', () => {
     expect((await runGrp('cluster', 'kill', 'n3', ...here)).code).toBe(6);
     expect((await runGrp('cluster', 'wait', '--for', 'converged', '--timeout', '15s', ...here)).code).toBe(0);
     expect(await statusAt('n1', 'n3')).toBe('down');
+    expect((await runGrp('node', 'status', '--node', 'n3,n2', ...here)).documents[0]).toMatchObject({ name: 'n2' });
+    expect((await runGrp('node', 'stop', '--node', 'n3,n2', ...here)).code).toBe(5);
+    expect((await runGrp('node', 'status', '--node', 'n9,n2', ...here)).code).toBe(3);
     expect((await runGrp('cluster', 'restart', 'n3', ...here)).documents[0]).toMatchObject({
       id: 'n3',
       state: 'running',

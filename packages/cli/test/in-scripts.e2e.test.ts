@@ -161,7 +161,7 @@ test('the rest of a pipe does not go to another node', async () => {
 test('a put whose input pauses blames the input', async () => {
   const { child, ended } = start('dfs', 'put', '-', 'paused', '--timeout', '2s', '--node', await listen(() => {}));
   child.stdin.write('begun');
-  expect(await ended).toMatchObject({ code: 5, stderr: expect.stringContaining('its input had paused') });
+  expect(await ended).toMatchObject({ code: 5, stderr: expect.stringMatching(/its input had paused.*127\.0\.0\.1/s) });
 });
 
 describe('a signal', () => {
@@ -189,6 +189,24 @@ describe('a signal', () => {
     });
     await expect(lines.next()).rejects.toThrow('aborted');
     expect(backlog[0]).toBe(true);
+  });
+
+  test.each([
+    ['node events', 0],
+    ['node events --count 5', 143],
+    ['node events --count 5 --duration 1h', 0],
+  ])('ends %s with %i', async (line, code) => {
+    const silent = await listen(() => child.kill('SIGTERM'));
+    const { child, ended } = start(...line.split(' '), '--node', `http://${silent}`);
+    expect(await ended).toMatchObject({ code });
+  });
+
+  test('ends a messenger with 0 that waits for more lines', async () => {
+    const { child, ended } = start('messenger', '--node', node.http, '--nick', 'idle', '--group', 'ops');
+    child.stdin.write('!g\n');
+    await once(child.stdout, 'readable');
+    child.kill('SIGTERM');
+    expect(await ended).toMatchObject({ code: 0 });
   });
 
   test('makes a messenger fail that has not sent its lines', async () => {

@@ -112,6 +112,13 @@ export function isAboutOneNode(id: string, given: Readonly<Record<string, unknow
   return flags !== undefined && (flags.length === 0 || flags.some((flag) => given[flag] !== undefined));
 }
 
+/** A stopped node of the local cluster gets no client. That is an error only if no other node is named. */
+export async function withoutStopped(opening: readonly Promise<NodeClient>[]): Promise<readonly NodeClient[]> {
+  const tried = opening.map((one) => one.catch((cause: unknown) => (isUnreachable(cause) ? undefined : one)));
+  const clients = (await Promise.all(tried)).filter((client) => client !== undefined);
+  return clients.length > 0 ? clients : Promise.all(opening);
+}
+
 /** The first of these nodes that responds, or the first one if none does. */
 export async function liveNode(clients: NodeClients): Promise<NodeClient> {
   if (clients.length === 1) return clients[0];

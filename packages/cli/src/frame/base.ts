@@ -7,6 +7,7 @@ import {
   isAboutOneNode,
   leadingNode,
   liveNode,
+  withoutStopped,
   type GroupRequest,
   type NodeClients,
 } from '../client/group-client.ts';
@@ -276,7 +277,7 @@ export abstract class GrpCommand extends Command {
     const names = namedNodes(flags.node);
     const isCut = this.#isAboutOneNode && names.length > 1;
     if (isCut) this.#warnOnce(`grp: This command is about one node, so it asks only ${names[0]}.`);
-    this.#asked = await Promise.all((isCut ? names.slice(0, 1) : names).map(open));
+    this.#asked = await withoutStopped((isCut ? names.slice(0, 1) : names).map(open));
     this.#levelRises ??= await watchLevels(this.id ?? '', flags, this.#asked);
     return this.#asked as NodeClients;
   }
@@ -393,7 +394,8 @@ export abstract class GrpCommand extends Command {
     } finally {
       clearTimeout(timer);
     }
-    if (flags.count !== undefined) this.interruption?.markUnfinished();
+    // With a duration, the count is only a limit.
+    if (flags.count !== undefined && flags.duration === undefined) this.interruption?.markUnfinished();
     if (signal.aborted) return;
     throw cliError('CLI_NODE_UNREACHABLE', { context: { url: client.url, reason: 'it has ended the stream' } });
   }

@@ -212,7 +212,7 @@ export async function sendFile(options: SendOptions): Promise<PutDocument> {
       .upload<PutDocument>(path, stream, { headers, ...(signal && { signal }) })
       .catch((cause: unknown) => {
         const awaitsInput = !source.again && !stream.readableEnded && stream.readableLength === 0;
-        throw awaitsInput ? withPause(cause, performance.now() - readAt) : cause;
+        throw awaitsInput ? withPause(cause, client.url, performance.now() - readAt) : cause;
       });
 
     const expected = sha256();
@@ -228,12 +228,12 @@ function ifUnreachable(cause: unknown): void {
 }
 
 /** A node ends an upload whose input pauses. That looks like a failure of the node, unless it refuses connections. */
-function withPause(cause: unknown, pausedMs: number): unknown {
+function withPause(cause: unknown, url: string, pausedMs: number): unknown {
   if (!isUnreachable(cause) || pausedMs < 1_000 || systemErrorCode(cause.cause) === 'ECONNREFUSED') return cause;
   if (cause.context['isConnected'] === false) return cause;
   return reworded(cause, {
     message: `The upload broke off after its input had paused for ${Math.round(pausedMs / 1_000)} s. Nothing was stored.`,
-    hint: 'Write the content to a file first, and store that file.',
+    hint: `If the node at ${url} runs, write the content to a file first, and store that file.`,
   });
 }
 
