@@ -199,8 +199,8 @@ export interface OpenedSwim extends Swim, AsyncDisposable {
   /** The payload is empty by default. */
   sendEvent(name: string, payload?: Uint8Array, options?: { readonly coalesce?: boolean }): void;
   /**
-   * Removes a member from all lists in which it is down or has left. They report `forget`, and no longer try to reach
-   * it. It can join again. A member that is live here is ignored.
+   * Removes a member from all lists in which it is down or has left. They report `leave` if it was down, then `forget`,
+   * and no longer try to reach it. It can join again. A member that is live here is ignored.
    */
   forget(name: string): void;
   /** A key is bytes or base64. @throws GrpError SWIM_NO_KEYRING, SWIM_TIMEOUT */

@@ -24,7 +24,7 @@ export function scheduleHeal({ deadlines, now, config }: SwimState): void {
 
 /**
  * Somebody says that this member leaves. With `prune`, as from `forget`, it is also removed from the list. A member that
- * is down is forced out: nobody tries to reach it any more, as if it had left.
+ * is down is forced out: the application gets `leave`, and this node no longer tries to reach it.
  *
  * Invariant: such a member is passed on as failed, never as left. Example: ann is cut off, lists bob as down, and forgets
  * him. The others would believe that bob has left, but they check a failure themselves.
@@ -38,12 +38,13 @@ export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): 
     if (list.hasSerfAgents) swim.claims.leaveIntents.set(name, { prune });
     return;
   }
+  if (record.status === 'down') {
+    list.setStatus(record, 'left', record.incarnation, now);
+    record.isForcedOut = true;
+    emitMember(swim, 'leave', record);
+    afterDeparture(swim, record);
+  }
   if (prune) pruneMember(swim, record);
-  if (record.status === 'left') return;
-  list.setStatus(record, 'left', record.incarnation, now);
-  record.isForcedOut = true;
-  if (!prune) emitMember(swim, 'leave', record);
-  afterDeparture(swim, record);
 }
 
 /**

@@ -7,6 +7,7 @@ import { isLive, readMeta } from './members.ts';
 import { isRightlyAccused, noteJoiner } from './reachability.ts';
 import { noteHeardFailures } from './reconnect.ts';
 import { protocolSpoken, understands } from './rules.ts';
+import { repeatPrune } from './serf/intents.ts';
 import { mergeSerfState } from './serf/layer.ts';
 import { noteCurrent } from './sleep.ts';
 import { drop, emit, type Exchange, type Join, type SwimState } from './state.ts';
@@ -118,6 +119,7 @@ function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): str
   const left = nodes.filter(({ state }) => state === 'left');
   const forcedOut = failures.filter(({ isForcedOut }) => isForcedOut).map(({ node }) => node);
   if (userState.length > 0) mergeSerfState(swim, userState, skipsEvents, [...left, ...forcedOut]);
+  for (const { node, isForcedOut } of failures) if (!isForcedOut) repeatPrune(swim, node);
   return undefined;
 }
 

@@ -1,7 +1,7 @@
 import { encodeSerf } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
 import { Pool } from './support/pool.ts';
-import { accuse, addressOf, alive, epochMs, sentIn, Solo } from './support/solo.ts';
+import { accuse, addressOf, alive, epochMs, node, pushPull, sentIn, Solo } from './support/solo.ts';
 
 describe('an end belongs to one start', () => {
   test('a crash after a leave and a restart is a crash', async () => {
@@ -114,7 +114,22 @@ test('forget reaches a member that was cut off', async () => {
   expect(pool.status('c', 'x')).toBeUndefined();
 });
 
-describe('forget is no leave', () => {
+test.each([
+  { peer: 'still lists the failure', incarnation: 10, ages: Uint8Array.of(0, 0, 0, 9), isRepeated: true },
+  { peer: 'has forgotten it, too', incarnation: 10, ages: new Uint8Array(4).fill(0xff), isRepeated: false },
+  { peer: 'lists a later failure', incarnation: 11, ages: Uint8Array.of(0, 0, 0, 9), isRepeated: false },
+])('forget is repeated for a peer that $peer: $isRepeated', ({ incarnation, ages, isRepeated }) => {
+  const solo = new Solo().know('b', 'c');
+  solo.datagram('c', accuse('dead', 'b', 10, 'c'));
+  solo.give({ type: 'forget', name: 'b' });
+  solo.run(10_000);
+
+  const message = { ...pushPull([node('c'), node('b', { state: 'dead', incarnation })]), ages };
+  const effects = [...solo.give({ type: 'request', ticket: 1, from: addressOf('c'), message }), ...solo.run(1_000)];
+  expect(sentIn(effects).some(({ messages }) => messages.some(({ type }) => type === 'user'))).toBe(isRepeated);
+});
+
+describe('forget does not travel as a leave', () => {
   test('healthy members stay if one that was cut off has forgotten them', async () => {
     const pool = await new Pool().start('abcdt');
     const { world } = pool;
@@ -135,7 +150,7 @@ describe('forget is no leave', () => {
     const solo = new Solo().know('b', 'c');
     solo.datagram('c', accuse('dead', 'b', 10, 'c'));
     solo.give({ type: 'forget', name: 'b' });
-    expect(solo.events()).toEqual(['down b@10', 'forget b@10']);
+    expect(solo.events()).toEqual(['down b@10', 'leave b@10', 'forget b@10']);
     expect(sentIn(solo.datagram('c', alive('b')))).toEqual([]);
     expect(sentIn(solo.datagram('b', alive('b')))).toMatchObject([{ messages: [{ type: 'dead', from: 'a' }] }]);
   });

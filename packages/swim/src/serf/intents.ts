@@ -53,6 +53,16 @@ export function sendPruneIntent(swim: SwimState, name: string): void {
   if (takeLeave(swim, message)) broadcastIntent(swim, encodeSerf(message), name, true);
 }
 
+/**
+ * A peer lists this member as down. If it is forgotten here, the peer has missed that, and a member of 0.6.0 cannot learn
+ * it from a list. Not with Serf agents: they would also remove a member that has just returned.
+ */
+export function repeatPrune(swim: SwimState, { name, incarnation }: NodeState): void {
+  const member = swim.list.get(name);
+  if (member?.incarnation !== incarnation || swim.list.hasSerfAgents) return;
+  if (member.isForcedOut && !isListed(swim, member)) sendPruneIntent(swim, name);
+}
+
 export function receiveIntent(swim: SwimState, message: Leave | Join, body: Uint8Array): void {
   const news = message.type === 'leave' ? takeLeave(swim, message) : takeJoin(swim, message);
   if (!news) return;
