@@ -117,7 +117,6 @@ class Storm implements Chaos {
   readonly #before: Readonly<Record<TraceKind, number>>;
   readonly #endsAt: Millis;
   readonly #network: Network | undefined;
-  readonly #settingsBefore: LinkSettings | undefined;
   #isOver = false;
   #isCalm = false;
   #slowCount = 0;
@@ -130,7 +129,7 @@ class Storm implements Chaos {
     this.#endsAt = world.now + (options.durationMs ?? Infinity);
     this.plan = drawPlan(this.#random.fork('plan'), options);
     this.#network = networkOf(world.network);
-    this.#settingsBefore = this.#network?.links.common;
+    if (this.#network?.stormCount === 0) this.#network.settingsBeforeStorms = this.#network.links.common;
     if (this.#network !== undefined) this.#network.stormCount++;
     world.onCalm(() => {
       this.#isCalm = true;
@@ -146,8 +145,9 @@ class Storm implements Chaos {
     this.#isOver = true;
     if (this.#network === undefined) return;
     this.#network.stormCount--;
+    const before = this.#network.settingsBeforeStorms;
     const changed = linkKinds.filter((kind) => kind in this.plan);
-    this.#network.links.set(Object.fromEntries(changed.map((kind) => [kind, this.#settingsBefore?.[kind]])));
+    this.#network.links.set(Object.fromEntries(changed.map((kind) => [kind, before?.[kind]])));
   }
 
   report(): ReturnType<Chaos['report']> {

@@ -1,6 +1,6 @@
 import { chance, below, type Disk, type Random, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
-import { warnOfUnknown } from './checks.ts';
+import { warnOfUnknown } from './warnings.ts';
 import { drawDelay, type Delay } from './random.ts';
 import type { Engine } from './engine.ts';
 import { diskError } from './errors.ts';

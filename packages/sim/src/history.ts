@@ -1,5 +1,5 @@
 import { defined, type Millis } from '@grp/core';
-import { warnOfNothingChecked, warnOfUnknown } from './checks.ts';
+import { warnOfNothingChecked, warnOfUnknown } from './warnings.ts';
 
 /** Something that should never have happened. */
 export interface Violation {

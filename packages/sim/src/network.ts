@@ -8,7 +8,7 @@ import {
   type Millis,
   type Transport,
 } from '@grp/core';
-import { warnOfUnknown } from './checks.ts';
+import { warnOfUnknown } from './warnings.ts';
 import { drawDelay } from './random.ts';
 import type { Engine, Task } from './engine.ts';
 import { Links, type LinkSettings, type Pair } from './links.ts';
@@ -119,6 +119,8 @@ export class Network {
   readonly links: Links;
   /** While a storm runs, streams split and join writes. */
   stormCount = 0;
+  /** The common settings before the first of the running storms. */
+  settingsBeforeStorms: LinkSettings | undefined;
   readonly #byIp = new Map<string, NetworkHost>();
   readonly #byAddress = new Map<string, Endpoint>();
   readonly #random;

@@ -1,5 +1,5 @@
 import { checkOptions, checkValue, is, required, type OptionChecks } from '@grp/core/edge';
-import { warnOfNothingChecked } from './checks.ts';
+import { warnOfNothingChecked } from './warnings.ts';
 import type { Violation } from './history.ts';
 import { simError } from './errors.ts';
 

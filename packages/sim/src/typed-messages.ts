@@ -1,5 +1,5 @@
 import type { Address, Cancel, Transport } from '@grp/core';
-import { warnOfUnknown } from './checks.ts';
+import { warnOfUnknown } from './warnings.ts';
 
 /** Sends objects instead of bytes, by reference. An object must not be changed after it was sent. */
 export interface TypedTransport<Message> {

@@ -1,6 +1,7 @@
 import { chance, type Address, type LogFields, type Millis, type Random } from '@grp/core';
 import { callNow, checkOptions, checkValue, is, type OptionChecks } from '@grp/core/edge';
-import { diskChecks, linkChecks, streamChecks, timeCheck, warnOfNothingChecked } from './checks.ts';
+import { diskChecks, linkChecks, streamChecks, timeCheck } from './checks.ts';
+import { warnOfNothingChecked } from './warnings.ts';
 import { defaultDiskSettings, SimDisk, type DiskControl, type DiskSettings } from './disk.ts';
 import { Engine } from './engine.ts';
 import { simError } from './errors.ts';

@@ -90,6 +90,15 @@ describe('a stopped storm', () => {
     world.runFor(1);
     expect(world.node('a').heard).toHaveLength(20 + 2 * 4 * 20);
   });
+
+  test('does not bring back the loss of another one', () => {
+    const world = createWorld<Talker>({ seed: 1, nodes, start: talker([]) });
+    const storms = [1, 2].map(() => chaos(world, { swarm: false, kinds: ['loss'] }));
+    for (const one of storms) one.stop();
+    for (let count = 0; count < 1_000; count++) world.node('b').send(addressOf(1));
+    world.runFor(100);
+    expect(world.counts()['drop.loss']).toBe(0);
+  });
 });
 
 describe('streams', () => {

@@ -374,6 +374,19 @@ test('a group without a member after the faults is not live', () => {
   );
 });
 
+test('a test may close all members at the instant of calm, but not before it', () => {
+  const closes = all.map((node) => end('crash', node));
+  const violationCounts = [
+    [calm, ...closes],
+    [...closes, calm],
+  ].map((ending) => {
+    const history = new History<GroupEvent>({ checkers: groupCheckers() });
+    for (const event of [...opening, ...ending]) history.record({ ...event, at: 0 });
+    return history.finish().length;
+  });
+  expect(violationCounts).toEqual([0, 1]);
+});
+
 describe('an excluded member', () => {
   const excluded = [...opening, install('n1', 2, 'n1', 'n2'), install('n2', 2, 'n1', 'n2'), end('exclude', 'n3')];
 

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
+import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 
 /** The length of a queue. */

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
+import { warnOfChoice, warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 import {
   confirmed,
@@ -551,6 +551,8 @@ interface Progress {
   installedAt: Millis;
   /** The number of the event with its first view or its state. */
   since: number;
+  /** By the order of events, because a test may close its members at the instant of `calm`. */
+  hasEndedBeforeCalm: boolean;
   readonly delivered: Set<string>;
   readonly sent: { readonly message: string; readonly order: number; readonly at: Millis }[];
 }
@@ -565,6 +567,7 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
   const participants = new Participants<Progress>(() => ({
     installedAt: 0,
     since: Infinity,
+    hasEndedBeforeCalm: false,
     delivered: new Set(),
     sent: [],
   }));
@@ -606,8 +609,10 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
   return findings.checker(
     (event) => {
       order++;
-      if (event.type === 'calm') calmAt = event.at;
-      else {
+      if (event.type === 'calm') {
+        calmAt = event.at;
+        for (const { own, end } of participants.all) own.hasEndedBeforeCalm = end !== undefined;
+      } else {
         const { own } = participants.of(event.node);
         if (event.type === 'send') own.sent.push({ message: event.message, order, at: event.at });
         else if (event.type === 'deliver') own.delivered.add(event.message);
@@ -639,7 +644,7 @@ function checkEndedGroup(
 ): void {
   const members = participants.all.filter(({ view }) => view !== undefined);
   const leavers = members.filter(({ end }) => end === 'leave');
-  const hasSurvived = members.some(({ endedAt }) => endedAt > calm);
+  const hasSurvived = members.some(({ own }) => !own.hasEndedBeforeCalm);
   const hasEndedInOrder = leavers.some(({ view }) => view?.id === participants.latest);
   if (!hasSurvived && !hasEndedInOrder) findings.add('The group has no member after the faults.');
   else if (!leavers.some(({ endedAt }) => endedAt >= calm + withinMs))

@@ -1,6 +1,6 @@
 import type { Millis } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import { warnOfNothingChecked, warnOfUnknown } from '../checks.ts';
+import { warnOfNothingChecked, warnOfUnknown } from '../warnings.ts';
 import type { Violation, Operation } from '../history.ts';
 
 /** The correct responses of one object to a sequence of operations. */

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { warnOfUnknown } from '../checks.ts';
+import { warnOfUnknown } from '../warnings.ts';
 import { Findings, type Checker } from '../history.ts';
 
 /** All faults have ended. */
