@@ -105,7 +105,7 @@ function anyStep(random: Random): readonly [string, Line] {
   const any = <Item>(...items: Item[]): Item => pick(random, items) as Item;
   const text = (lengthMax: number): string => any('a', '\ud800', '日'.repeat(lengthMax));
   const [group, nick] = [any(...groups), any(...nicks, longestPattern)];
-  const join = { do: 'join', group, create: true, key: 'a', access: 'open', order: any('fifo', 'total') };
+  const join = { do: 'join', group, create: true, key: 'a', access: 'open', ...any({}, {}, { order: 'total' }) };
   const patterns = any(
     [],
     [nick],
@@ -125,7 +125,8 @@ function anyStep(random: Random): readonly [string, Line] {
     { do: any('invite', 'uninvite'), group, nick },
     { do: any('members', 'policy', 'groups'), group },
   );
-  return [any(...nicks), command];
+  const sender = any(...nicks);
+  return [command === join ? sender : any('ann', sender), command]; // ann is the first owner
 }
 
 test('a tracker that is restored from its journal gives the same responses and writes the same records', () => {
@@ -134,7 +135,8 @@ test('a tracker that is restored from its journal gives the same responses and w
     const random = seededRandom(`restored ${seed}`);
     const original = new Replica();
     const welcomes = nicks.map((nick) => original.connect(nick));
-    for (let count = 0; count < 80; count++) {
+    for (const group of groups) for (const nick of nicks) original.ask(nick, { do: 'join', group, create: true });
+    for (let count = 0; count < 60; count++) {
       const [nick, command] = anyStep(random);
       if (original.ask(nick, command)['error'] === undefined) accepted.add(command['do']);
     }
