@@ -64,7 +64,8 @@ import {
   type TrackerEvent,
   type TrackerSession,
 } from './groups.ts';
-import { ClientMachine, type ClientEffect, type ClientInput, type TrackerClientOptions } from './machine.ts';
+import { ClientMachine, type ClientInput, type TrackerClientOptions } from './machine.ts';
+import type { ClientEffect } from './requests.ts';
 import { shownGroup, shownView } from './shown.ts';
 
 /** Most bytes of one `relay`: they must fit into a line as base64. */

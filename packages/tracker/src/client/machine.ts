@@ -50,6 +50,8 @@ import {
   respond,
   writeWaiting,
   type PendingRequest,
+  type ClientEffect,
+  type RequestState,
 } from './requests.ts';
 
 /** An input of the client's machine. */
@@ -63,14 +65,6 @@ export type ClientInput =
   | { readonly type: 'adopt'; readonly succession: Succession }
   /** The client stops. The caller gets a response when the tracker knows. */
   | { readonly type: 'bye'; readonly caller: Caller; readonly reason: string };
-
-/** An effect of the client's machine. The host performs effects in order. */
-export type ClientEffect =
-  | { readonly type: 'dial'; readonly connection: number }
-  | { readonly type: 'write'; readonly line: string }
-  | { readonly type: 'hang-up' }
-  | { readonly type: 'answer'; readonly caller: Caller; readonly answer: Body | GrpError }
-  | { readonly type: 'event'; readonly event: groups.TrackerEvent };
 
 /** The options of a client. */
 export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
@@ -126,13 +120,8 @@ export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   now: Millis = 0;
   /** The effects of this step, in order. */
   effects: ClientEffect[] = [];
-  /** A number is the id of a request. */
-  readonly deadlines = new Deadlines<'dial' | 'beat' | 'greet' | 'repeat' | number>();
-  /**
-   * `greeting` and `registering`: the client waits for the greeting, and for the response to hello or resume. `waiting`: it
-   * connects again later.
-   */
-  link: 'idle' | 'greeting' | 'registering' | 'ready' | 'waiting' | 'stopped' = 'idle';
+  readonly deadlines: RequestState['deadlines'] = new Deadlines();
+  link: RequestState['link'] = 'idle';
   /** The number of the last connection. */
   connection = 0;
   /** Attempts to connect since the last session. */

@@ -1,13 +1,39 @@
-import type { GrpError, Millis } from '@grp/core';
+import type { Deadlines, GrpError, Millis } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
+import type { TrackerClientConfig } from '../config.ts';
 import { trackerError } from '../errors.ts';
 import { foldName } from '../names.ts';
 import type { Body, Caller } from '../ports.ts';
 import { lineBytesMax, protocolVersion, type Command } from '../wire/messages.ts';
-import { joinedGroup } from './groups.ts';
-import type { ClientMachine } from './machine.ts';
+import { joinedGroup, type ClientGroups, type TrackerEvent } from './groups.ts';
 
 // The requests of a client: when they are sent, repeated and given up.
+
+/** An effect of the client's machine. The host performs effects in order. */
+export type ClientEffect =
+  | { readonly type: 'dial'; readonly connection: number }
+  | { readonly type: 'write'; readonly line: string }
+  | { readonly type: 'hang-up' }
+  | { readonly type: 'answer'; readonly caller: Caller; readonly answer: Body | GrpError }
+  | { readonly type: 'event'; readonly event: TrackerEvent };
+
+/** The part of the client's state that its requests need. */
+export interface RequestState {
+  readonly options: { readonly tracker: string };
+  readonly config: TrackerClientConfig;
+  readonly now: Millis;
+  readonly effects: ClientEffect[];
+  /** A number is the id of a request. */
+  readonly deadlines: Deadlines<'dial' | 'beat' | 'greet' | 'repeat' | number>;
+  /**
+   * `greeting` and `registering`: the client waits for the greeting, and for the response to hello or resume. `waiting`: it
+   * connects again later.
+   */
+  readonly link: 'idle' | 'greeting' | 'registering' | 'ready' | 'waiting' | 'stopped';
+  readonly groups: ClientGroups;
+  readonly requests: Map<number, PendingRequest>;
+  lastId: number;
+}
 
 /** A request that waits for its response. */
 export interface PendingRequest {
@@ -27,7 +53,7 @@ export interface PendingRequest {
   wasSent: boolean;
 }
 
-export function respond({ effects }: ClientMachine, caller: Caller | undefined, given: Body | GrpError): void {
+export function respond({ effects }: RequestState, caller: Caller | undefined, given: Body | GrpError): void {
   if (caller !== undefined) effects.push({ type: 'answer', caller, answer: given });
 }
 
@@ -36,14 +62,14 @@ function isRegistration(command: Command): boolean {
 }
 
 /** Sends a command, or keeps it until there is a session. @param timeoutMs undefined: the caller has its own timeout */
-export function request(state: ClientMachine, command: Command, caller?: Caller, timeoutMs?: Millis): void {
+export function request(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration(command))
     return respond(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
   enqueue(state, command, caller, timeoutMs);
 }
 
 /** Like `request`, but beyond `requestsMax`. For commands of which there is at most one for each joined group. */
-export function enqueue(state: ClientMachine, command: Command, caller?: Caller, timeoutMs?: Millis): void {
+export function enqueue(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   const id = ++state.lastId;
   const line = lineOf(id, command);
   if (utf8(line).length > lineBytesMax)
@@ -58,19 +84,19 @@ function lineOf(id: number, command: Command): string {
   return JSON.stringify({ v: protocolVersion, id, ...command });
 }
 
-function add({ requests, deadlines }: ClientMachine, pending: PendingRequest): void {
+function add({ requests, deadlines }: RequestState, pending: PendingRequest): void {
   requests.set(pending.id, pending);
   if (pending.timeoutMs !== undefined) deadlines.set(pending.id, pending.createdAt + pending.timeoutMs);
 }
 
 /** Sends a request for which no caller waits. Without a session, it is dropped. */
-export function ask(state: ClientMachine, command: Command): void {
+export function ask(state: RequestState, command: Command): void {
   if (state.link === 'ready') request(state, command, undefined, state.config.requestTimeoutMs);
 }
 
 /** The client is out of the group regardless of the response. */
 export function leave(
-  state: ClientMachine,
+  state: RequestState,
   command: Extract<Command, { do: 'leave' }>,
   caller: Caller,
   timeoutMs: Millis,
@@ -93,7 +119,7 @@ function haveSameGroup(one: Command, other: Command): boolean {
  * No command for a group overtakes a `join` or `leave` of it. A join also waits for the response to a leave: if that is
  * refused and repeated, it would undo the join.
  */
-function mustWait({ requests }: ClientMachine, { command, firstId }: PendingRequest): boolean {
+function mustWait({ requests }: RequestState, { command, firstId }: PendingRequest): boolean {
   for (const earlier of requests.values()) {
     const name = earlier.command.do;
     if (name !== 'join' && name !== 'leave') continue;
@@ -105,7 +131,7 @@ function mustWait({ requests }: ClientMachine, { command, firstId }: PendingRequ
 }
 
 /** Sends the requests whose turn has come. */
-export function writeWaiting(state: ClientMachine): void {
+export function writeWaiting(state: RequestState): void {
   if (state.link !== 'ready') return;
   let nextAt = Infinity;
   for (const pending of state.requests.values()) {
@@ -116,7 +142,7 @@ export function writeWaiting(state: ClientMachine): void {
   if (nextAt < Infinity) state.deadlines.set('repeat', nextAt);
 }
 
-function write(state: ClientMachine, pending: PendingRequest): void {
+function write(state: RequestState, pending: PendingRequest): void {
   pending.isSent = pending.wasSent = true;
   state.effects.push({ type: 'write', line: pending.line });
 }
@@ -127,7 +153,7 @@ export function isPassing({ code }: GrpError): boolean {
 }
 
 /** Whether client and tracker would disagree permanently without this request. Callers can repeat the others. */
-function isOwed({ groups }: ClientMachine, { command, caller }: PendingRequest): boolean {
+function isOwed({ groups }: RequestState, { command, caller }: PendingRequest): boolean {
   if (command.do === 'leave') return true;
   if (caller !== undefined) return false;
   if (command.do === 'join' || command.do === 'view') return joinedGroup(groups, command.group) !== undefined;
@@ -135,7 +161,7 @@ function isOwed({ groups }: ClientMachine, { command, caller }: PendingRequest):
 }
 
 /** Repeats a refused request, with a new id, because the tracker remembers its response. False: it is not repeated. */
-export function repeatLater(state: ClientMachine, pending: PendingRequest, { context }: GrpError): boolean {
+export function repeatLater(state: RequestState, pending: PendingRequest, { context }: GrpError): boolean {
   if (!isOwed(state, pending)) return false;
   const { backoffMinMs, backoffMaxMs } = state.config;
   const waitMs = Math.max(backoffMinMs, Number(context['retryAfterMs'] ?? backoffMaxMs));
@@ -144,19 +170,19 @@ export function repeatLater(state: ClientMachine, pending: PendingRequest, { con
   return true;
 }
 
-export function remove(state: ClientMachine, pending: PendingRequest): PendingRequest {
+export function remove(state: RequestState, pending: PendingRequest): PendingRequest {
   state.requests.delete(pending.id);
   state.deadlines.delete(pending.id);
   return pending;
 }
 
-export function lose(state: ClientMachine, pending: PendingRequest): void {
+export function lose(state: RequestState, pending: PendingRequest): void {
   const { command, caller } = remove(state, pending);
   // After `bye`, the client has left in any case.
   respond(state, caller, command.do === 'bye' ? {} : trackerError('TRACKER_LOST', { address: state.options.tracker }));
 }
 
-export function expire(state: ClientMachine, id: number): void {
+export function expire(state: RequestState, id: number): void {
   const pending = state.requests.get(id);
   if (pending === undefined) return;
   const { command, caller, timeoutMs = 0 } = pending;
@@ -166,7 +192,7 @@ export function expire(state: ClientMachine, id: number): void {
 }
 
 /** A pending request of this kind for this group. */
-export function find<Name extends 'join' | 'leave'>({ requests }: ClientMachine, name: Name, group: string) {
+export function find<Name extends 'join' | 'leave'>({ requests }: RequestState, name: Name, group: string) {
   const folded = foldName(group);
   for (const { command } of requests.values())
     if (command.do === name && 'group' in command && foldName(command.group) === folded)
@@ -175,7 +201,7 @@ export function find<Name extends 'join' | 'leave'>({ requests }: ClientMachine,
 }
 
 /** The caller no longer waits, but the tracker must still learn that this client has left. Others would wait for it. */
-export function abandon(state: ClientMachine, pending: PendingRequest): void {
+export function abandon(state: RequestState, pending: PendingRequest): void {
   if (pending.command.do !== 'leave') return onGivenUp(state, remove(state, pending));
   state.deadlines.delete(pending.id);
   pending.caller = pending.timeoutMs = undefined;
@@ -183,7 +209,7 @@ export function abandon(state: ClientMachine, pending: PendingRequest): void {
 }
 
 /** If the join succeeds nevertheless, `isWanted` leaves the group again. */
-export function onGivenUp(state: ClientMachine, { command }: PendingRequest): void {
+export function onGivenUp(state: RequestState, { command }: PendingRequest): void {
   if (command.do !== 'join' || find(state, 'join', command.group) !== undefined) return;
   const folded = foldName(command.group);
   if (state.groups.get(folded)?.isJoined === false) state.groups.delete(folded);
