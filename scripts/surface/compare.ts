@@ -44,15 +44,7 @@ export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly str
   // A listener for one name gets `Events[Name]`, and never the value of a new event.
   const [oldTable, table] = [tableOf(old), tableOf(now)];
   if (place.flow === 'out' && oldTable !== undefined && table !== undefined) return breaksOf(oldTable, table, place);
-  if (isGeneric(old) || isGeneric(now)) {
-    if (place.flow === 'out' && !isGeneric(now)) return changed(old, now, place);
-    // A program that knows no type parameter gets its default.
-    const usual = isGeneric(old) ? undefined : now.getDefault();
-    if (usual !== undefined) return breaksOf(old, usual, place);
-    const boundOf = (type: ts.Type): ts.Type =>
-      isGeneric(type) ? (checker.getBaseConstraintOfType(type) ?? checker.getUnknownType()) : type;
-    return breaksOf(boundOf(old), boundOf(now), place);
-  }
+  if (isGeneric(old) || isGeneric(now)) return genericBreaks(old, now, place);
   if (isObject(old) && isObject(now)) return remembered(old, now, place);
 
   // Each side declares its own brands and unique symbols.
@@ -60,6 +52,17 @@ export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly str
     return breaksOf(old.types[0] as ts.Type, now.types[0] as ts.Type, place);
   if (old.flags & now.flags & TypeFlags.UniqueESSymbol) return [];
   return checker.isTypeAssignableTo(given, taken) ? [] : changed(old, now, place);
+}
+
+function genericBreaks(old: ts.Type, now: ts.Type, place: Place): readonly string[] {
+  const { checker } = place.comparison;
+  if (place.flow === 'out' && !isGeneric(now)) return changed(old, now, place);
+  // A program that knows no type parameter gets its default.
+  const usual = isGeneric(old) ? undefined : now.getDefault();
+  if (usual !== undefined) return breaksOf(old, usual, place);
+  const boundOf = (type: ts.Type): ts.Type =>
+    isGeneric(type) ? (checker.getBaseConstraintOfType(type) ?? checker.getUnknownType()) : type;
+  return breaksOf(boundOf(old), boundOf(now), place);
 }
 
 function changed(old: ts.Type, now: ts.Type, { name, comparison: { checker } }: Place): readonly string[] {

@@ -16,9 +16,7 @@ export default class ClosingLine implements Reporter {
     for (const module of modules) {
       const file = module.relativeModuleId;
       const failedBefore = failed.length;
-      if (module.errors().length > 0) failed.push(entry(file, module.errors()));
-      for (const suite of module.children.allSuites())
-        if (suite.errors().length > 0) failed.push(entry(`${file} > ${suite.fullName}`, suite.errors()));
+      failed.push(...errorsOutsideTests(module));
       for (const test of module.children.allTests()) {
         const { state, errors: why } = test.result();
         const name = `${file} > ${test.fullName}`;
@@ -44,6 +42,14 @@ export default class ClosingLine implements Reporter {
     const skipped = count.skipped > 0 ? `, ${count.skipped} skipped` : '';
     process.stdout.write(`\n${count.passed} passed, ${failed.length} failed${skipped}\n`);
   }
+}
+
+function errorsOutsideTests(module: TestModule): readonly string[] {
+  const file = module.relativeModuleId;
+  const found = module.errors().length > 0 ? [entry(file, module.errors())] : [];
+  for (const suite of module.children.allSuites())
+    if (suite.errors().length > 0) found.push(entry(`${file} > ${suite.fullName}`, suite.errors()));
+  return found;
 }
 
 function entry(name: string, errors: readonly { readonly message: string }[] = []): string {

@@ -285,12 +285,11 @@ interface PlacedPoint {
 /** The middle of words about the place `x`, so that those of the first moments do not begin outside the diagram. */
 const middleOf = (x: number, width: number): number => (x < 0 ? x : Math.max(x, width / 2));
 
-function pointMark(
+function pointShape(
   context: CanvasRenderingContext2D,
-  { colourOf, view }: Scene,
-  { point, x, y, taken, isSparse }: PlacedPoint,
+  colourOf: Scene['colourOf'],
+  { point: { kind, colour }, x, y }: Pick<PlacedPoint, 'point' | 'x' | 'y'>,
 ): void {
-  const { kind, label, colour } = point;
   context.lineWidth = 1.6;
   if (kind === 'deliver' || kind === 'state') {
     context.fillStyle = colour ?? colourOf('--blue');
@@ -321,6 +320,15 @@ function pointMark(
     context.lineTo(x - 6, y);
     context.fill();
   }
+}
+
+function pointMark(
+  context: CanvasRenderingContext2D,
+  { colourOf, view }: Scene,
+  { point, x, y, taken, isSparse }: PlacedPoint,
+): void {
+  const { kind, label } = point;
+  pointShape(context, colourOf, { point, x, y });
   if (isSparse && kind !== 'receive') taken.push({ left: x - 6, top: y - 6, width: 12, height: 12 });
   if (
     (view.pxPerMs < 1.1 && !isSparse) ||
