@@ -5,6 +5,7 @@ import { causeText, freeMemory, sleep, type Clock } from '@grp/core';
 import { is } from '@grp/core/edge';
 import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
+import { WebChunks } from './web-chunks.ts';
 
 /** A frame of a source, before the blob has an id. */
 export interface SourceFrame {
@@ -99,12 +100,11 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
 function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOwner): PutSource {
   const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
   const wasRead = web !== undefined && Readable.isDisturbed(web as never);
-  const iterator = web?.values({ preventCancel: true }) ?? from[Symbol.asyncIterator]();
-  let isBegun = false;
+  const chunks = web && new WebChunks(web);
+  const iterator = chunks ?? from[Symbol.asyncIterator]();
   const pieces: AsyncIterableIterator<unknown> = {
     [Symbol.asyncIterator]: () => pieces,
     async next() {
-      isBegun = true;
       const next = await iterator.next();
       // Copied here, because the stream below reads ahead.
       const { value } = next as { readonly value: unknown };
@@ -115,7 +115,7 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
   const stream = Readable.from(pieces, { highWaterMark: 1 });
   const onLeft = (): void => {
     // Other iterables begin again for each reader.
-    if (web === undefined ? (iterator as object) === from : isBegun) begun.add(from);
+    if (chunks?.hasTaken ?? (iterator as object) === from) begun.add(from);
     stream.destroy();
   };
   return streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
@@ -178,7 +178,7 @@ interface ChunkOwner {
 interface StreamOptions extends ChunkOwner {
   /** Somebody has read from the web stream before. If nothing is left, this was not an empty file. */
   readonly wasRead: boolean;
-  /** A generator takes hold of its own source only when it is asked for a chunk. A web stream loses nothing while it waits. */
+  /** A generator takes hold of its own source only when it is asked for a chunk. */
   readonly readsEarly: boolean;
   /** Called if the put no longer reads the stream, although it has not ended. */
   readonly onLeft: (readBytes: number) => void;
