@@ -127,15 +127,21 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
   const isOlderOut = older.level < Math.min(2, newer.level);
   // From 0.4.0 on, a group begins at a level that has these features, so they need no rise.
   const beginsAtLevelOne = older.level < 6;
+  const needsPlaintext = values.key && older.name === 'ea23c49';
   try {
-    for (const name of nodes) cluster.launch(name, older);
-    for (const name of nodes) await cluster.ready(name);
+    await cluster.startAll(older);
     await data.begin();
     await step('began with the older release');
 
     await cluster.roll(['a', 'b'], newer);
     await step('up: two of three nodes', ['c', 'a', 'b']);
-    if (newer.name === 'today' && isOlderOut) await data.expectRefusal(/has an older release/);
+    if (needsPlaintext) {
+      await cluster.roll(['a', 'b'], newer);
+      await step('up: the unencrypted phase has survived a restart', ['c', 'a', 'b']);
+    }
+    // The question for its level is always encrypted, so the first release cannot even receive it.
+    const refusal = needsPlaintext ? /c does not respond: start it with this release/ : /has an older release/;
+    if (newer.name === 'today' && isOlderOut) await data.expectRefusal(refusal);
     await cluster.stop('c');
     if (newer.name === 'today' && beginsAtLevelOne)
       await data.expectRefusal(/c does not respond.*grp raft remove c --group/);
@@ -145,9 +151,13 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     await cluster.roll(['c'], newer);
     await step('up: all nodes');
 
-    await cluster.roll(nodes, older);
+    // A running server never accepts plaintext from one that has proved the key, so all go back at once.
+    if (needsPlaintext) await cluster.startAll(older);
+    else await cluster.roll(nodes, older);
     await step('down: all nodes, before a new feature was used');
+    cluster.acceptsPlaintext = needsPlaintext;
     await cluster.roll(nodes, newer);
+    cluster.acceptsPlaintext = false;
 
     if (newer.level >= 2) await data.useFeatures();
     // Directories that only the last release before 0.1.0 has written do not keep an older release out.

@@ -1,12 +1,12 @@
 // Three real nodes, each of which can run another release.
 import assert from 'node:assert/strict';
-import { spawn, type ChildProcess } from 'node:child_process';
+import type { ChildProcess } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { once } from 'node:events';
-import { closeSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
+import { mkdtempSync, readFileSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { parseArgs } from 'node:util';
+import { nodeStart, startProcess, stopProcess } from '@grp/testkit/soak-processes';
 import { eventually } from '@grp/testkit/until';
 import type { Release } from './releases.ts';
 
@@ -55,6 +55,8 @@ export class Cluster {
   readonly #founding: readonly string[] = ['--expect', '3'];
 
   readonly #roles: string;
+  /** Nodes that start from now on accept the first release, which cannot encrypt Raft. */
+  acceptsPlaintext = false;
 
   constructor(roles: string, needsFile = false) {
     this.#roles = roles;
@@ -66,26 +68,19 @@ export class Cluster {
     this.#founding = ['--cluster-config', file];
   }
 
-  launch(name: Name, { command: [program, ...first], level }: Release): ChildProcess {
-    const seeds = nodes.map((one) => addressOf(one, 'base')).join(',');
-    const place = ['--name', name, '--bind', addressOf(name, 'base'), '--data-dir', join(this.folder, name)];
-    const s3 = level >= 2 ? ['--s3', addressOf(name, 's3')] : [];
-    const args = [
-      ...first,
-      'node',
-      'start',
-      '--role',
-      this.#roles,
-      '--join',
-      seeds,
-      ...place,
-      ...this.#founding,
-      ...s3,
-      ...(values.key ? ['--key-file', join(this.folder, 'key')] : []),
-    ];
-    const log = openSync(join(this.folder, `${name}.log`), 'a');
-    const child = spawn(program, args, { cwd: this.folder, stdio: ['ignore', log, log] });
-    closeSync(log);
+  launch(name: Name, { name: release, command, level }: Release): ChildProcess {
+    const args = nodeStart({
+      role: this.#roles,
+      join: nodes.map((one) => addressOf(one, 'base')).join(','),
+      name,
+      bind: addressOf(name, 'base'),
+      'data-dir': join(this.folder, name),
+      s3: level >= 2 ? addressOf(name, 's3') : undefined,
+      'key-file': values.key ? join(this.folder, 'key') : undefined,
+      'raft-plaintext': this.acceptsPlaintext && release !== 'ea23c49' ? 'accept' : undefined,
+    });
+    const log = join(this.folder, `${name}.log`);
+    const child = startProcess([...command, ...args, ...this.#founding], { log, cwd: this.folder });
     this.#children.set(name, child);
     this.#levels.set(name, level);
     return child;
@@ -99,10 +94,14 @@ export class Cluster {
   }
 
   async stop(name: Name, signal: NodeJS.Signals = 'SIGTERM'): Promise<void> {
-    const child = this.#children.get(name);
-    if (child === undefined || child.exitCode !== null || child.signalCode !== null) return;
-    child.kill(signal);
-    await once(child, 'exit');
+    await stopProcess(this.#children.get(name), signal);
+  }
+
+  /** Stops the nodes that run, and then starts all with a release. */
+  async startAll(release: Release): Promise<void> {
+    for (const name of nodes) await this.stop(name);
+    for (const name of nodes) this.launch(name, release);
+    for (const name of nodes) await this.ready(name);
   }
 
   /** Starts these nodes again with a release, one after the other. */
