@@ -45,6 +45,8 @@ const overtakingMs = 100;
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
+  /** The requests of that connection can wait behind those of this one, because both use the same line. */
+  sibling: Connection | undefined;
   readonly #heard = new PendingMap<number, { readonly heard: Heard; readonly begunAt: Millis }>();
   readonly #clock: Clock;
   #respondedAt: Millis = -Infinity;
@@ -127,7 +129,8 @@ export class Connection {
 
   /** The oldest request comes last: the failover keeps only the last reports, and that one counts for all later requests. */
   #notify(begunFrom: Millis): void {
-    const waiting = this.#heard.values().filter(({ begunAt }) => begunAt >= begunFrom);
+    const others = this.sibling === undefined ? [] : this.sibling.#heard.values();
+    const waiting = [...this.#heard.values(), ...others].filter(({ begunAt }) => begunAt >= begunFrom);
     for (const { heard } of waiting.toSorted((a, b) => b.begunAt - a.begunAt)) heard.onProgress?.();
   }
 
@@ -231,6 +234,8 @@ export class Peer {
   #forMeta(): Connection {
     if (this.patienceMs === 0) return this.shared();
     this.#beside = this.#usable(this.#beside);
+    this.#beside.sibling = this.#shared;
+    if (this.#shared !== undefined) this.#shared.sibling = this.#beside;
     return this.#beside;
   }
 
