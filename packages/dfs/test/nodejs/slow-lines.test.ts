@@ -141,6 +141,24 @@ test('a get returns to the slow server if the other one is frozen', () =>
     expect(clock.now() - began).toBeLessThan(11_000);
   }));
 
+test.each([
+  { bytes: 2_000_000, bandwidth: megabit },
+  { bytes: 4_000_000, bandwidth: 30 * megabit },
+  { bytes: 7_000_000, bandwidth: 10 * megabit },
+])('a slow get of $bytes bytes keeps its version if the file is erased before the get moves', ({ bytes, bandwidth }) =>
+  onLine(async ({ client, open, clock, world, readable }) => {
+    const content = randomBytes(bytes);
+    const [near = ''] = (await client.put('a', content)).replicas;
+    const { blob = '' } = (await client.stat('a')).manifest;
+    world.network.set({ bandwidth }, { from: near, to: 'client' });
+    const erase = sleep(clock, 200).then(() => client.remove('a', { erase: 0 }));
+    expect(content.equals(await open({ near }).read('a'))).toBe(true);
+    await erase;
+    await sleep(clock, 10_000);
+    expect(await readable([blob])).toBe(0);
+  }),
+);
+
 // `npm run soak -- seeds dfs-slow` runs many seeds. With 11, the leader's incoming line is full of replicas.
 test.each([3, 5, 11])('puts and gets at a steady rate pass one slow server (seed %i)', async (seed) => {
   expect((await slowServerRun(seed)).violations).toEqual([]);

@@ -157,10 +157,23 @@ export class GetRun {
    * does not need that, because a server sends a window without waiting for the consumer.
    */
   #keepLong(length: number): void {
-    const found = this.#lookedUp;
-    if (found === undefined || this.#options.get.kept !== undefined || length <= this.#context.transfer.windowBytes)
-      return;
     this.#over?.abort();
+    this.#over = undefined;
+    if (this.#options.get.kept === undefined && length > this.#context.transfer.windowBytes) this.#keep();
+  }
+
+  /**
+   * A slow get may move to another server, and then loses the rest of its window. So it needs the same, unless it has
+   * only one frame: before that has arrived, it can still take a newer version.
+   */
+  #keepSlow(): void {
+    const { offset = 0, length = 0 } = this.#found ?? {};
+    if (this.#over === undefined && (offset % frameBytes) + length > frameBytes) this.#keep();
+  }
+
+  #keep(): void {
+    const found = this.#lookedUp;
+    if (found === undefined) return;
     this.#over = new AbortController();
     void keepBlobs(this.#context, [found], this.#over.signal);
   }
@@ -206,7 +219,10 @@ export class GetRun {
       },
       memoryOf: (bytes) => (this.#read?.number === number ? this.#allocate(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),
-      onProgress: () => this.#advanced(number),
+      onProgress: () => {
+        this.#keepSlow();
+        this.#advanced(number);
+      },
       onEnd: () => {},
       onFailed: (_problem, { isDamaged, error }) => {
         if (error?.kind !== 'not-found') onFailed(from.id);
