@@ -187,6 +187,12 @@ describe('after versioning is suspended', () => {
     expect(await history(name)).toBe('bcdefg1234567');
   });
 
+  test('puts with the highest keep erase nothing', async () => {
+    const { name, put } = await suspended();
+    await put('1234567', { keep: 100_000 });
+    expect(await history(name)).toBe('abcdefg1234567');
+  });
+
   test('a point that was copied from another record erases nothing, and the next suspension sets a new one', async () => {
     const { bucket, name, put } = await suspended();
     const [record] = await client.versions(bucketPrefix + bucket);
