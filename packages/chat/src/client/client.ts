@@ -2,6 +2,7 @@ import {
   callServers,
   GrpError,
   isSetback,
+  pick,
   systemClock,
   systemRandom,
   type Clock,
@@ -648,6 +649,9 @@ function sharedParts(options: ChatClientOptions) {
     close: () => ways.close(),
   };
   const directory = new Directory({ servers, channels, clock, random });
+  // Releases up to 0.6.0 know only port 443 for a host without a port, so a proxy there is asked first.
+  const bare = options.servers.filter((server) => !servers.includes(server));
+  if (bare.length > 0 && local === undefined) directory.servers.worked(`${pick(random, bare)}:443`);
   const stalls = new Stalls(clock, logger, 'chat.stalled');
   const stall = () => ({
     what: 'A request to the chat',
