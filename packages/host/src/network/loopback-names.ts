@@ -56,6 +56,17 @@ function isName(host: string | undefined): host is string {
 const hostIn = (address: string | undefined): string | undefined =>
   address === undefined ? undefined : tryParseAddress(address, defaultPort)?.host;
 
+/** The servers and seeds that are not on this host. A name that does not resolve is not one of this host. */
+async function otherHosts(
+  { join = [] }: Given,
+  cluster: readonly ClusterServer[],
+  found: (host: string) => Promise<string | undefined>,
+): Promise<readonly string[]> {
+  const hosts = [...cluster.map(({ peer }) => peer), ...join].flatMap((one) => hostIn(one) ?? []);
+  const addresses = await Promise.all(hosts.map(async (host) => (await inTime(found(host), host)) ?? host));
+  return addresses.filter((host) => !isLoopback(host));
+}
+
 /**
  * If a name of this node resolves to loopback, and other nodes are on other hosts, the node listens on all addresses and
  * tells them one that they reach.
@@ -83,11 +94,7 @@ export async function reachableAddresses(
   const [name] = looping;
   if (name === undefined) return asGiven;
 
-  const hosts = [...cluster.map(({ peer }) => peer), ...(given.join ?? [])].flatMap((one) => hostIn(one) ?? []);
-  // A name that does not resolve is not one of this host.
-  const others = (await Promise.all(hosts.map(async (host) => (await inTime(found(host), host)) ?? host))).filter(
-    (host) => !isLoopback(host),
-  );
+  const others = await otherHosts(given, cluster, found);
   const hint =
     'Say which address other hosts reach: --bind ADDRESS:PORT, or --bind 0.0.0.0:PORT --advertise ADDRESS:PORT.';
   if (others.length === 0) {

@@ -74,7 +74,10 @@ export class LeaderPort {
 
   #check(): void {
     const { group, isFailing, address, logger } = this.#parts;
-    if (!isFailing()) return void (this.#failed = undefined);
+    if (!isFailing()) {
+      this.#failed = undefined;
+      return;
+    }
     const leader = this.#followed();
     if (leader === undefined) {
       if (this.#failed !== undefined && ++this.#failed.idleChecks > idleChecksMax) this.#failed = undefined;

@@ -13,6 +13,7 @@ export const slowFiles: readonly string[] = [
   'scripts/test/state-machines.test.ts',
   'packages/{messenger,ordering}/test/endings.test.ts',
   'packages/messenger/test/slow-line.test.ts',
+  'packages/tracker/test/restored.test.ts',
   // Whole Raft groups in long stories
   'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check,slow-server}.test.ts',
   // Large content, many files, many watches, and inputs at their limits

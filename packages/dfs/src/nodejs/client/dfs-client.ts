@@ -218,28 +218,23 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     signal: Signal,
   ): Promise<PutFileResult> {
     const { clock, config, random } = this.#context;
-    const given = is.bytes.holds(from) ? (from as Uint8Array) : undefined;
-    // With `freesPieces`, the caller does not change the bytes, so only inline content is copied.
-    const isCopied = given !== undefined && given.length <= (freesPieces ? inlineBytesMax : copiedBytesMax);
-    const bytes = isCopied ? Buffer.from(given) : given;
+    const { bytes, lent, bytesHint = asked.bytesHint } = takeContent(from, freesPieces);
     const { replicas = this.#replicas, requestId = blobIdFrom(random) } = asked;
-    const bytesHint = bytes?.length ?? (from instanceof Blob ? from.size : asked.bytesHint);
     const parts = asked.parts && { ...asked.parts };
-    const isInline = bytes !== undefined && bytes.length <= inlineBytesMax && clock.now() >= this.#refusedUntil;
-    const inline = isInline ? { content: bytes, sha256: hash('sha256', bytes, 'hex') } : undefined;
-    const crcs = given === undefined || isCopied || freesPieces ? undefined : await computeCrcs(given, clock);
+    const inline = this.#inlineOf(bytes);
+    const crcs = lent && (await computeCrcs(lent, clock));
     const source = openSource(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
     const onProgress = notify && guarded(this.#report, 'onProgress', notify);
     const common = this.#common(signal);
     // After a timeout, the stream is the program's again at once.
     const release = (): void => source.stop();
     signal?.addEventListener('abort', release);
-    const view = await this.#viewFor(name, replicas, common.signal).catch((cause: unknown) => {
-      signal?.removeEventListener('abort', release);
-      release();
-      throw cause;
-    });
-    signal?.removeEventListener('abort', release);
+    const view = await this.#viewFor(name, replicas, common.signal)
+      .catch((cause: unknown) => {
+        release();
+        throw cause;
+      })
+      .finally(() => signal?.removeEventListener('abort', release));
 
     const put = {
       ...asked,
@@ -249,7 +244,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
       bytesHint,
       // A put without a view asks for its servers. A full store then refuses it early, which costs no tombstone.
-      view: !isInline && clock.now() < this.#fullUntil ? undefined : view,
+      view: inline === undefined && clock.now() < this.#fullUntil ? undefined : view,
       inline,
       config,
       random,
@@ -263,9 +258,16 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       if (cause instanceof GrpError && cause.code === 'DFS_FULL') this.#fullUntil = clock.now() + fullMs;
       throw cause;
     });
-    if (isInline && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
+    if (inline !== undefined && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
     this.#views.heard(serversChangedAt);
     return { name, ...done, replicas: holders };
+  }
+
+  /** A small file travels inside its commit, unless the leader has just refused that. */
+  #inlineOf(bytes: Uint8Array | undefined): { readonly content: Uint8Array; readonly sha256: string } | undefined {
+    if (bytes === undefined || bytes.length > inlineBytesMax) return undefined;
+    if (this.#context.clock.now() < this.#refusedUntil) return undefined;
+    return { content: bytes, sha256: hash('sha256', bytes, 'hex') };
   }
 
   /**
@@ -624,4 +626,23 @@ function fileStreamOf(run: GetRun, report: Report): FileStream {
       return found;
     },
   };
+}
+
+/** What a put knows of its content at once. Of a stream, it knows nothing. */
+interface KnownContent {
+  readonly bytes?: Uint8Array;
+  /** The same bytes, if the program can still change them. */
+  readonly lent?: Uint8Array;
+  readonly bytesHint?: number;
+}
+
+function takeContent(from: unknown, freesPieces: boolean): KnownContent {
+  if (from instanceof Blob) return { bytesHint: from.size };
+  if (!is.bytes.holds(from)) return {};
+
+  const bytes = from as Uint8Array;
+  const bytesHint = bytes.length;
+  // With `freesPieces`, the caller does not change the bytes, so only inline content is copied.
+  if (bytes.length <= (freesPieces ? inlineBytesMax : copiedBytesMax)) return { bytes: Buffer.from(bytes), bytesHint };
+  return freesPieces ? { bytes, bytesHint } : { bytes, bytesHint, lent: bytes };
 }

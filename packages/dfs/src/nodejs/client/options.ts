@@ -57,7 +57,7 @@ export interface PutFileOptions
     Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at' | 'restoredVersion'> {
   /** Replication factor (default: that of the client). */
   readonly replicas?: number | undefined;
-  /** How many versions to keep from now on, including this one. */
+  /** How many versions to keep from now on, including this one. In a bucket with versioning, only until the next write. */
   readonly keep?: number | undefined;
   /** A repeated put with the same id gives the first one's version. Each change needs its own id (default: a new one). */
   readonly requestId?: string | undefined;
