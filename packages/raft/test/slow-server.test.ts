@@ -81,7 +81,16 @@ describe('a leader whose queue keeps ageing', () => {
     expect(leaderOf(group)).toBe('a');
     await group.outcome(group.server('a').transfer('c'));
     await group.world.run(10_000);
+    await lateCount(group, 5);
     expect(leaderOf(group)).toBe('c');
+  });
+
+  test('yields again at once if it is elected during its rest', async () => {
+    const group = await afterYield();
+    await group.outcome(group.server('b').transfer('c', { isLasting: false }));
+    await lateCount(group, 8);
+    expect(await lateCount(group, 5)).toBe(0);
+    expect(group.term()).toBe(4);
   });
 
   test('stays if the others have no quorum', async () => {
@@ -145,7 +154,7 @@ describe('a leader whose writers wait for each response', () => {
     const script = new Script({ voters: names });
     script.live(500);
     for (let turn = 0; turn < 20; turn++) {
-      script.propose('c');
+      script.propose('c', 'x'.repeat(10_000));
       script.deliver(({ from }) => from !== 'c');
       script.pass(200, []);
       script.deliver(({ from }) => from === 'c');
@@ -165,6 +174,15 @@ describe('if all lines are slow', () => {
       terms.push(group.term());
     }
     expect(terms).toEqual([2, 2, 3, 3, 4]);
+  });
+
+  test('short commands cause no election while the round trip grows', async () => {
+    const group = await slowGroup();
+    for (let delay = 25; delay <= 300; delay += 25) {
+      group.world.network.set({ delay });
+      await lateCount(group, 1, 100);
+    }
+    expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 1 });
   });
 
   test('a burst of long commands causes no election', async () => {

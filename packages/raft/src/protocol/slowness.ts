@@ -21,6 +21,8 @@ const reportMs: Millis = 60_000;
 const commitMsMax: Millis = 1_000;
 /** A queue that moves faster is that of a busy group on good lines: 16 Mbit/s. */
 const slowBytesPerMs = 2_000;
+/** Fewer bytes do not explain a late round. The round trip has grown instead, which also makes an election hard. */
+const queueBytesMin = 8_192;
 
 /** A longer wait behind other entries is too long: 2 s with the preset `lan`, and 4.8 s with `wan`. */
 function queueMsMax({ config }: RaftState): Millis {
@@ -82,7 +84,7 @@ function measureQueue(state: RaftState): void {
 
   const isLate = queue.peakLagMs > queue.leastLagMs + config.quorumTimeoutMs;
   const isRefilled = now - (uncommitted.at(-1)?.at ?? -Infinity) < commitMsMax;
-  const isSlow = uncommittedBytes < slowBytesPerMs * queue.peakLagMs;
+  const isSlow = uncommittedBytes >= queueBytesMin && uncommittedBytes < slowBytesPerMs * queue.peakLagMs;
   const passedMs = now - queue.committedAt;
   addStanding(state, isLate && isRefilled && isSlow ? Math.min(passedMs, commitMsMax) : -passedMs);
   queue.commit = commit;
@@ -116,21 +118,32 @@ function canOthersServe({ configuration, leading, config, now }: RaftState): boo
 }
 
 /**
+ * The number of trials after which this server leads. Its own rest counts only if no other server could lead since then, or
+ * if a transfer has chosen it. Otherwise, one more election could bring the one slow server back for 30 s.
+ */
+function trialsOfGroup(state: RaftState): number {
+  const { leading, election, slowness, handover, term } = state;
+  const priorities = [...leading.followers.values()].map(({ priority }) => priority);
+  const hasFollowed = election.leaderHeardAt > slowness.yieldedAt;
+  if (!hasFollowed || handover.chosenTerm === term) priorities.push(reportedPriority(state));
+  return trialsIn(Math.min(...priorities));
+}
+
+/**
  * A leader cannot tell whether its own line is slow or all lines are. So it lets another server try.
  *
  * Invariant: while a server rests, trials become rarer. Example: all lines are too slow for the load. `c` yields first.
  * `b` sees that `c` rests after one trial, and stays for 30 s. `a` sees two trials, and stays for 60 s.
  */
 export function considerYielding(state: RaftState): void {
-  const { config, slowness, leading, handover, now } = state;
+  const { config, slowness, handover, now } = state;
   measureQueue(state);
   const isSlow = isQueueAgeing(state) || isQueueStanding(state);
   if (!isSlow || !canOthersServe(state)) return;
   slowness.noticedAt = now;
   if (!config.checkQuorum) return;
 
-  const priorities = [...leading.followers.values()].map(({ priority }) => priority);
-  const groupTrials = trialsIn(Math.min(reportedPriority(state), ...priorities));
+  const groupTrials = trialsOfGroup(state);
   if (now - handover.ledSince < doubled(stayMs, groupTrials)) return;
 
   // A server that is slow again soon after its rest continues its own count.
