@@ -93,28 +93,41 @@ test('a node with another group name is refused', async () => {
   expect(ann.service(gms)?.view?.members.map(({ name }) => name)).toEqual(['ann']);
 });
 
+async function forget(node: Host, input: object): Promise<unknown> {
+  const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(input) };
+  return (await fetch(`${node.status().http}/v1/node/forget`, request)).json();
+}
+
 test('an operator forgets dead members, and releases the last one only by declaring them dead', async () => {
   const ann = await open({ roles: [gms(), httpApi()], name: 'ann' });
   const bob = await open({ roles: [gms()], name: 'bob', join: [baseOf(ann)] });
   const eve = await open({ roles: [gms()], name: 'eve', join: [baseOf(ann)] });
   const group = ann.service(gms);
-  const forget = async (input: object): Promise<unknown> => {
-    const request = { method: 'POST', headers: { 'content-type': 'application/json' }, body: JSON.stringify(input) };
-    return (await fetch(`${ann.status().http}/v1/node/forget`, request)).json();
-  };
-  expect(JSON.stringify(await forget({ name: 'bob', declareDead: true }))).toContain('NODE_STILL_RUNS');
+  expect(JSON.stringify(await forget(ann, { name: 'bob', declareDead: true }))).toContain('NODE_STILL_RUNS');
 
   await eve.stop({ leave: false });
   await expect.poll(() => group?.view?.members.length, { timeout: 10_000 }).toBe(2);
-  expect(await forget({ name: 'eve' })).toMatchObject({ removed: ['gms'], left: [] });
-  expect(JSON.stringify(await forget({ name: 'eve' }))).toContain('NODE_UNKNOWN');
+  expect(await forget(ann, { name: 'eve' })).toMatchObject({ removed: ['gms'], left: [] });
+  expect(JSON.stringify(await forget(ann, { name: 'eve' }))).toContain('NODE_UNKNOWN');
 
   await bob.stop({ leave: false });
   const command = 'grp node forget bob --declare-dead';
   await expect.poll(() => JSON.stringify(ann.status()), { timeout: 10_000 }).toContain(command);
-  expect(await forget({ name: 'bob' })).toMatchObject({ left: [{ reason: expect.stringContaining(command) }] });
+  expect(await forget(ann, { name: 'bob' })).toMatchObject({ left: [{ reason: expect.stringContaining(command) }] });
   await expect(group?.multicast(Uint8Array.of(1))).rejects.toMatchObject({ hint: expect.stringContaining(command) });
 
-  expect(await forget({ name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
+  expect(await forget(ann, { name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
+  expect(await converse([ann])).toEqual([['from ann']]);
+});
+
+test('with swim, a blocked group is only a warning, and the node can be declared dead afterwards', async () => {
+  const ann = await open({ roles: [swim(), gms(), httpApi()], name: 'ann' });
+  const bob = await open({ roles: [swim(), gms()], name: 'bob', join: [baseOf(ann)] });
+  await bob.ready();
+  await bob.stop({ leave: false });
+
+  const warned = { left: [], warnings: [{ group: 'gms', reason: expect.stringContaining('--declare-dead') }] };
+  await expect.poll(() => forget(ann, { name: 'bob' }), { timeout: 20_000, interval: 250 }).toMatchObject(warned);
+  expect(await forget(ann, { name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
   expect(await converse([ann])).toEqual([['from ann']]);
 });

@@ -7,7 +7,7 @@ import type { DiskContents } from '../data/disk-contents.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired } from '../health/codes.ts';
 import type { Forgetting } from '../roles/running-role.ts';
-import { forgetEverywhere, forgetHere, isRunning, type ForgettingParts } from './forgetting.ts';
+import { forgetEverywhere, forgetHere, forgetInRoles, isRunning, type ForgettingParts } from './forgetting.ts';
 import { isRetired, Retirement } from './retirement.ts';
 import {
   readDisk,
@@ -112,14 +112,21 @@ export class Departure {
     const parts = this.#parts;
     const survey = await surveyGroups(parts);
     if (isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
-    const outcomes = await forgetEverywhere(parts, survey, name, { isDeclaredDead });
-    const removed = outcomes.flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
-    const left = outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
+    const isMember = [...parts.members()].includes(name);
+    const [ofGroups, ofRoles] = await Promise.all([
+      forgetEverywhere(parts, survey, name),
+      forgetInRoles(parts, name, { isDeclaredDead }),
+    ]);
+    const removed = [...ofGroups, ...ofRoles].flatMap(({ group, isRemoved }) => (isRemoved ? group : []));
+    // Scripts forget a node before they start its replacement, which ends the wait of a multicast group. They must not fail.
+    const isWarning = !isDeclaredDead && (isMember || removed.length > 0);
+    const left = obstaclesOf(isWarning ? ofGroups : [...ofGroups, ...ofRoles]);
+    const warnings = obstaclesOf(isWarning ? ofRoles : []);
     // A role may know a node that all groups and members have dropped long ago.
     if (removed.length + left.length === 0) this.#requireKnown(name, survey);
     // While a group still has the node, operators must still see it.
     if (left.length === 0) parts.membership?.forget?.(name);
-    return asDocument('node.forget', { name, removed, left });
+    return asDocument('node.forget', { name, removed, left, ...(warnings.length > 0 && { warnings }) });
   }
 
   /** The part of `forget` in one group of this node, for a node that lacks the group. */
@@ -154,4 +161,8 @@ export class Departure {
     if (known.has(name) || survey.own.some(({ doubt }) => doubt !== undefined)) return;
     throw nodeError('NODE_UNKNOWN', { context: { name, nodes: [...known].toSorted().join(', ') } });
   }
+}
+
+function obstaclesOf(outcomes: readonly (Forgetting & { readonly group: string })[]) {
+  return outcomes.flatMap(({ group, obstacle }) => (obstacle === undefined ? [] : { group, reason: obstacle }));
 }

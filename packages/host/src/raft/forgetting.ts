@@ -31,20 +31,25 @@ export async function forgetEverywhere(
   parts: ForgettingParts,
   survey: Survey,
   node: string,
-  how: { readonly isDeclaredDead: boolean },
 ): Promise<readonly (Forgetting & { readonly group: string })[]> {
   const tried = groupsOf(survey).map(async (group) => {
     const outcome = await (survey.own.includes(group) ? forgetHere : forgetElsewhere)(parts, group, node);
     return { group: group.name, ...outcome };
   });
-  const ofRoles = [...parts.roles].map(async ([group, role]) => {
-    const outcome = await role.forgetPeer?.(node, how);
-    return { group, isRemoved: false, ...outcome };
-  });
-  const outcomes = await Promise.all([...tried, ...ofRoles]);
   const unseen = survey.others === undefined ? unseenRoles(parts.membership, node) : [];
   const obstacle = 'this node lacks these roles; run the command on a node that has them';
-  return [...outcomes, ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
+  return [...(await Promise.all(tried)), ...unseen.map(({ of: group }) => ({ group, isRemoved: false, obstacle }))];
+}
+
+/** For the roles that have peers of their own. */
+export function forgetInRoles(
+  { roles }: SurveyParts,
+  node: string,
+  how: { readonly isDeclaredDead: boolean },
+): Promise<readonly (Forgetting & { readonly group: string })[]> {
+  return Promise.all(
+    [...roles].map(async ([group, role]) => ({ group, isRemoved: false, ...(await role.forgetPeer?.(node, how)) })),
+  );
 }
 
 /** For a group of this node: removes the node's servers, and then what the role stores about it. */

@@ -194,7 +194,7 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the ou
     // Nodes up to 0.6.0 refuse this parameter.
     const input = { name: args.name, ...(flags['declare-dead'] && { declareDead: true }) };
     const response = await this.request(nodeApi.forget, input, flags);
-    const { name, removed, left } = response;
+    const { name, removed, left, warnings = [] } = response;
     if (left.length > 0) process.exitCode = exitCodes['no-quorum'];
     const lines = [
       ...(removed.length === 0 ? [] : [`${name} is removed from ${removed.join(', ')}.`]),
@@ -202,6 +202,7 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the ou
         ? `${name} is forgotten. Remove it from --join and the cluster file, too.`
         : `${name} is not forgotten yet.`,
       ...left.map(({ group, reason }) => `  ${group}: ${reason}`),
+      ...warnings.map(({ reason }) => `Warning: ${reason}.`),
     ];
     return this.show(response, () => lines.map(safe).join('\n'));
   },
