@@ -18,8 +18,8 @@ const freshness = 1.2;
  * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
  */
 const unreachedMs = 10_000;
-/** A confirmation counts for this long. Its sender waits for the view for `flushTimeoutMs`, even if it cancels its join. */
-const confirmationMs = 500;
+/** A confirmation counts until the next one can arrive. Its sender waits `flushTimeoutMs`, even if it cancels its join. */
+const confirmationMsMin = 500;
 /** A member that responds this long after a namesake has appeared is running. Earlier messages may have been on their way. */
 const namesakeProofMs = 1_000;
 
@@ -343,8 +343,8 @@ function isConfirmation({ flush }: GroupState, table: ViewTable, message: JoinMe
   return mayBeOld && !message.isForwarded && flush.proposing !== undefined;
 }
 
-function isConfirmed({ now }: GroupState, { confirmedAt }: Applicant): boolean {
-  return now - confirmedAt <= confirmationMs;
+function isConfirmed({ now, config }: GroupState, { confirmedAt }: Applicant): boolean {
+  return now - confirmedAt <= Math.max(confirmationMsMin, Math.min(2 * config.flushRetryMs, config.flushTimeoutMs));
 }
 
 function namesView(table: ViewTable, { isForwarded, lineage, epoch }: JoinMessage): boolean {
