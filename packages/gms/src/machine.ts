@@ -96,7 +96,7 @@ import type { ViewTable } from './view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from './sides.ts';
 import {
   checkLeader,
-  endRound,
+  endTrial,
   onCounted,
   onEcho,
   onLeaderAck,
@@ -519,7 +519,7 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     case 'leader':
       return checkLeader(group);
     case 'trial':
-      return endRound(group);
+      return endTrial(group);
     case 'gather':
       return onGathered(group);
     case 'slow':

@@ -5,9 +5,9 @@
 //
 // Example: ann leads, and her line has 125 KB/s. Bob sends 200 KB/s.
 //
-// 1. A message of bob has waited for a second. He pings ann, again and again, and counts the bytes on their line. A quick
-//    response would end all this: her line would have room, so she would be waiting for a slow member.
-// 2. Two seconds later, bob begins a trial. He sends eve rounds of up to 250 KB, and she returns each within 250 ms.
+// 1. A message of bob has waited for a second. He pings ann, again and again, and counts the bytes on their line. Two quick
+//    responses would end all this: her line would have room, so she would be waiting for a slow member.
+// 2. Two seconds later, bob begins a trial. Eve returns two small rounds at once, and 750 KB within two seconds.
 // 3. Bob proposes a view without ann, who joins again as the last member.
 //
 // If bob's own line is the slow one, or all are, an early round fails. He then doubles the time before the next trial.
@@ -20,67 +20,33 @@ import { markFailed } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import { ping, slowest } from './multicast.ts';
 import { ofMajority } from './sequencer.ts';
-import { emit, logEvent, send, type GroupState } from './state.ts';
+import {
+  emit,
+  logEvent,
+  send,
+  type Advance,
+  type Doubt,
+  type GroupState,
+  type LineCounts,
+  type Trial,
+} from './state.ts';
 import type { ViewTable } from './view-table.ts';
 
 type Probe = Extract<ControlBody, { kind: 'probe' }>;
 type Echo = Extract<ControlBody, { kind: 'echo' }>;
 
-/** What a member knows about the speed of the others. */
-export interface SpeedState {
-  /** At the leader: the last message that a majority had at each heartbeat, while some member still lacks it. */
-  marks: { readonly at: Millis; readonly sequence: number }[];
-  /** The own requests before this one existed at the last check. */
-  checkedRequest: number;
-  doubt: Doubt | undefined;
-  /** `request`: the own one that waited at the last trial. */
-  trials: { readonly count: number; readonly lastAt: Millis; readonly request: number };
-  /** Numbers the rounds of all trials, from 1. */
-  probeNumber: number;
-  /** The member that was last found slow. */
-  finding: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
-}
-
-/** Own messages wait, and the line to the leader is full. */
-interface Doubt {
-  pingedAt: Millis;
-  isLate: boolean;
-  counted: (LineCounts & { readonly at: Millis }) | undefined;
-  /** In how many checks the line has advanced. */
-  advanceCount: number;
-  /** Its highest rate in any check. */
-  bytesPerSecond: number;
-  trial: Trial | undefined;
-}
-
-interface Trial {
-  round: number;
-  repeatCount: number;
-  /** By rank: the bytes of this round that a follower has not returned yet. */
-  readonly owed: Map<number, number>;
-  /** The ranks of the followers that have the state. */
-  readonly holders: Set<number>;
-}
-
-export interface LineCounts {
-  readonly receivedBytes: number;
-  readonly acknowledgedBytes: number;
-}
-
-/** A line with room returns a ping within this time, and a fast one a whole round of a trial. */
+/** A line with room returns a ping within this time, and a fast one an early round of a trial. */
 const responseMs = 250;
-/**
- * The rounds of a trial, in seconds of the leader's line. They begin small, so that a slow line gets little. The last one
- * needs eight times the leader's rate, because this member may get only a small share of that line.
- */
-const roundSeconds = [1 / 8, 1 / 2, 1, 2];
-/** A line that has passed two rounds is faster than the leader's, so a late round has probably lost a packet. It is repeated. */
-const firstRepeatedRound = 2;
-const repeatsMax = 4;
+/** The rounds of a trial, in seconds of the leader's line. They begin small, so that a slow line gets little. */
+const roundSeconds = [1 / 8, 1 / 2, 1];
+const lastRound = roundSeconds.length - 1;
+/** In the last round, returned bytes are sent again. It is long enough to make up for lost packets. */
+const lastRoundMs = 2_000;
 /** A line that loses packets can seem slower than it is, so a trial assumes at least this rate. */
 const bytesPerSecondMin = 65_536;
 /** A faster leader is busy, not slow. */
 const bytesPerSecondMax = 1_048_576;
+const advancesMax = 6;
 const probeBytes = 16_384;
 const trialPauseMs = 2_000;
 const trialPauseMsMax = 300_000;
@@ -110,8 +76,22 @@ export function watchFollowers(group: GroupState): void {
   speed.marks = speed.marks.filter(({ sequence }, index) => index >= first && sequence > log.stable);
 
   if (behindMs(group) < config.slowExcludeMs / 2) return;
-  const { name } = table.memberAt(slowest(group));
+  const { id, name } = table.memberAt(slowest(group));
   noteSlow(group, name, 'acknowledges the messages of the multicast group too slowly', 5 * config.heartbeatMs);
+  if (!delaysSafeDelivery(group, table)) return;
+  logEvent(group, 'gms.slow', { member: id, stalledMs: Math.round(behindMs(group)) });
+  markFailed(group, id);
+}
+
+/**
+ * With `safe`, all wait for the slowest member, long before the log is full. It goes only if the majority keeps up with the
+ * senders, so not if all lines are slow, and only if a state replaces the messages that it misses.
+ */
+function delaysSafeDelivery(group: GroupState, table: ViewTable): boolean {
+  const { options, multicast, config } = group;
+  if (options.delivery !== 'safe' || !hasState(group) || !maySpareOne(group, table)) return false;
+  if (multicast.stall !== undefined) return false;
+  return behindMs(group) >= config.slowExcludeMs;
 }
 
 /** How far the slowest member is behind the majority. */
@@ -154,34 +134,37 @@ export function watchLeader(group: GroupState): void {
 
 export function checkLeader(group: GroupState): void {
   const { table, own, speed, now } = group;
-  if (table === undefined || own.isDrained || !maySpareLeader(group, table)) {
+  if (table === undefined || own.isDrained || !maySpareOne(group, table)) {
     speed.doubt = undefined;
     return;
   }
   const isLate = own.firstUnordered < speed.checkedRequest;
   if (speed.doubt === undefined) {
     if (!isLate) return;
-    speed.doubt = { pingedAt: now, isLate, counted: undefined, advanceCount: 0, bytesPerSecond: 0, trial: undefined };
+    speed.doubt = { pingedAt: undefined, wasQuick: false, isLate, counted: undefined, advances: [], trial: undefined };
+  }
+  if (speed.doubt.pingedAt === undefined) {
+    speed.doubt.pingedAt = now;
     ping(group, table, table.leader.address);
   }
   speed.doubt.isLate = isLate;
   emit(group, { type: 'count', peer: table.leader.address });
 }
 
-function maySpareLeader(group: GroupState, table: ViewTable): boolean {
+function maySpareOne(group: GroupState, table: ViewTable): boolean {
   return !group.wantsToLeave && table.size > Math.max(2, neededMembers(group));
 }
 
 /** The leader has responded to a ping. */
 export function onLeaderAck(group: GroupState): void {
   const { table, speed, now } = group;
-  if (table === undefined || speed.doubt === undefined) return;
-  if (now - speed.doubt.pingedAt < responseMs) {
-    speed.doubt = undefined;
-    return;
-  }
-  speed.doubt.pingedAt = now;
-  ping(group, table, table.leader.address);
+  const { doubt } = speed;
+  if (table === undefined || doubt?.pingedAt === undefined) return;
+  const isQuick = now - doubt.pingedAt < responseMs;
+  if (isQuick && doubt.wasQuick) speed.doubt = undefined;
+  doubt.wasQuick = isQuick;
+  doubt.pingedAt = isQuick ? undefined : now;
+  if (!isQuick) ping(group, table, table.leader.address);
 }
 
 /** The links have counted the bytes on the line to the leader. */
@@ -193,19 +176,25 @@ export function onCounted(group: GroupState, counts: LineCounts): void {
   doubt.counted = { ...counts, at: now };
   if (before === undefined) return;
 
-  const bytes = Math.max(
-    counts.receivedBytes - before.receivedBytes,
-    counts.acknowledgedBytes - before.acknowledgedBytes,
-  );
-  if (bytes < advanceBytes) return; // the failure detector judges silence
-  doubt.advanceCount++;
-  doubt.bytesPerSecond = Math.max(doubt.bytesPerSecond, (1_000 * bytes) / (now - before.at));
+  const receivedBytes = counts.receivedBytes - before.receivedBytes;
+  const acknowledgedBytes = counts.acknowledgedBytes - before.acknowledgedBytes;
+  if (Math.max(receivedBytes, acknowledgedBytes) < advanceBytes) return; // the failure detector judges silence
+  doubt.advances = [...doubt.advances, { receivedBytes, acknowledgedBytes, ms: now - before.at }].slice(-advancesMax);
 
-  const isSlow = doubt.isLate && doubt.advanceCount >= 2 && doubt.bytesPerSecond <= bytesPerSecondMax;
-  if (isSlow) beginTrial(group, table, doubt);
+  const bytesPerSecond = Math.max(rateOf(doubt.advances), bytesPerSecondMin);
+  // A line that recovers from a loss during the trial was not slow.
+  if (doubt.trial !== undefined) doubt.trial.bytesPerSecond = Math.max(doubt.trial.bytesPerSecond, bytesPerSecond);
+  const isSlow = doubt.isLate && doubt.advances.length >= 2 && bytesPerSecond <= bytesPerSecondMax;
+  if (isSlow && !doubt.wasQuick && doubt.trial === undefined) beginTrial(group, table, doubt, bytesPerSecond);
 }
 
-function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt): void {
+/** Bytes per second, in the faster direction. */
+function rateOf(advances: readonly Advance[]): number {
+  const sum = (field: keyof Advance): number => advances.reduce((total, advance) => total + advance[field], 0);
+  return (1_000 * Math.max(sum('receivedBytes'), sum('acknowledgedBytes'))) / sum('ms');
+}
+
+function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt, bytesPerSecond: number): void {
   const { speed, now } = group;
   const { count, lastAt } = speed.trials;
   const request = group.own.firstUnordered;
@@ -215,20 +204,23 @@ function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt): void {
   speed.trials = { count: isAfterCalm ? 1 : count + 1, lastAt: now, request };
 
   const followers = [...table.view.members.keys()].filter((rank) => rank !== 0 && rank !== table.selfRank);
-  doubt.trial = { round: 0, repeatCount: 0, owed: new Map(followers.map((rank) => [rank, 0])), holders: new Set() };
-  sendRound(group, table, doubt, doubt.trial);
+  const returned = new Map(followers.map((rank) => [rank, 0]));
+  doubt.trial = { bytesPerSecond, round: 0, sentBytes: 0, returned, holders: new Set() };
+  speed.probeNumber++;
+  sendRound(group, table, doubt.trial);
 }
 
-function sendRound(group: GroupState, table: ViewTable, doubt: Doubt, { round, owed }: Trial): void {
-  const bytes = Math.ceil(Math.max(doubt.bytesPerSecond, bytesPerSecondMin) * (roundSeconds[round] as number));
-  const number = ++group.speed.probeNumber;
+function sendRound(group: GroupState, table: ViewTable, trial: Trial): void {
+  const bytes = Math.ceil(Math.min(trial.bytesPerSecond, bytesPerSecondMax) * (roundSeconds[trial.round] as number));
+  trial.sentBytes += bytes;
+  for (const rank of trial.returned.keys()) sendProbes(group, table.memberAt(rank).address, bytes);
+  group.deadlines.set('trial', group.now + (trial.round === lastRound ? lastRoundMs : responseMs));
+}
+
+function sendProbes(group: GroupState, to: Address, bytes: number): void {
   const zeros = new Uint8Array(probeBytes);
-  for (const rank of owed.keys()) {
-    owed.set(rank, bytes);
-    for (let left = bytes; left > 0; left -= probeBytes)
-      send(group, table.memberAt(rank).address, { kind: 'probe', number, bytes: zeros.subarray(0, left) }, true);
-  }
-  group.deadlines.set('trial', group.now + responseMs);
+  for (let left = bytes; left > 0; left -= probeBytes)
+    send(group, to, { kind: 'probe', number: group.speed.probeNumber, bytes: zeros.subarray(0, left) }, true);
 }
 
 export function onProbe(group: GroupState, from: Address, { number, bytes }: Probe): void {
@@ -236,31 +228,43 @@ export function onProbe(group: GroupState, from: Address, { number, bytes }: Pro
 }
 
 export function onEcho(group: GroupState, rank: number, echo: Echo): void {
-  const trial = group.speed.doubt?.trial;
-  const owedBytes = trial?.owed.get(rank);
-  if (trial === undefined || owedBytes === undefined || echo.number !== group.speed.probeNumber) return;
-  trial.owed.set(rank, owedBytes - echo.bytes.length);
+  const { table, speed } = group;
+  const trial = speed.doubt?.trial;
+  const before = trial?.returned.get(rank);
+  if (table === undefined || trial === undefined || before === undefined) return;
+  if (echo.number !== speed.probeNumber || group.blockedAt !== undefined) return;
+  trial.returned.set(rank, before + echo.bytes.length);
   if (echo.hasState) trial.holders.add(rank);
-  if ([...trial.owed.values()].every((bytes) => bytes <= 0)) endRound(group);
+
+  if (trial.round === lastRound) {
+    if (before < fastBytes(table, trial)) sendProbes(group, table.memberAt(rank).address, echo.bytes.length);
+    return replaceLeaderIfSlow(group, table, trial);
+  }
+  // One quick follower shows that the own line has room for the next round.
+  if (before + echo.bytes.length < trial.sentBytes) return;
+  trial.round++;
+  sendRound(group, table, trial);
 }
 
-/** All followers have returned the round, or its time is over. */
-export function endRound(group: GroupState): void {
-  const { table, speed } = group;
-  const { doubt } = speed;
-  if (table === undefined || doubt?.trial === undefined || group.blockedAt !== undefined) return;
-  const { trial } = doubt;
-  const fast = [...trial.owed].filter(([, bytes]) => bytes <= 0).map(([rank]) => rank);
-  if (!canReplaceLeader(group, table, fast, trial.holders)) {
-    trial.repeatCount++;
-    if (trial.round >= firstRepeatedRound && trial.repeatCount <= repeatsMax) sendRound(group, table, doubt, trial);
-    else speed.doubt = undefined;
-    return;
-  }
+/** The time of a round is over. After a near miss, the measurement continues, and becomes more exact. */
+export function endTrial({ speed }: GroupState): void {
+  if (speed.doubt?.trial === undefined) return;
+  if (speed.doubt.trial.round === lastRound) speed.doubt.trial = undefined;
+  else speed.doubt = undefined;
+}
 
-  for (const rank of trial.owed.keys()) if (!fast.includes(rank)) trial.owed.delete(rank);
-  trial.round++;
-  if (trial.round < roundSeconds.length) return sendRound(group, table, doubt, trial);
+/**
+ * What a fast follower returns in a trial. The leader feeds one member more than the trial does. So with equal lines, a trial
+ * can reach twice the leader's rate in a group of three, and four thirds of it in a group of five.
+ */
+function fastBytes({ size }: ViewTable, { bytesPerSecond }: Trial): number {
+  const factor = size < 5 ? 3 : 2.25;
+  return (factor * bytesPerSecond * lastRoundMs) / 1_000;
+}
+
+function replaceLeaderIfSlow(group: GroupState, table: ViewTable, trial: Trial): void {
+  const fast = [...trial.returned].filter(([, bytes]) => bytes >= fastBytes(table, trial)).map(([rank]) => rank);
+  if (!canReplaceLeader(group, table, fast, trial.holders)) return;
 
   const { id, name } = table.leader;
   noteSlow(group, name, 'was too slow to lead the multicast group', findingMs);

@@ -18,7 +18,6 @@ import type { ViewTable } from './view-table.ts';
 import type { HashState } from './order-hash.ts';
 import { SendQueue } from './send-queue.ts';
 import { Pace, type Sequencer } from './sequencer.ts';
-import type { LineCounts, SpeedState } from './slow-members.ts';
 
 // The state of a group member, and the inputs and effects of its machine. The rules are functions in the other files:
 // each takes this state first.
@@ -390,6 +389,55 @@ class MeetingState {
   passedAt: Millis | undefined;
   /** Members of a weaker side, and their view: `sides.ts`. */
   readonly rivals = new Map<Address, Side>();
+}
+
+/** What a member knows about the speed of the others. */
+interface SpeedState {
+  /** At the leader: the last message that a majority had at each heartbeat, while some member still lacks it. */
+  marks: { readonly at: Millis; readonly sequence: number }[];
+  /** The own requests before this one existed at the last check. */
+  checkedRequest: number;
+  doubt: Doubt | undefined;
+  /** `request`: the own one that waited at the last trial. */
+  trials: { readonly count: number; readonly lastAt: Millis; readonly request: number };
+  /** Numbers the trials, from 1. */
+  probeNumber: number;
+  /** The member that was last found slow. */
+  finding: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
+}
+
+/** Own messages wait, and the line to the leader is full. */
+export interface Doubt {
+  /** Undefined: the last response was quick, and the next check pings again. */
+  pingedAt: Millis | undefined;
+  /** Whether the last response was quick. After a loss, even a full line has room for a moment. */
+  wasQuick: boolean;
+  isLate: boolean;
+  counted: (LineCounts & { readonly at: Millis }) | undefined;
+  /** The last checks in which the line has advanced. Only their mean counts, because bytes arrive in bursts after a loss. */
+  advances: readonly Advance[];
+  trial: Trial | undefined;
+}
+
+export interface Advance extends LineCounts {
+  readonly ms: number;
+}
+
+export interface Trial {
+  /** The rate of the leader's line. */
+  bytesPerSecond: number;
+  round: number;
+  /** What each follower has got at the beginnings of the rounds. */
+  sentBytes: number;
+  /** By rank: the bytes that a follower has returned. */
+  readonly returned: Map<number, number>;
+  /** The ranks of the followers that have the state. */
+  readonly holders: Set<number>;
+}
+
+export interface LineCounts {
+  readonly receivedBytes: number;
+  readonly acknowledgedBytes: number;
 }
 
 /** The state that this member receives: `state-transfer.ts`. */

@@ -59,6 +59,14 @@ describe('a slow leader', () => {
     expect([membersAt(service, 'b'), service.problems]).toEqual([names, []]);
   });
 
+  test('is replaced although all lines lose packets', async () => {
+    const service = await groupOf('a b c d e');
+    service.world.network.set({ loss: 0.1 });
+    service.slow('a', mbit);
+    await load(service, 'b', 12);
+    expect(service.problems).toEqual(['a excluded']);
+  });
+
   test('stays if the others are too few for expect', async () => {
     const service = new Service(['a', 'b', 'c']);
     const { world } = service;
@@ -107,6 +115,36 @@ describe('a slow follower', () => {
     expect(findingAt(service, 'a')).toBe('c acknowledges the messages of the multicast group too slowly');
     expect((await load(service, 'b', 10)).filter((ms) => ms < 1_000)).toHaveLength(100);
   });
+});
+
+describe('with safe delivery', () => {
+  test('a follower is excluded when it has delayed all others for slowExcludeMs', async () => {
+    const service = await groupOf('a b c', () => ({ delivery: 'safe', state }));
+    service.slow('c', mbit / 4);
+    const latencies = await load(service, 'b', 16);
+    expect(latencies.length).toBeGreaterThan(100);
+    expect(Math.max(...latencies)).toBeLessThan(12_000);
+  });
+
+  test.each([
+    { why: 'no state would replace its messages', names: 'a b c', slow: ['c'], member: {} },
+    { why: 'the leader is no quorum', names: 'a c', slow: ['c'], member: { state } },
+    { why: 'all lines are slow', names: 'a b c', slow: ['a', 'b', 'c'], member: { state } },
+  ])('a slow follower stays if $why', async ({ names, slow, member }) => {
+    const service = await groupOf(names, () => ({ delivery: 'safe', ...member }));
+    for (const name of slow) service.slow(name, name === 'c' ? mbit / 4 : mbit);
+    const { id } = service.world.node('a').view ?? {};
+    await load(service, 'a', 20);
+    expect(service.world.node('a').view?.id).toBe(id);
+  });
+});
+
+test('a node joins beside a distant member, also if the proposer asks rarely', async () => {
+  const service = new Service(['a', 'b', 'c'], { member: () => ({ config: { flushRetryMs: 1_000 } }) });
+  await service.form(['a', 'b']);
+  for (const pair of [{ from: 'b' }, { to: 'b' }]) service.world.network.set({ delay: 300 }, pair);
+  await service.result(service.world.node('c').join(['a']));
+  expect(membersAt(service, 'c')).toBe('a b c');
 });
 
 describe('a transfer of the state', () => {

@@ -307,8 +307,9 @@ export function gmsSlowRun(options: GmsRunOptions): RunReport {
     durationMs: options.durationMs,
   });
 
-  if (slow !== leader && sender.group.view?.members[0]?.name !== leader)
-    run.violate('accuracy', `The slow member ${slow} has cost the leader: ${statusesOf(world)}`);
+  const rightful = slow === leader ? [leader, followers[0]] : [leader];
+  if (!rightful.includes(sender.group.view?.members[0]?.name))
+    run.violate('accuracy', `The slow member ${slow} has cost a healthy leader: ${statusesOf(world)}`);
   run.settle();
   return run.finish();
 }
