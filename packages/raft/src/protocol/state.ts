@@ -87,22 +87,23 @@ export class RaftState {
     this.rules = { ...paperRules, ...rules };
     this.random = random.fork('raft');
     const snapshot = restored?.snapshot;
+    const snapshotIndex = snapshot?.index ?? 0;
     const log = restored?.log ?? { base: { index: 0, term: 0 }, runs: [], last: 0 };
     this.log = new LogView(log, this.rules);
     this.disk = new DiskQueue(this.log);
     this.applier.hasTurn = snapshot !== undefined;
     this.applier.onDiskThrough = onDiskThrough;
     this.configurations = new Configurations(
-      { index: snapshot?.index ?? 0, configuration: snapshot?.configuration ?? bootstrap ?? emptyConfiguration },
+      { index: snapshotIndex, configuration: snapshot?.configuration ?? bootstrap ?? emptyConfiguration },
       restored?.configurations,
     );
     const { term, vote } = hardStateOf(restored);
     this.term = term;
     this.vote = vote;
     // The hint may be after the end of a corrupt log.
-    this.commit = Math.max(snapshot?.index ?? 0, Math.min(restored?.commit ?? 0, log.last), log.base.index);
+    this.commit = Math.max(snapshotIndex, Math.min(restored?.commit ?? 0, log.last), log.base.index);
     this.snapshot = snapshot;
-    this.applying = snapshot?.index ?? 0;
+    this.applying = snapshotIndex;
     this.applied = this.applying;
     this.peerBackoff = new TimeoutBackoff(config.electionTimeoutMs);
     this.diskBackoff = new TimeoutBackoff(config.storageStallMs);

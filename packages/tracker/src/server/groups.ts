@@ -393,25 +393,31 @@ function forgetGroup(tracker: TrackerState, group: Group, by: string): void {
   tracker.log('info', 'tracker.group-ended', { group: group.name });
 }
 
+/** @throws GrpError TRACKER_RATE if this host has created too many groups */
+function limitCreations(tracker: TrackerState, { connection, isAdmin }: Actor): void {
+  if (isAdmin || connection === undefined) return;
+  const burst = tracker.config.groupsPerHostPerHour;
+  const bucket = tracker.bucketOf(`groups/${connection.host}`, burst);
+  const retryAfterMs = bucket.take(tracker.now, { perSecond: burst / 3_600, burst });
+  if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'new channels', retryAfterMs });
+}
+
 function makeGroup(
   tracker: TrackerState,
-  { session, connection, isAdmin }: Actor,
+  actor: Actor,
   { group: given, order = 'fifo', isis = false, topic: text = '', ...change }: CommandBody<'create'>,
 ): { readonly group: Group; readonly ownerToken: string } {
   const name = checkName(given);
   if (typeof name === 'string') throw trackerError('TRACKER_GROUP_INVALID', { problem: name });
   if (isis && order !== 'total') throw trackerError('TRACKER_COMMAND_INVALID', { field: 'order', command: 'create' });
   const { folded } = name;
-  const { groupsMax, groupsPerHostPerHour: burst, groupMembersMax: limit, groupKeepMs } = tracker.config;
+  const { session, isAdmin } = actor;
+  const { groupsMax, groupMembersMax: limit, groupKeepMs } = tracker.config;
   const known = tracker.groups.get(folded);
   if (known !== undefined && !(known.name === name.name && isUnused(known, session)))
     throw trackerError('TRACKER_GROUP_TAKEN', { group: name.name });
   if (known === undefined && tracker.groups.size >= groupsMax) throw trackerError('TRACKER_BUSY', { what: 'groups' });
-  if (!isAdmin && connection !== undefined) {
-    const bucket = tracker.bucketOf(`groups/${connection.host}`, burst);
-    const retryAfterMs = bucket.take(tracker.now, { perSecond: burst / 3_600, burst });
-    if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'new channels', retryAfterMs });
-  }
+  limitCreations(tracker, actor);
   const ownerToken = tracker.newSecret();
   const group = newGroup({
     name: name.name,
