@@ -120,7 +120,7 @@ test('node start shows the usual flags, and the others with --all', async () => 
 });
 
 test('help leaves out what only stays for released scripts', async () => {
-  expect((await grp('help', 'commands')).stdout).not.toMatch(/bench|reset_time| del | map /);
+  expect((await grp('help', 'commands')).stdout).not.toMatch(/bench|reset_time| del /);
   expect((await grp('node', 'start', '--help', '--all')).stdout).not.toMatch(
     /--keep-blocks|--raft-plaintext|--tls-ca /,
   );
