@@ -97,6 +97,7 @@ import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcl
 import {
   checkLeader,
   endTrial,
+  excludeLaggards,
   onCounted,
   onEcho,
   onLeaderAck,
@@ -525,6 +526,7 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
     case 'slow':
       return onSlow(group);
     case 'retry':
+      excludeLaggards(group);
       return onRetry(group);
     case 'flush':
       return onFlushTimeout(group);

@@ -261,6 +261,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
     rank === undefined
   )
     return refuse(group, member.address, 'full');
+  if (mustStayOut(group, table, member.id)) return;
   if (membership.applicants.size >= applicantsMax) return drop(group, 'too many applicants');
   if (!isReached(group, table, message)) return askDirectly(group, table, member.address);
   membership.unreached.delete(member.id);
@@ -269,6 +270,11 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
     if (applicant.member.address === member.address) membership.applicants.delete(id);
   const confirmedAt = isConfirmation(group, table, message) ? now : (known?.confirmedAt ?? -Infinity);
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
+}
+
+/** A slow follower would delay `safe` delivery again. A group that changes anyway may need it, also for the state. */
+function mustStayOut({ speed: { absence }, blockedAt, now }: GroupState, table: ViewTable, id: NodeId): boolean {
+  return absence?.id === id && absence.view === table.view.id && now < absence.until && blockedAt === undefined;
 }
 
 function isReached(group: GroupState, table: ViewTable, message: JoinMessage): boolean {

@@ -129,6 +129,8 @@ export class Sequencer {
  * short pause of one member does not delay the others.
  */
 export class Pace {
+  /** The size of all frames so far. */
+  sentBytes = 0;
   readonly #bytesMax: number;
   #frames: { readonly last: number; readonly size: number }[] = [];
   #head = 0;
@@ -154,6 +156,7 @@ export class Pace {
   /** A frame that ends with message `last` was sent. */
   sent(last: number, size: number): void {
     this.#frames.push({ last, size });
+    this.sentBytes += size;
     this.#bytes += size;
   }
 

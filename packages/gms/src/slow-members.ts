@@ -11,12 +11,12 @@
 // 3. Bob proposes a view without ann, who joins again as the last member.
 //
 // If bob's own line is the slow one, or all are, an early round fails. He then doubles the time before the next trial.
-import type { Address, Millis } from '@grp/core';
+import type { Address, Millis, NodeId } from '@grp/core';
 import { propose } from './flush.ts';
 import { neededMembers } from './founding.ts';
 import { hasState } from './kept-state.ts';
 import { advanceBytes } from './lines.ts';
-import { markFailed } from './membership.ts';
+import { isOut, markFailed } from './membership.ts';
 import type { ControlBody } from './messages.ts';
 import { ping, slowest } from './multicast.ts';
 import { ofMajority } from './sequencer.ts';
@@ -24,6 +24,7 @@ import {
   emit,
   logEvent,
   send,
+  type Absence,
   type Advance,
   type Doubt,
   type GroupState,
@@ -52,6 +53,10 @@ const trialPauseMs = 2_000;
 const trialPauseMsMax = 300_000;
 /** For how long operators see an excluded member as slow. */
 const findingMs = 60_000;
+const absenceMsMin = 20_000;
+const absenceMsMax = 300_000;
+/** During an absence, the load is the mean of this time. */
+const loadCheckMs = 3_000;
 
 /** The slow member and its problem, in words. */
 export function slowMemberOf({ speed: { finding } }: GroupState, now: Millis): string | undefined {
@@ -70,17 +75,86 @@ function noteSlow(group: GroupState, name: string, problem: string, lastsMs: num
 export function watchFollowers(group: GroupState): void {
   const { table, speed, multicast, log, config, now } = group;
   if (table === undefined || group.blockedAt !== undefined) return;
-  speed.marks.push({ at: now, sequence: ofMajority(multicast.acks) });
+  endAbsenceIfCalm(group);
+  const acks = [...multicast.acks];
+  speed.marks.push({ at: now, sequence: ofMajority(acks), acks, isStalled: multicast.stall !== undefined });
   // Of the marks that are old enough for an exclusion, the newest one is enough.
   const first = speed.marks.findLastIndex(({ at }) => now - at >= config.slowExcludeMs);
   speed.marks = speed.marks.filter(({ sequence }, index) => index >= first && sequence > log.stable);
 
-  if (behindMs(group) < config.slowExcludeMs / 2) return;
-  const { id, name } = table.memberAt(slowest(group));
+  const mustGo = delaysSafeDelivery(group, table);
+  if (!mustGo && behindMs(group) < config.slowExcludeMs / 2) return;
+  const { name } = table.memberAt(slowest(group));
   noteSlow(group, name, 'acknowledges the messages of the multicast group too slowly', 5 * config.heartbeatMs);
-  if (!delaysSafeDelivery(group, table)) return;
+  if (mustGo) excludeFollower(group, table, slowest(group));
+}
+
+/** With `safe`, a follower whose line is too slow for the load stays out for a time, which doubles with each exclusion. */
+function excludeFollower(group: GroupState, table: ViewTable, rank: number): void {
+  const { speed, options, log, now } = group;
+  const { id } = table.memberAt(rank);
   logEvent(group, 'gms.slow', { member: id, stalledMs: Math.round(behindMs(group)) });
   markFailed(group, id);
+  if (options.delivery !== 'safe' || !isFallingBehind(group, rank)) return;
+
+  const last = recentAbsence(group, id);
+  const pauseMs = last === undefined ? absenceMsMin : Math.min(2 * last.pauseMs, absenceMsMax);
+  const bytesPerMs = log.bytes / behindMs(group);
+  const checked = { at: now, bytes: 0 };
+  speed.absence = { id, view: table.view.id + 1, pauseMs, until: now + pauseMs, bytesPerMs, checked };
+}
+
+function recentAbsence({ speed: { absence }, now }: GroupState, id: NodeId): Absence | undefined {
+  return absence?.id === id && now - absence.until < absenceMsMax ? absence : undefined;
+}
+
+function endAbsenceIfCalm({ speed: { absence }, multicast, now }: GroupState): void {
+  if (absence === undefined || now >= absence.until || now - absence.checked.at < loadCheckMs) return;
+  const bytes = multicast.pace.sentBytes;
+  const bytesPerMs = (bytes - absence.checked.bytes) / (now - absence.checked.at);
+  if (bytesPerMs < absence.bytesPerMs / 2) absence.until = now;
+  absence.checked = { at: now, bytes };
+}
+
+/**
+ * Invariant: a follower falls behind only if it advances, its distance to the majority grows, and the majority keeps up with
+ * the senders. So a pause, the rest of a burst, or slow lines for all are no reason.
+ *
+ * Example: at three heartbeats, the majority had 50, 60 and 70 messages. Eve had 30, 36 and 42, and still lacks number 50.
+ */
+function isFallingBehind({ speed, multicast, log, config }: GroupState, rank: number): boolean {
+  const marks = speed.marks
+    .filter(({ sequence, isStalled }) => !isStalled && sequence > (multicast.acks[rank] as number))
+    .map(({ at, sequence, acks }) => ({ at, sequence, received: acks[rank] as number }));
+  const [first, last] = [marks[0], marks.at(-1)];
+  if (first === undefined || last === undefined || log.bytes < config.paceBytes) return false;
+  if (last.at - first.at < config.slowExcludeMs / 5) return false;
+
+  const advances = new Set([...marks.map(({ received }) => received), multicast.acks[rank]]).size > 2;
+  return advances && last.sequence - last.received > first.sequence - first.received;
+}
+
+/** Whether a view change may continue without this follower. A state replaces the messages that it misses. */
+function isLaggard(group: GroupState, table: ViewTable, rank: number): boolean {
+  const { id } = table.memberAt(rank);
+  if (isOut(group, id) || group.membership.leavers.has(id)) return false;
+  return hasState(group) && maySpareOne(group, table) && isFallingBehind(group, rank);
+}
+
+/** Called when the proposer asks again. A laggard would respond only after its whole backlog. */
+export function excludeLaggards(group: GroupState): void {
+  const { table, flush, membership, config, now } = group;
+  const own = flush.proposing;
+  if (table === undefined || own === undefined || own.proposal !== undefined) return;
+  if (now - own.since < config.silentExcludeMs / 20) return;
+
+  const { members } = table.view;
+  const staying = members.filter(
+    ({ id }, rank) => own.promises.has(rank) && !isOut(group, id) && !membership.leavers.has(id),
+  );
+  if (staying.length * 2 <= table.size || staying.length < neededMembers(group)) return;
+  for (const rank of members.keys())
+    if (!own.promises.has(rank) && isLaggard(group, table, rank)) excludeFollower(group, table, rank);
 }
 
 /**
@@ -91,7 +165,10 @@ function delaysSafeDelivery(group: GroupState, table: ViewTable): boolean {
   const { options, multicast, config } = group;
   if (options.delivery !== 'safe' || !hasState(group) || !maySpareOne(group, table)) return false;
   if (multicast.stall !== undefined) return false;
-  return behindMs(group) >= config.slowExcludeMs;
+  if (behindMs(group) >= config.slowExcludeMs) return true;
+
+  const rank = slowest(group);
+  return recentAbsence(group, table.memberAt(rank).id) !== undefined && isFallingBehind(group, rank);
 }
 
 /** How far the slowest member is behind the majority. */
@@ -147,6 +224,7 @@ export function checkLeader(group: GroupState): void {
     speed.doubt.pingedAt = now;
     ping(group, table, table.leader.address);
   }
+  if (now - speed.doubt.pingedAt >= responseMs) speed.doubt.wasQuick = false;
   speed.doubt.isLate = isLate;
   emit(group, { type: 'count', peer: table.leader.address });
 }
@@ -178,6 +256,7 @@ export function onCounted(group: GroupState, counts: LineCounts): void {
 
   const receivedBytes = counts.receivedBytes - before.receivedBytes;
   const acknowledgedBytes = counts.acknowledgedBytes - before.acknowledgedBytes;
+  if (Math.min(receivedBytes, acknowledgedBytes) < 0) return; // a stream has ended, and its bytes no longer count
   if (Math.max(receivedBytes, acknowledgedBytes) < advanceBytes) return; // the failure detector judges silence
   doubt.advances = [...doubt.advances, { receivedBytes, acknowledgedBytes, ms: now - before.at }].slice(-advancesMax);
 

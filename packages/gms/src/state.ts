@@ -86,6 +86,7 @@ export class GroupState {
   readonly donor = new DonorState();
   readonly speed: SpeedState = {
     marks: [],
+    absence: undefined,
     checkedRequest: 0,
     doubt: undefined,
     trials: { count: 0, lastAt: -Infinity, request: 0 },
@@ -394,7 +395,9 @@ class MeetingState {
 /** What a member knows about the speed of the others. */
 interface SpeedState {
   /** At the leader: the last message that a majority had at each heartbeat, while some member still lacks it. */
-  marks: { readonly at: Millis; readonly sequence: number }[];
+  marks: SpeedMark[];
+  /** At the leader: the last follower that it has excluded for delaying `safe` delivery. */
+  absence: Absence | undefined;
   /** The own requests before this one existed at the last check. */
   checkedRequest: number;
   doubt: Doubt | undefined;
@@ -404,6 +407,28 @@ interface SpeedState {
   probeNumber: number;
   /** The member that was last found slow. */
   finding: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
+}
+
+interface SpeedMark {
+  readonly at: Millis;
+  readonly sequence: number;
+  /** By rank: the last message that each member had. */
+  readonly acks: readonly number[];
+  /** Requests waited for the majority, or for room in the log. */
+  readonly isStalled: boolean;
+}
+
+/** A slow follower waits before it is added again. */
+export interface Absence {
+  readonly id: NodeId;
+  /** The view without it. Any later view ends the wait. */
+  readonly view: number;
+  readonly pauseMs: number;
+  until: Millis;
+  /** The load that was too much for it. */
+  readonly bytesPerMs: number;
+  /** The bytes that this view had ordered at the last check of the load. */
+  checked: { readonly at: Millis; readonly bytes: number };
 }
 
 /** Own messages wait, and the line to the leader is full. */

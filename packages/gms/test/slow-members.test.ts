@@ -1,6 +1,6 @@
 import { sleep } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-import { valueState, type GroupOptions } from '../src/index.ts';
+import { valueState, type GroupOptions, type JoinOptions } from '../src/index.ts';
 import { machineOf } from '../src/internal.ts';
 import { Service } from './support/service.ts';
 
@@ -117,7 +117,78 @@ describe('a slow follower', () => {
   });
 });
 
+describe('a view change', () => {
+  /** Member d is slow, and e will join. */
+  async function beforeJoin(member: GroupOptions, slow = ['d']) {
+    const service = new Service(['a', 'b', 'c', 'd', 'e'], { member: () => member });
+    for (const name of service.world.names) service.world.node(name).on('message', () => {});
+    await service.form(['a', 'b', 'c', 'd']);
+    for (const name of slow) service.slow(name, 0.7 * mbit);
+    return service;
+  }
+  const join = (service: Service) => service.result(service.world.node('e').join(['a']));
+
+  test('continues without a follower that falls behind, which then rejoins', async () => {
+    const service = await beforeJoin({ state });
+    await load(service, 'b', 7);
+    void service.world.node('e').join(['a']);
+    expect((await load(service, 'b', 3)).filter((ms) => ms < 1_000)).toHaveLength(30);
+    await service.world.run(15_000);
+    expect([membersAt(service, 'd'), service.problems]).toEqual(['a b c e d', ['d excluded']]);
+  });
+
+  test.each([
+    { why: 'no state would replace its messages', member: {}, slow: ['d'] },
+    { why: 'the fast members are no quorum', member: { state }, slow: ['c', 'd'] },
+    { why: 'all lines are slow', member: { state }, slow: ['a', 'b', 'c', 'd'] },
+  ])('waits for a slow follower if $why', async ({ member, slow }) => {
+    const service = await beforeJoin(member, slow);
+    await load(service, 'b', 7);
+    await join(service);
+    expect(membersAt(service, 'a')).toBe('a b c d e');
+  });
+
+  test('waits for a follower that catches up after a burst', async () => {
+    const service = await beforeJoin({ state });
+    for (let count = 0; count < 45; count++) service.world.node('b').post(new Uint8Array(20_000));
+    await service.world.run(4_000);
+    await join(service);
+    expect(membersAt(service, 'a')).toBe('a b c d e');
+  });
+});
+
 describe('with safe delivery', () => {
+  async function withAbsentFollower(options?: JoinOptions) {
+    const service = new Service(['a', 'b', 'c'], { member: () => ({ delivery: 'safe', state }) });
+    for (const name of service.world.names) service.world.node(name).on('message', () => {});
+    await service.form(undefined, options);
+    service.slow('c', mbit / 2);
+    await load(service, 'b', 18);
+    expect(membersAt(service, 'a')).toBe('a b');
+    return service;
+  }
+
+  test.each([{}, { expect: 1 }])('a follower that stays slow is out for longer each time: %o', async (options) => {
+    const service = await withAbsentFollower(options);
+    const latencies = await load(service, 'b', 50);
+    expect(latencies.filter((ms) => ms < 1_000).length).toBeGreaterThan(430);
+    expect([service.world.node('c').status, service.problems]).toEqual(['excluded', ['c excluded', 'c excluded']]);
+  });
+
+  test('a slow follower returns early when the load ends', async () => {
+    const service = await withAbsentFollower();
+    await service.world.run(10_000);
+    expect(membersAt(service, 'c')).toBe('a b c');
+  });
+
+  test.each(['a', 'b'])('a slow follower returns early when %s leaves', async (leaver) => {
+    const service = await withAbsentFollower();
+    service.slow('c', 100 * mbit);
+    await service.result(service.world.node(leaver).leave());
+    await load(service, leaver === 'a' ? 'b' : 'a', 5);
+    expect(membersAt(service, 'c')).toBe(leaver === 'a' ? 'b c' : 'a c');
+  });
+
   test('a follower is excluded when it has delayed all others for slowExcludeMs', async () => {
     const service = await groupOf('a b c', () => ({ delivery: 'safe', state }));
     service.slow('c', mbit / 4);

@@ -42,3 +42,10 @@ test.each(gmsScenarios)('the scenario %s runs by name, and twice the same', (sce
   expect(first.violations).toEqual([]);
   expect(runGmsScenario(scenario, options).traceHash).toBe(first.traceHash);
 });
+
+test.each([
+  { seed: 103, why: 'it has responded quickly once' },
+  { seed: 145, why: 'a stream ends while its line is measured' },
+])('a slow leader is replaced in time although $why', ({ seed }) => {
+  expect(runGmsScenario('slow', { seed, nodeCount: 5, durationMs: 10_000, loss: 0.1 }).violations).toEqual([]);
+});
