@@ -8,7 +8,6 @@ import type { NodeEventBody } from '../http/events.ts';
 import type { Advertised, NodeFaults } from '../network/networks.ts';
 import type { Impaired, Unready } from './codes.ts';
 import { residentBytes } from './process-limits.ts';
-import { slownessWarning } from '../raft/group-reports.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 
 /** `starting`: the node was not started yet, or the first attempt to join is running. */
@@ -95,7 +94,7 @@ interface ReadinessParts {
   readonly groups?: () => readonly {
     readonly name: string;
     readonly damage: string | undefined;
-    readonly server?: Parameters<typeof slownessWarning>[0];
+    readonly slownessWarning?: Impaired | undefined;
     readonly strangerWarning?: Impaired | undefined;
   }[];
   /** The data disk, if there is one. */
@@ -236,10 +235,10 @@ export class Readiness {
         found: isAwaited?.(role) ? awaited(role) : running.warning?.(),
       })),
       { role: 'node', found: retirement?.() } as const,
-      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning, server }) => [
+      ...(this.#parts.groups?.() ?? []).flatMap(({ name: role, damage, strangerWarning, slownessWarning }) => [
         { role, found: damageWarning(damage) },
         { role, found: strangerWarning },
-        { role, found: server && slownessWarning(server) },
+        { role, found: slownessWarning },
       ]),
       ...capacities.map((one) => ({ role: one.role, found: capacityWarning(one) })),
       { role: 'disk', found: disk?.warning() } as const,

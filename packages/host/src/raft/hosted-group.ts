@@ -22,7 +22,7 @@ import {
   updateRefusal,
   type Readiness,
 } from './group-readiness.ts';
-import { foreignServerWarning } from './group-reports.ts';
+import { foreignServerWarning, slownessWarning } from './group-reports.ts';
 import { logFolder, nodeFormat } from './identity.ts';
 import { restoreDrafts } from './new-groups.ts';
 import { askNode, type NodeRequest, type ServerFacts } from './rpc.ts';
@@ -138,6 +138,11 @@ export class HostedGroup extends ServerShortcuts {
   /** The group does not shrink by itself below this number of voters. */
   get votersMin(): number {
     return fewestVoters(this.#parts);
+  }
+
+  /** Set if this server, or one of its followers, is slow. */
+  get slownessWarning(): Impaired | undefined {
+    return slownessWarning(this.server);
   }
 
   /** Whether this server is the only voter, and cannot lead because its disk is full. Then no election helps. */
