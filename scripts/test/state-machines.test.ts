@@ -216,7 +216,6 @@ const database: Subject<Edit> = {
       isDatabase: true,
       appliedIndex: () => Number(rows.at(-1)?.id ?? 0),
       apply(edit: Edit, index: number) {
-        rows = rows.filter(({ key }) => key !== edit.key);
         return rows.push({ ...edit, id: BigInt(index), blob: Uint8Array.of(index) });
       },
       snapshot: () => Readable.from(rows),
