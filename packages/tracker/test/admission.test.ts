@@ -4,7 +4,7 @@ import { hostOfPattern } from '../src/hosts.ts';
 import type { CommandName, ResultOf } from '../src/index.ts';
 import { admissionOf } from '../src/server/admission.ts';
 import type { Group, Person } from '../src/server/state.ts';
-import { signSuccession } from '../src/succession.ts';
+import { signSuccession, viewStride } from '../src/succession.ts';
 import { shortKey } from '../src/wire/messages.ts';
 import {
   adminToken,
@@ -274,6 +274,20 @@ describe('after a restart without a disk', () => {
     await restart('bob');
     expect(nicks(ann, 'tea')).toEqual(['bob', 'ann']);
   });
+
+  test.each([
+    [99, 'done'],
+    [100, 'TRACKER_INVITE_ONLY'],
+  ])(
+    'a member without a whole list of members returns from view %i to a founder of view 99: %s',
+    async (view, result) => {
+      const { ann, bob, ask } = await meetWithKey();
+      const members = ann.client.group('tea')?.view.members.map(({ key }) => shortKey(key));
+      const back = { group: 'lost', create: true, access: 'invite', back: true };
+      await ask(bob, 'join', { ...back, members, after: 99 * viewStride });
+      expect(await ask(ann, 'join', { ...back, after: view * viewStride })).toBe(result);
+    },
+  );
 
   test('the limit stays, and keeps no member out', async () => {
     const { ann, bob, ask, tracker, restart } = await meetWithKey();
