@@ -94,9 +94,12 @@ import { YoungGarbage } from './young-garbage.ts';
 /** Replicas that were stored after their commit are reported in batches: after this time, or at this number. */
 const lateMs = 20;
 const lateMax = 500;
+/** The longest name in DNS, with its final dot. */
+const hostLengthMax = 254;
+
 /** A host alone has the default port of a file server. @throws GrpError ADDRESS_INVALID */
 function withPort(server: string): string {
-  const { host, port } = parseAddress(server, 7_952);
+  const { host, port } = parseAddress(server, server.length > hostLengthMax ? undefined : 7_952);
   return formatAddress(host, port);
 }
 
