@@ -70,15 +70,18 @@ export function layOutCables(): void {
   }
 }
 
-/** Limits the cables of these hosts in both directions, with a queue of 100 ms. Undefined ends the limit. */
-export function limitLines(some: readonly number[], megabits: number | undefined): void {
+export const directions = ['both', 'incoming', 'outgoing'] as const;
+export type Direction = (typeof directions)[number];
+
+/** Limits the cables of these hosts, with a queue of 100 ms. Undefined ends the limit. */
+export function limitLines(some: readonly number[], megabits: number | undefined, direction: Direction = 'both'): void {
   const queue =
     megabits === undefined
       ? 'tbf rate 10gbit burst 1m latency 100ms'
       : `tbf rate ${megabits}mbit burst 8k latency 100ms`;
   for (const host of some) {
-    run(`tc -n ${spaceOf(host)} qdisc replace dev far${host} root ${queue}`);
-    run(`tc -n ${switchSpace} qdisc replace dev far-port${host} root ${queue}`);
+    if (direction !== 'incoming') run(`tc -n ${spaceOf(host)} qdisc replace dev far${host} root ${queue}`);
+    if (direction !== 'outgoing') run(`tc -n ${switchSpace} qdisc replace dev far-port${host} root ${queue}`);
   }
 }
 

@@ -7,12 +7,13 @@ import { connectKv, type Kv } from '@grp/kv';
 import { connectEtcd } from '@grp/kv/etcd';
 import { pause, round } from '@grp/testkit/bench/measuring';
 import { until } from '@grp/testkit/until';
-import { addressOf, hosts, layOutCables, limitLines, startOn } from './network-hosts.ts';
+import { addressOf, hosts, layOutCables, limitLines, startOn, type Direction } from './network-hosts.ts';
 import { connectFiles, startEtcd, startGrp, termsOf } from './network-systems.ts';
 
 export interface SlowNodePlan {
   readonly part: keyof typeof parts;
   readonly slow: 'leader' | 'follower';
+  readonly direction: Direction;
   readonly megabits: number;
   readonly seconds: number;
   readonly folder: string;
@@ -39,7 +40,7 @@ interface Subject {
 }
 
 const parts = { kv, etcd, gms, files };
-const { part, slow, megabits, seconds, folder } = JSON.parse(process.argv[2] ?? '') as SlowNodePlan;
+const { part, slow, direction, megabits, seconds, folder } = JSON.parse(process.argv[2] ?? '') as SlowNodePlan;
 const everyMs = 100;
 const timeoutMs = 5_000;
 const warmUpMs = 2_000;
@@ -138,7 +139,7 @@ async function measure({ slowHost, call, changes, findings }: Subject): Promise<
   while (number < warmUpMs / everyMs) await Promise.all([call(number++), pause(everyMs)]);
   const changesBefore = await changes();
 
-  limitLines([slowHost], megabits);
+  limitLines([slowHost], megabits, direction);
   const from = performance.now();
   const calls: Promise<Outcome>[] = [];
   for (let atMs = 0; atMs < seconds * 1_000; atMs += everyMs) {

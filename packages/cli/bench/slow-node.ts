@@ -1,7 +1,7 @@
 // Three nodes with default settings, of which one has a slow line, beside etcd:
 //
 //   npm run bench -- slow-node [--parts kv,etcd,gms,files] [--slow leader,follower] [--megabits 1] [--seconds 45]
-//                              [--alone] [--json]
+//                              [--direction both|incoming|outgoing] [--alone] [--json]
 //
 // Ten calls a second need 1.6 times that line. It counts the calls that succeed within 5 s, of those that begin 8 s and
 // 15 s or more after the line has become slow. The line decides these figures, so there is one turn.
@@ -12,7 +12,7 @@ import { join } from 'node:path';
 import { parseArgs } from 'node:util';
 import { atMost, isInstalled, report } from '@grp/testkit/bench/measuring';
 import { turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { runSite } from './network-hosts.ts';
+import { directions, runSite, type Direction } from './network-hosts.ts';
 import type { SlowNodePlan, SlowNodeResult } from './slow-node-site.ts';
 
 const allParts: readonly SlowNodePlan['part'][] = ['kv', 'etcd', 'gms', 'files'];
@@ -22,6 +22,7 @@ const { values } = parseArgs({
     ...turnOptions,
     parts: { type: 'string', default: allParts.join(',') },
     slow: { type: 'string', default: allRoles.join(',') },
+    direction: { type: 'string', default: 'both' },
     megabits: { type: 'string', default: '1' },
     seconds: { type: 'string', default: '45' },
     dir: { type: 'string', default: tmpdir() },
@@ -29,10 +30,12 @@ const { values } = parseArgs({
 });
 const wanted = values.parts.split(',') as SlowNodePlan['part'][];
 const roles = values.slow.split(',') as SlowNodePlan['slow'][];
+const direction = values.direction as Direction;
 const megabits = Number(values.megabits);
 const seconds = Number(values.seconds);
 if (!wanted.every((part) => allParts.includes(part))) throw new Error(`--parts takes ${allParts.join(', ')}.`);
 if (!roles.every((role) => allRoles.includes(role))) throw new Error(`--slow takes ${allRoles.join(', ')}.`);
+if (!directions.includes(direction)) throw new Error(`--direction takes ${directions.join(', ')}.`);
 if (!Number.isInteger(megabits) || megabits < 1) throw new Error('--megabits takes a whole number above 0.');
 if (!Number.isInteger(seconds) || seconds <= 15) throw new Error('--seconds takes a whole number above 15.');
 if (process.getuid?.() !== 0) throw new Error('This benchmark creates network namespaces. Run it on Linux as root.');
@@ -48,7 +51,7 @@ async function measure(folder: string): Promise<readonly Row[]> {
   const rows: Row[] = [];
   for (const part of parts)
     for (const slow of roles) {
-      const plan: SlowNodePlan = { part, slow, megabits, seconds, folder: mkdtempSync(join(folder, part)) };
+      const plan: SlowNodePlan = { part, slow, direction, megabits, seconds, folder: mkdtempSync(join(folder, part)) };
       const output = await runSite(new URL('./slow-node-site.ts', import.meta.url), plan, over.signal);
       process.stderr.write(`${part}, slow ${slow}: ${output ?? 'the part has failed'}\n`);
       rows.push({ part, slow, ...(JSON.parse(output ?? '{}') as Partial<SlowNodeResult>) });
@@ -62,7 +65,7 @@ function figuresOf(own: Row, rows: readonly Row[]): Figure[] {
     const value = own[`percentFrom${from}s`];
     const theirs = peer?.[`percentFrom${from}s`];
     if (value === undefined) return [];
-    const what = `${own.part}, slow ${own.slow}: calls that succeed from ${from} s on`;
+    const what = `${megabits} Mbit/s at the ${own.slow} of ${own.part}: calls that succeed from ${from} s on`;
     return [
       { what, unit: '%', isLessBetter: false, grp: [value], peers: theirs === undefined ? {} : { etcd: [theirs] } },
     ];
@@ -73,7 +76,7 @@ function limitOf({ part, slow, percentFrom15s = 0 }: Row) {
   return atMost(`${part}, slow ${slow}: percent of the calls that fail from 15 s on`, 5, 100 - percentFrom15s);
 }
 
-const plan = { parts, roles, megabits, seconds };
+const plan = { parts, roles, direction, megabits, seconds };
 await report({ name: 'slow-node', isJson: values.json, dir: values.dir, plan }, async (folder) => {
   const rows = await measure(folder);
   const own = rows.filter(({ part }) => part !== 'etcd');
