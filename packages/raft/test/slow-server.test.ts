@@ -164,6 +164,63 @@ describe('a leader whose writers wait for each response', () => {
   });
 });
 
+describe('a leader whose requests arrive slowly', () => {
+  /** The responses of these followers wait in the same queue as the client's requests. */
+  async function withQueue(followers: readonly string[], clientBandwidth = megabit): Promise<Group> {
+    const group = await slowGroup();
+    limit(group, ['client'], ['c'], clientBandwidth);
+    for (const from of followers) group.world.network.set({ delay: 100 }, { from, to: 'c' });
+    return group;
+  }
+
+  /** The client proposes five commands a second, by default at 1.6 Mbit/s. Returns how many were applied meanwhile. */
+  async function appliedCount({ client, world }: Group, seconds: number, bytes = 40_000): Promise<number> {
+    let count = 0;
+    for (let left = 5 * seconds; left > 0; left--) {
+      client.propose(new Uint8Array(bytes)).then(
+        () => count++,
+        () => {},
+      );
+      await world.run(200);
+    }
+    return count;
+  }
+
+  test.each([false, true])('yields if its incoming line is full (encrypted records: %s)', async (hasRecords) => {
+    const group = await withQueue(['a', 'b']);
+    group.wire.hasRecords = hasRecords;
+    await appliedCount(group, 6);
+    expect(await appliedCount(group, 1)).toBe(5);
+    expect(group.server('c').status()).toMatchObject({ role: 'follower', term: 2, isSlow: true });
+  });
+
+  test.each([
+    ['only the client is slow', [], megabit, 40_000],
+    ['only the client and one follower are slow', ['a'], megabit, 40_000],
+    ['its line has room', ['a', 'b'], megabit, 10_000],
+    ['its line is fast', ['a', 'b'], 100 * megabit, 40_000],
+  ])('stays if %s', async (_, followers, clientBandwidth, bytes) => {
+    const group = await withQueue(followers, clientBandwidth);
+    await appliedCount(group, 8, bytes);
+    expect(group.term()).toBe(1);
+  });
+
+  test('stays during one long command beside short ones', async () => {
+    const group = await withQueue(['a', 'b']);
+    const long = group.client.propose(new Uint8Array(700_000));
+    await lateCount(group, 7, 100);
+    expect(await group.outcome(long)).toBe('done');
+    expect(group.term()).toBe(1);
+  });
+
+  test('stays beside a slow client if other requests arrive fast', async () => {
+    const group = await withQueue(['a', 'b']);
+    group.client.propose(new Uint8Array(700_000)).catch(() => {});
+    await lateCount(group, 4, 400_000);
+    expect(group.term()).toBe(1);
+  });
+});
+
 describe('if all lines are slow', () => {
   test('each further leader stays twice as long', async () => {
     const group = await slowGroup();

@@ -33,6 +33,8 @@ export type Input =
   | { readonly type: 'receive'; readonly from: ServerId; readonly message: Message }
   /** More bytes of a long message have arrived. A host that reports this prevents elections on a slow line. */
   | { readonly type: 'receiving'; readonly from: ServerId }
+  /** For so long, requests of a client have been arriving slowly. With this, a leader notices a full incoming line. */
+  | { readonly type: 'slow-requests'; readonly waitedMs: number }
   | { readonly type: 'propose'; readonly ticket: Ticket; readonly payload: ClientPayload }
   /** A linearizable read: by a round of heartbeats, or by the lease when there is one. */
   | { readonly type: 'read'; readonly ticket: Ticket; readonly mode: 'read-index' | 'lease' }

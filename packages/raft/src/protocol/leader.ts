@@ -8,7 +8,7 @@ import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, lagMsMax, slowBeatMs, stepDown } from './roles.ts';
-import { isLastResort, measureLag, reportedPriority } from './slowness.ts';
+import { countIntake, isLastResort, measureLag, reportedPriority } from './slowness.ts';
 import {
   quarantinePriority,
   appendToLog,
@@ -61,6 +61,7 @@ function append(state: RaftState, payload: Payload): LogIndex {
   leading.uncommitted.push({ index: entry.index, bytes, at: state.now });
   leading.uncommittedBytes += bytes;
   leading.usedAt = state.now;
+  countIntake(state, bytes);
   return entry.index;
 }
 
@@ -177,13 +178,14 @@ function confirmRound(state: RaftState, progress: Progress, round: number): void
   confirmRounds(state);
 }
 
-function confirmRounds({ configuration, id, leading }: RaftState): void {
+function confirmRounds({ configuration, id, leading, now }: RaftState): void {
   const round = quorumValue(configuration, (voter) =>
     voter === id ? leading.round : (leading.followers.get(voter)?.round ?? 0),
   );
   if (round <= leading.confirmedRound) return;
   leading.confirmedRound = round;
   for (const begun of leading.rounds) if (begun.round === round) leading.confirmedAt = begun.at;
+  leading.roundMs = now - leading.confirmedAt;
   leading.rounds = leading.rounds.filter((begun) => begun.round > round);
 }
 

@@ -11,7 +11,7 @@ import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
 import * as repair from './repair.ts';
 import { becomeFollower } from './roles.ts';
-import { considerYielding, excusePause, sitOutElection, wasSlow } from './slowness.ts';
+import { considerYielding, excusePause, measureIntake, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
 /** If a timer fires this much too late, the process or the machine was paused. */
@@ -46,7 +46,7 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly isRecovering: boolean;
   /** True while its disk is full. Then it does not lead. */
   readonly isLowOnSpace?: boolean;
-  /** True if it has led within the last minute, and could not send its entries as fast as they came. */
+  /** True if it has led within the last minute, and its line was too slow for the load. */
   readonly isSlow?: boolean;
   /**
    * The corruption that it has found on its disk within the last day: while it was running, or as the only voter at its
@@ -202,6 +202,7 @@ const inputHandlers: {
     follower.onReceiving(state, from);
     repair.onReceiving(state, from);
   },
+  'slow-requests': (state, { waitedMs }) => measureIntake(state, waitedMs),
   propose(state, { ticket, payload }) {
     if (isServing(state, ticket)) leader.propose(state, ticket, payload);
   },

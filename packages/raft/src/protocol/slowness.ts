@@ -20,9 +20,13 @@ const reportMs: Millis = 60_000;
 /** One commit counts for at most this time, so that one long command makes no standing queue. */
 const commitMsMax: Millis = 1_000;
 /** A queue that moves faster is that of a busy group on good lines: 16 Mbit/s. */
-const slowBytesPerMs = 2_000;
+export const slowBytesPerMs = 2_000;
 /** Fewer bytes do not explain a late round. The round trip has grown instead, which also makes an election hard. */
 const queueBytesMin = 8_192;
+/** A round that takes so much longer than 1.5 times the fastest one has waited in the queue of a line. */
+const queuedMsMin: Millis = 25;
+/** Fewer entries on a full incoming line are a burst, which ends by itself. */
+const intakeEntriesMin = 4;
 
 /** A longer wait behind other entries is too long: 2 s with the preset `lan`, and 4.8 s with `wan`. */
 function queueMsMax({ config }: RaftState): Millis {
@@ -86,20 +90,58 @@ function measureQueue(state: RaftState): void {
   const isRefilled = now - (uncommitted.at(-1)?.at ?? -Infinity) < commitMsMax;
   const isSlow = uncommittedBytes >= queueBytesMin && uncommittedBytes < slowBytesPerMs * queue.peakLagMs;
   const passedMs = now - queue.committedAt;
-  addStanding(state, isLate && isRefilled && isSlow ? Math.min(passedMs, commitMsMax) : -passedMs);
+  const changeMs = isLate && isRefilled && isSlow ? Math.min(passedMs, commitMsMax) : -passedMs;
+  queue.standingMs = bounded(state, queue.standingMs + changeMs);
   queue.commit = commit;
   queue.committedAt = now;
   queue.peakLagMs = 0;
 }
 
-function addStanding(state: RaftState, ms: Millis): void {
-  const { queue } = state.leading;
-  queue.standingMs = Math.min(Math.max(0, queue.standingMs + ms), 2 * queueMsMax(state));
+function bounded(state: RaftState, ms: Millis): Millis {
+  return Math.min(Math.max(0, ms), 2 * queueMsMax(state));
+}
+
+/**
+ * If only its incoming line is slow, requests wait at their senders, and the leader has no queue at all. Two signs together
+ * show that this line is full, because the followers' responses wait there behind the requests:
+ *
+ * | The cause                  | Requests arrive slowly | Rounds are late |
+ * | -------------------------- | ---------------------- | --------------- |
+ * | a client, or one follower  | yes                    | no              |
+ * | distant or busy followers  | no                     | yes             |
+ * | the leader's incoming line | yes                    | yes             |
+ */
+export function measureIntake(state: RaftState, waitedMs: Millis): void {
+  if (state.role !== 'leader') return;
+  const { intake, queue, roundMs } = state.leading;
+  const passedMs = state.now - intake.reportedAt;
+  const isLate = roundMs > 1.5 * queue.leastLagMs + queuedMsMin;
+  // The waits of several clients overlap.
+  const fullMs = isLate ? Math.min(waitedMs, passedMs) : 0;
+  const freeMs = passedMs - fullMs;
+
+  intake.reportedAt = state.now;
+  intake.fullMs = bounded(state, intake.fullMs + Math.min(fullMs, commitMsMax) - freeMs);
+  if (intake.fullMs === 0) intake.entries = 0;
+}
+
+/** The leader has appended an entry. If it gets many bytes, its line is good, and its rounds are late because it is busy. */
+export function countIntake({ leading: { intake } }: RaftState, bytes: number): void {
+  intake.entries += Math.min(1, bytes / queueBytesMin);
+  intake.fullMs = Math.max(0, intake.fullMs - bytes / slowBytesPerMs);
+}
+
+function isIntakeFull(state: RaftState): boolean {
+  const { fullMs, entries, reportedAt } = state.leading.intake;
+  return fullMs > queueMsMax(state) && entries >= intakeEntriesMin && state.now - reportedAt < commitMsMax;
 }
 
 /** A timer was this late. Rounds that wait for the CPU say nothing about the line, and the followers' CPUs may be as busy. */
 export function excusePause(state: RaftState, stillMs: Millis): void {
-  if (stillMs > state.config.heartbeatMs) addStanding(state, -2 * stillMs);
+  if (stillMs <= state.config.heartbeatMs) return;
+  const { queue, intake } = state.leading;
+  queue.standingMs = bounded(state, queue.standingMs - 2 * stillMs);
+  intake.fullMs = bounded(state, intake.fullMs - 2 * stillMs);
 }
 
 function isQueueStanding(state: RaftState): boolean {
@@ -138,7 +180,7 @@ function trialsOfGroup(state: RaftState): number {
 export function considerYielding(state: RaftState): void {
   const { config, slowness, handover, now } = state;
   measureQueue(state);
-  const isSlow = isQueueAgeing(state) || isQueueStanding(state);
+  const isSlow = isQueueAgeing(state) || isQueueStanding(state) || isIntakeFull(state);
   if (!isSlow || !canOthersServe(state)) return;
   slowness.noticedAt = now;
   if (!config.checkQuorum) return;

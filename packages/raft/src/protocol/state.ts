@@ -243,6 +243,8 @@ export class LeadingState {
   rounds: { readonly round: number; readonly at: Millis }[] = [];
   confirmedRound = 0;
   confirmedAt: Millis;
+  /** How long that round has taken. */
+  roundMs: Millis = 0;
   mustBeat = false;
   /** Whether to send the commit index to the followers even without entries. */
   mustSendCommit = false;
@@ -251,6 +253,7 @@ export class LeadingState {
   uncommittedBytes = 0;
   readonly uncommitted: { readonly index: LogIndex; readonly bytes: number; readonly at: Millis }[] = [];
   readonly queue = new QueueState();
+  readonly intake = new IntakeState();
   /** The last time at which an entry was appended or a read needed a round. */
   usedAt: Millis;
   /** After this leader has asked another server to take over, it has no lease for the rest of the term. */
@@ -297,6 +300,16 @@ class QueueState {
   leastLagMs: Millis = Infinity;
   /** The time with a queue, less the time without one. */
   standingMs: Millis = 0;
+}
+
+/** Whether a leader's incoming line is full: `measureIntake` in `slowness.ts`. */
+class IntakeState {
+  /** When slow requests were last reported. */
+  reportedAt: Millis = -Infinity;
+  /** The time with a full line, less the time without one. */
+  fullMs: Millis = 0;
+  /** The entries since that time was 0. A short entry counts as a part of one. */
+  entries = 0;
 }
 
 /** What a server remembers of being a slow leader: `slowness.ts`. */

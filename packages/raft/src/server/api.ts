@@ -81,7 +81,7 @@ export type RaftEvent =
       readonly role: RoleName;
       readonly term: Term;
       readonly leader: ServerId | undefined;
-      /** It has given up the leadership because it could not send its entries as fast as they came. */
+      /** It has given up the leadership because its line was too slow for the load. */
       readonly hasYielded?: boolean;
     }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }

@@ -227,6 +227,7 @@ class RaftNode implements Raft {
       payloads,
       receive: (from, message) => replica.receive(from, message),
       receiving: (from) => replica.receiving(from),
+      slowRequests: (waitedMs) => replica.slowRequests(waitedMs),
       connected: (peer) => replica.connected(peer),
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
@@ -571,7 +572,7 @@ function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Re
 }
 
 const slowLeaderHint =
-  'This server could not send its entries as fast as they came, so it lets another one lead. Check its network.';
+  'The line of this server was too slow for the load, so it lets another one lead. Check its network.';
 
 const fullDiskHint =
   'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it continues by itself.';

@@ -138,6 +138,11 @@ export class Replica {
     this.#driver.push({ type: 'receiving', from });
   }
 
+  /** Optional: reports for how long requests have been arriving slowly, so that a leader notices a full incoming line. */
+  slowRequests(waitedMs: number): void {
+    this.#driver.push({ type: 'slow-requests', waitedMs });
+  }
+
   /**
    * Optional: reports an open connection, so that followers wait longer for a silent leader. Report its end with
    * `disconnected`.
