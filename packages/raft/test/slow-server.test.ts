@@ -205,6 +205,20 @@ describe('a leader whose requests arrive slowly', () => {
     expect(group.term()).toBe(1);
   });
 
+  test('stays beside a slow client if a distant follower stands in for the near one', async () => {
+    const group = await withQueue(['a']);
+    // In the new term, `a` is distant from the beginning.
+    await group.outcome(group.server('c').transfer('b'));
+    await group.world.run(1_000);
+    await group.outcome(group.server('b').transfer('c'));
+    await group.world.run(1_000);
+    const term = group.term();
+
+    limit(group, ['c'], ['b']);
+    await appliedCount(group, 8);
+    expect(group.term()).toBe(term);
+  });
+
   test('stays during one long command beside short ones', async () => {
     const group = await withQueue(['a', 'b']);
     const long = group.client.propose(new Uint8Array(700_000));

@@ -153,6 +153,7 @@ export function beat(state: RaftState): void {
   const { now, deadlines, config, leading } = state;
   leading.rounds.push({ round: ++leading.round, at: now });
   if (leading.rounds.length > roundsMax) leading.rounds.splice(0, roundsMax / 2);
+  for (const progress of leading.followers.values()) progress.timedRound ??= leading.rounds.at(-1);
   leading.mustBeat = true;
   deadlines.set('heartbeat', now + config.heartbeatMs * (isQuiet(state) ? 2 : 1));
   confirmRounds(state);
@@ -174,8 +175,16 @@ function isQuiet({ now, config, leading, election: { connected } }: RaftState): 
 
 /** A follower has responded to this round as a follower of this server. */
 function confirmRound(state: RaftState, progress: Progress, round: number): void {
+  const { leading, now } = state;
   progress.round = Math.max(progress.round, round);
+  if (progress.timedRound !== undefined && round >= progress.timedRound.round) {
+    progress.fastestRoundMs = Math.min(progress.fastestRoundMs, now - progress.timedRound.at);
+    progress.timedRound = undefined;
+  }
+
+  const before = leading.confirmedRound;
   confirmRounds(state);
+  if (leading.confirmedRound > before) leading.expectedRoundMs = progress.fastestRoundMs;
 }
 
 function confirmRounds({ configuration, id, leading, now }: RaftState): void {

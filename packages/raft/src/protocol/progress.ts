@@ -43,6 +43,9 @@ export class Progress {
   /** The leader's round when `replicate` began. Rejections of earlier rounds say nothing about the entries since. */
   replicateRound = 0;
   round = 0;
+  /** The round whose response is being timed. */
+  timedRound: { readonly round: number; readonly at: Millis } | undefined;
+  fastestRoundMs: Millis = Infinity;
   /** The last commit index that was sent to it. */
   sentCommit: LogIndex = 0;
   /** Entries for it are being read from disk. */

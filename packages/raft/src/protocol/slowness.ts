@@ -113,9 +113,9 @@ function bounded(state: RaftState, ms: Millis): Millis {
  */
 export function measureIntake(state: RaftState, waitedMs: Millis): void {
   if (state.role !== 'leader') return;
-  const { intake, queue, roundMs } = state.leading;
+  const { intake, queue, roundMs, expectedRoundMs } = state.leading;
   const passedMs = state.now - intake.reportedAt;
-  const isLate = roundMs > 1.5 * queue.leastLagMs + queuedMsMin;
+  const isLate = roundMs > 1.5 * Math.max(queue.leastLagMs, expectedRoundMs) + queuedMsMin;
   // The waits of several clients overlap.
   const fullMs = isLate ? Math.min(waitedMs, passedMs) : 0;
   const freeMs = passedMs - fullMs;

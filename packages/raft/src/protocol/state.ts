@@ -245,6 +245,8 @@ export class LeadingState {
   confirmedAt: Millis;
   /** How long that round has taken. */
   roundMs: Millis = 0;
+  /** The fastest round of the follower that has completed its quorum. A distant one may stand in for a near one. */
+  expectedRoundMs: Millis = 0;
   mustBeat = false;
   /** Whether to send the commit index to the followers even without entries. */
   mustSendCommit = false;
