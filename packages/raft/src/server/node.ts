@@ -44,7 +44,7 @@ import {
   commandBytes,
 } from '../checks.ts';
 import { raftConfig, raftPresets, type RaftConfig } from '../config.ts';
-import type { MembershipStep } from '../protocol/effects.ts';
+import type { Effect, MembershipStep } from '../protocol/effects.ts';
 import {
   answerLost,
   changeRefused,
@@ -240,14 +240,7 @@ class RaftNode implements Raft {
       storage,
       peers,
       clock,
-      onEffect: (effect) => {
-        if (effect.type === 'configuration') storage.saveConfiguration(effect);
-        if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
-          this.#announce(effect);
-        else if (effect.type === 'apply')
-          this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
-        else if (effect.type === 'stopped') this.#fault(effect.reason);
-      },
+      onEffect: (effect) => this.#onEffect(effect, storage),
       onRestored: () => void (this.#isRestoring = false),
       onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
       onFatal: (cause) => this.#fault(causeText(cause), cause),
@@ -264,6 +257,14 @@ class RaftNode implements Raft {
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
     this.#attachGuard(replica);
     replica.start();
+  }
+
+  #onEffect(effect: Effect, storage: LogStorage): void {
+    if (effect.type === 'configuration') storage.saveConfiguration(effect);
+    if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
+      this.#announce(effect);
+    else if (effect.type === 'apply') this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
+    else if (effect.type === 'stopped') this.#fault(effect.reason);
   }
 
   #announce(event: RaftEvent): void {
