@@ -2,7 +2,8 @@ import picocolors from 'picocolors';
 import { stripVTControlCharacters } from 'node:util';
 import { describe, expect, test } from 'vitest';
 import { depthOf, swatch } from '../src/commands/gms/wall/terminal.ts';
-import { drawWall, Wall } from '../src/commands/gms/wall/wall.ts';
+import { drawWall } from '../src/commands/gms/wall/draw.ts';
+import { Wall } from '../src/commands/gms/wall/wall.ts';
 
 const colours = picocolors.createColors(false);
 const at = (sequence: number, colour: string, view = 3, founding = 'one') => ({ sequence, colour, view, founding });

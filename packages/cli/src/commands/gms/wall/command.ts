@@ -10,11 +10,12 @@ import { choice, duration, list, share, whole } from '../../../frame/flags.ts';
 import { document, watchLive } from '../../../frame/output.ts';
 import { parseNodeUrl, withoutBarePorts } from '../../../frame/values.ts';
 import { repeat } from '../../../frame/wait.ts';
+import { drawWall } from './draw.ts';
 import { startLevel } from './levels.ts';
 import { askingEach, askingOne } from './nodes.ts';
 import { readKeys } from '../../../frame/keyboard.ts';
 import { depthOf } from './terminal.ts';
-import { drawWall, Wall, type WallState, type WorkerAction, type WorkerSource } from './wall.ts';
+import { Wall, type WallState, type WorkerAction, type WorkerSource } from './wall.ts';
 
 type WallAction = WorkerAction | 'next' | 'previous' | 'quit';
 
