@@ -20,6 +20,7 @@ export {
 export { get, post, type Column, type Route, type Terminal } from './api/route.ts';
 export { bytesText, timeText } from './api/text.ts';
 export { parseCertificates, chainFor, parsePrivateKey } from './clients/pem.ts';
+export { tooOpenMode } from './data/permissions.ts';
 export { invalidOption } from './roles/define-role.ts';
 export { httpError, nodeError } from './errors.ts';
 export { httpModule } from '@grp/core/edge';

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { decodeText, TextLines, type TextLine } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { TokenFile } from '@grp/core/edge';
-import { readWhole } from '@grp/node/api';
+import { readWhole, tooOpenMode } from '@grp/node/api';
 import { cliError, unreadable } from './errors.ts';
 import { pendingSignals } from './exit.ts';
 
@@ -115,10 +115,8 @@ function readNext(chunks: AsyncIterator<Uint8Array>): Promise<IteratorResult<Uin
  * @throws GrpError CLI_FILE_UNREADABLE, TEXT_ENCODING, CLI_KEY_FILE_OPEN if other users may read it
  */
 export async function readSecret(file: string): Promise<string> {
-  const { mode } = await stat(file).catch(unreadable(file));
-  // Windows has access lists instead, which are not checked.
-  if (process.platform !== 'win32' && (mode & 0o077) !== 0)
-    throw cliError('CLI_KEY_FILE_OPEN', { context: { file, mode: (mode & 0o777).toString(8) } });
+  const mode = tooOpenMode(await stat(file).catch(unreadable(file)));
+  if (mode !== undefined) throw cliError('CLI_KEY_FILE_OPEN', { context: { file, mode } });
   return readTextFile(file);
 }
 

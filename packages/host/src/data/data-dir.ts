@@ -6,6 +6,7 @@ import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import { readWhole } from '../http/client.ts';
 import { listGroups, listOwnVolumes, listVolumes } from './layout.ts';
+import { tooOpenMode } from './permissions.ts';
 
 /**
  * Replaces the content of a file. A reader sees the old or the new text, never a part of it, even after a power
@@ -54,18 +55,13 @@ export async function readOwnText(file: string, bytesMax: number): Promise<strin
  * @throws GrpError NODE_FILE_UNREADABLE, NODE_FILE_PERMISSIONS
  */
 export async function readSecret(file: string, bytesMax = 65_536): Promise<string> {
-  await checkOwnerOnly(file);
+  const mode = tooOpenMode(await stat(file).catch(unreadable(file)));
+  if (mode !== undefined) throw nodeError('NODE_FILE_PERMISSIONS', { context: { file, mode: mode.padStart(4, '0') } });
+
   const text = await readText(file, bytesMax).catch(unreadable(file));
   if (text === undefined)
     throw nodeError('NODE_FILE_UNREADABLE', { context: { file, problem: 'there is no such file' } });
   return text;
-}
-
-async function checkOwnerOnly(file: string): Promise<void> {
-  if (process.platform === 'win32') return; // it has no permission bits
-  const { mode } = await stat(file).catch(unreadable(file));
-  if ((mode & 0o077) !== 0)
-    throw nodeError('NODE_FILE_PERMISSIONS', { context: { file, mode: (mode & 0o777).toString(8).padStart(4, '0') } });
 }
 
 /** For `catch`: says that this file cannot be read, and why. A GrpError says so already. */

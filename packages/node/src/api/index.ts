@@ -44,6 +44,7 @@ export {
   raftStatusText,
   readWhole,
   timeText,
+  tooOpenMode,
   warningCodes,
   type Column,
   type Field,
