@@ -23,8 +23,12 @@ export function parseAddress(text: string, defaultPort?: number): HostPort {
   const parsed = tryParseAddress(text, defaultPort);
   if (parsed !== undefined) return parsed;
   checkValue('parseAddress', 'the address', text, is.string);
-  const port = defaultPort || 7_946;
-  throw new GrpError({
+  throw invalidAddress(text, defaultPort || 7_946);
+}
+
+/** The error for a text that is no address. Its hint has examples with this port. */
+export function invalidAddress(text: string, port: number): GrpError {
+  return new GrpError({
     code: 'ADDRESS_INVALID',
     kind: 'usage',
     message: `${JSON.stringify(text.slice(0, 80))} is not host:port.`,
@@ -41,6 +45,15 @@ export function tryParseAddress(text: string, defaultPort?: number): HostPort | 
   const port = match?.[3] === undefined ? defaultPort : Number(match[3]);
   if (host === undefined || host === '' || port === undefined || port > 65_535) return undefined;
   return isBarePort(text) ? undefined : { host, port };
+}
+
+/** The longest name in DNS, with its final dot. */
+const hostLengthMax = 254;
+
+/** Whether a text is a host without a port, so that a client adds its default ports. */
+export function isBareHost(text: string): boolean {
+  const hasPort = tryParseAddress(text) !== undefined;
+  return !hasPort && text.length <= hostLengthMax && tryParseAddress(text, 0) !== undefined;
 }
 
 /**

@@ -3,6 +3,7 @@
  *
  * @module
  */
+export { invalidAddress, isBareHost } from './address.ts';
 export { FailoverLog } from './failover-log.ts';
 export { SlowServers } from './slow-servers.ts';
 export {

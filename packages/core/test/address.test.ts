@@ -1,4 +1,5 @@
 import { formatAddress, GrpError, parseAddress, tryParseAddress } from '@grp/core';
+import { isBareHost } from '@grp/core/internal';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
 
@@ -71,4 +72,10 @@ describe('addresses', () => {
       }),
     );
   });
+});
+
+test('a bare host has no port, is no port, and fits into DNS', () => {
+  const hosts = ['a', '10.0.0.1', '[::1]', '123456789012', 'a'.repeat(254)];
+  const others = ['', 'a:0', 'a:x', '[::1]:2', '7976', 'unix:/run/chat', 'a'.repeat(255)];
+  expect([...hosts, ...others].filter((text) => isBareHost(text))).toEqual(hosts);
 });

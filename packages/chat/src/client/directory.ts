@@ -1,7 +1,8 @@
 // The list of servers that a client knows.
-import { FailoverServers, isSetback, tryParseAddress, type Clock, type Random, type Setback } from '@grp/core';
+import { FailoverServers, isSetback, type Clock, type Random, type Setback } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { detached } from '@grp/core/edge';
+import { isBareHost } from '@grp/core/internal';
 import type { ResponseOf } from '../messages.ts';
 import type { Ways } from './local.ts';
 
@@ -19,10 +20,7 @@ const defaultPorts = [7951, 443];
 
 /** Gives each host without a port the default ones. */
 export function withDefaultPorts(servers: readonly string[]): readonly string[] {
-  return servers.flatMap((server) => {
-    const addresses = defaultPorts.map((port) => `${server}:${port}`);
-    return addresses.every((address) => tryParseAddress(address) !== undefined) ? addresses : [server];
-  });
+  return servers.flatMap((server) => (isBareHost(server) ? defaultPorts.map((port) => `${server}:${port}`) : [server]));
 }
 
 interface DirectoryOptions {

@@ -1,13 +1,6 @@
-import {
-  pick,
-  silentLogger,
-  systemRandom,
-  tryParseAddress,
-  type Clock,
-  type OpenOptions,
-  type Random,
-} from '@grp/core';
+import { pick, silentLogger, systemRandom, type Clock, type OpenOptions, type Random } from '@grp/core';
 import { checkOptions, is, openChecks, required, warn, warnThrough, type OptionChecks } from '@grp/core/edge';
+import { isBareHost } from '@grp/core/internal';
 import type { LeaseRoute } from '../backend.ts';
 import { Kv } from '../client/kv.ts';
 import { clockCheck, randomCheck } from '../client/options.ts';
@@ -96,7 +89,7 @@ export function withDefaultPort(
   given: readonly string[],
   random: Random = systemRandom(),
 ): Pick<KnownServers, 'servers' | 'first'> {
-  const hosts = given.filter((server) => tryParseAddress(`${server}:${defaultPort}`) !== undefined);
+  const hosts = given.filter((server) => isBareHost(server));
   if (hosts.length === 0) return { servers: given };
   return { servers: [...given, ...hosts.map((host) => `${host}:${defaultPort}`)], first: pick(random, given) };
 }

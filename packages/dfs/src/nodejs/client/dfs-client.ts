@@ -4,9 +4,9 @@ import {
   Events,
   formatAddress,
   GrpError,
-  parseAddress,
   systemClock,
   systemRandom,
+  tryParseAddress,
   type Cancel,
   type Closable,
   type Closing,
@@ -35,6 +35,7 @@ import {
   within,
   type Report,
 } from '@grp/core/edge';
+import { invalidAddress, isBareHost } from '@grp/core/internal';
 import { dialStreams, sealStreams } from '@grp/transport-udp';
 import { keyringOf } from '@grp/transport-udp/internal';
 import { finalFailure } from '../../client/failure.ts';
@@ -94,13 +95,13 @@ import { YoungGarbage } from './young-garbage.ts';
 /** Replicas that were stored after their commit are reported in batches: after this time, or at this number. */
 const lateMs = 20;
 const lateMax = 500;
-/** The longest name in DNS, with its final dot. */
-const hostLengthMax = 254;
+const defaultPort = 7_952;
 
 /** A host alone has the default port of a file server. @throws GrpError ADDRESS_INVALID */
 function withPort(server: string): string {
-  const { host, port } = parseAddress(server, server.length > hostLengthMax ? undefined : 7_952);
-  return formatAddress(host, port);
+  const address = tryParseAddress(isBareHost(server) ? `${server}:${defaultPort}` : server);
+  if (address === undefined) throw invalidAddress(server, defaultPort);
+  return formatAddress(address.host, address.port);
 }
 
 /** After the leader has refused content, small files go to the file servers first for this time. */
