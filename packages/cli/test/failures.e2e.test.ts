@@ -6,9 +6,10 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { cert, key } from '@grp/testkit/certificate';
+import { freePorts } from '@grp/testkit/free-ports';
 import { isLong } from '@grp/testkit/long';
 import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
-import { freeBasePorts } from '../src/commands/cluster/up.ts';
+import { portStep } from '../src/commands/cluster/up.ts';
 import { COMMANDS } from '../src/commands.ts';
 import { expectFailure, grp } from './support/run.ts';
 
@@ -130,7 +131,7 @@ const failures: Readonly<Record<string, Failure>> = {
   },
   'no quorum': {
     async open() {
-      const [base = 0] = await freeBasePorts('127.0.0.1', 1);
+      const [base = 0] = await freePorts(1, portStep(['kv']));
       const at = (port: number) => ({ peer: `127.0.0.1:${port}`, client: `127.0.0.1:${port + 1}` });
       const clusterConfig = file('cluster.json', JSON.stringify({ servers: { a: at(base + 4), b: at(1), c: at(3) } }));
       const roles = ['raft', 'kv', 'chat', 'dfs', 'gms'] as const;
@@ -209,7 +210,7 @@ test('the doctor says why a node is not ready', async () => {
 });
 
 test('--node takes the base port of a node, and several nodes, for every protocol', async () => {
-  const [base = 0] = await freeBasePorts('127.0.0.1', 1);
+  const [base = 0] = await freePorts(1, portStep(['kv']));
   const node = await running('found', { roles: ['swim', 'kv', 'chat'], bind: `127.0.0.1:${base}`, http: undefined });
   await node.ready();
   for (const named of [`127.0.0.1:${base}`, `127.0.0.1:1,localhost:${base + 7}`]) {
@@ -223,7 +224,7 @@ test('--node takes the base port of a node, and several nodes, for every protoco
 });
 
 test('people who may not use the HTTP API find the chat with --node', async () => {
-  const [base = 0] = await freeBasePorts('127.0.0.1', 1);
+  const [base = 0] = await freePorts(1, portStep(['kv']));
   await (await running('closed', { roles: ['chat'], bind: `127.0.0.1:${base}` })).ready();
   const { code, stderr } = await grp('chat', 'rooms', '--node', `127.0.0.1:${base}`, '--dir', file('nobody'));
   expect({ code, stderr }).toEqual({ code: 4, stderr: expect.stringContaining('Log in first') });
