@@ -140,14 +140,14 @@ describe.runIf(hasHosts && isLong)('one name for three hosts (needs root; npm ru
     rmSync(machines.folder, { recursive: true, force: true });
   });
 
-  test('clients store and read everything while each node is killed', async ({ task }) => {
-    const attempt = task.result?.retryCount ?? 0;
+  test('clients store and read everything while each node is killed', async () => {
+    const run = randomBytes(3).toString('hex'); // gives each run its own buckets
     rmSync(join(home, 'over'), { force: true });
     const clients = Object.entries(roundsOfClients());
     const done = Promise.all(
       clients.map(async ([name, round]) => {
         // Clients rest for less time than a node is away, so each of them works without each node.
-        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-${attempt}-$n; mkdir $b; { ${round.join(' && ')}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
+        const loop = `n=0; while [ ! -e over ]; do n=$((n+1)); b=${name}-${run}-$n; mkdir $b; { ${round.join(' && ')}; } && diff -r source $b && rm -r $b || exit 1; sleep 2; done; echo rounds: $n`;
         const said = await servers.command(1, `. ./env; ${loop}`).catch(String);
         return [name, /^rounds: [1-9]/m.test(said) ? 'works' : said];
       }),

@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
 import { Readable } from 'node:stream';
 import { isLong } from '@grp/testkit/long';
-import { afterAll, beforeAll, describe, expect, test, vi } from 'vitest';
+import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { killClusterNow } from '../../src/commands/cluster/control.ts';
 import { readState } from '../../src/commands/cluster/state.ts';
 import { runGrp } from '../support/process.ts';
@@ -63,22 +63,19 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     fields: Fields;
   };
 
-  const start = async (): Promise<void> => {
+  // The requests mark messages as read, so each run needs the folders anew.
+  beforeEach(async () => {
     await unpackFolder(join(import.meta.dirname, `${release}.tar.br`), folder);
     const size = ['-n', '3', '--base-port', '0', '--role', roles.join(',')];
     const up = await runGrp('cluster', 'up', ...size, '--detach', '--dir', folder);
     if (up.code !== 0) throw new Error(`cluster up: ${JSON.stringify(up)}`);
-  };
-  const remove = async (): Promise<void> => {
+  }, 300_000);
+  afterEach(async () => {
     killClusterNow(folder);
     await rm(work, { recursive: true, force: true, maxRetries: 3 });
-  };
-  beforeAll(start, 300_000);
-  afterAll(remove);
+  });
 
-  test('open, and hold every message, value, version and byte', async ({ task }) => {
-    // The requests mark messages as read, so a second try needs the folders anew.
-    if (task.result?.retryCount) await remove().then(start);
+  test('open with every message, value, version and byte, and with all fields of their documents', async () => {
     const http = (await readState(folder))?.nodes[0]?.http ?? '';
     const asked = openCluster(folder, http);
     const found: string[] = [];
@@ -96,14 +93,12 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
     }
     expect(found).toEqual([]);
     expect(recorded.length).toBeGreaterThan(30);
-  }, 300_000);
-  test('are described by documents with all fields that the release had', async () => {
-    const http = (await readState(folder))?.nodes[0]?.http ?? '';
+
     const message = 'Scripts and programs read these fields. Keep each with its type, and add a new name beside it';
     // A node has `earlierPositions` only after it has served for five seconds.
     await expect
       .poll(async () => changedFields(fields, await readFields(http)), { message, interval: 1_000 })
       .toEqual([]);
     expect(Object.keys(fields).length).toBeGreaterThan(10);
-  });
+  }, 300_000);
 });
