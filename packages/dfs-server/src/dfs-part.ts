@@ -10,6 +10,7 @@ import {
   createMetaService,
   dfsError,
   DfsMeta,
+  serviceConfig,
   type FileServer as KnownServer,
   type MetaReply,
   type MetaRequest,
@@ -66,6 +67,7 @@ import { tapOrders } from './record.ts';
 import { Registration } from './registration.ts';
 import type { S3Summary } from './s3-routes.ts';
 import { createScrubber } from './scrubber.ts';
+import { SlowServer } from './slow-server.ts';
 import { checkedMeta, limitedMeta } from './state.ts';
 import { UnnamedContent } from './unnamed-content.ts';
 
@@ -97,6 +99,7 @@ export class DfsPart {
   readonly store: BlobStore;
   readonly registration: Registration;
   readonly leaderPort: LeaderPort;
+  readonly slowServer: SlowServer;
   readonly unnamed: UnnamedContent;
   readonly scrubber: ReturnType<typeof createScrubber>;
   /** The keys and buckets of S3 clients. */
@@ -185,6 +188,7 @@ export class DfsPart {
     const corrupt = new CorruptReplicas({ file: marks.corrupt, store, logger });
     this.registration = this.#openRegistration(corrupt);
     this.leaderPort = this.#openLeaderPort();
+    this.slowServer = this.#openSlowServer();
     this.scrubber = this.#openScrubber();
     this.#inline = this.#openInlineWriter(corrupt);
     this.#newDisk = this.#openNewDisk(marks.newDisk);
@@ -266,6 +270,7 @@ export class DfsPart {
     });
     this.registration.start();
     this.leaderPort.start();
+    this.slowServer.start();
     this.#newDisk.start();
     this.scrubber.start();
     this.hasStarted = true;
@@ -302,6 +307,7 @@ export class DfsPart {
     this.hasStarted = false;
     this.#stopping.abort();
     this.leaderPort.stop();
+    this.slowServer.stop();
     this.#newDisk.stop();
     const closing = this.s3?.close(how.leave ? how.timeoutMs / 2 : 0);
     if (how.leave) await this.group.handOver().catch(() => {});
@@ -439,6 +445,16 @@ export class DfsPart {
       clock,
       logger,
     });
+  }
+
+  #openSlowServer(): SlowServer {
+    const { own, clock, logger } = this.#context;
+    const { reserveBytes } = serviceConfig.resolve(own.service);
+    const status = async (): Promise<RepairStatus | undefined> => {
+      const reply = await this.service.answer({ kind: 'repair-status' });
+      return reply.kind === 'repair-status-reply' ? reply.status : undefined;
+    };
+    return new SlowServer({ meta: this.meta, status, reserveBytes, clock, logger });
   }
 
   #openInlineWriter(corrupt: CorruptReplicas): InlineWriter {

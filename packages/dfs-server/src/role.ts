@@ -57,7 +57,11 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     started: () => part.hasStarted,
     notReady: () => part.notReady(),
     warning: () =>
-      part.leaderPort.warning() ?? part.unnamed.warning() ?? part.registration.warning() ?? part.limits.warning(),
+      part.leaderPort.warning() ??
+      part.unnamed.warning() ??
+      part.registration.warning() ??
+      part.limits.warning() ??
+      part.slowServer.warning(),
     capacities() {
       const { bytes, freeBytes } = store.status();
       const reserveBytes = own.service?.reserveBytes ?? serviceConfig.defaults.reserveBytes;
