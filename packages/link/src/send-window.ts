@@ -360,8 +360,9 @@ export class SendWindow {
     // After a process was paused, the smoothed round trip is far too long, and acks beyond a gap do not correct it.
     const tripMaxMs = Math.max(4 * this.#newestTripMs, this.#settings.rtoMinMs);
     const tripMs = Math.min(this.roundTrips.smoothedMs ?? Infinity, tripMaxMs);
-    // 1.25 round trips, and more where packets overtake each other.
-    const lateBefore = now - (1 + this.#reordering / 12) * tripMs;
+    // 1.25 round trips, and more where packets overtake each other. Acks of later packets postpone the timeout, so it is a limit.
+    const waitMaxMs = Math.max(2 * tripMs, this.roundTrips.timeoutMs);
+    const lateBefore = now - Math.min((1 + this.#reordering / 12) * tripMs, waitMaxMs);
     let found = false;
     let inWindow = false;
     for (let number = this.#first; ((number - this.#highestReceived) | 0) < 0; number = (number + 1) | 0) {

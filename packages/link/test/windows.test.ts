@@ -239,3 +239,22 @@ test('the memory of what was sent is used again', () => {
   expect(send.heldBytes).toBe(0);
   expect(buffers.size).toBeLessThan(4);
 });
+
+test('however often packets were only late, a gap is filled after the timeout', () => {
+  const { send, flush, arrive } = rig(100);
+  const post = (now: number): Uint8Array => {
+    send.add(new Uint8Array(1));
+    return flush(now)[0] as Uint8Array;
+  };
+  for (let now = 0; now < 2_000; now += 100) arrive(post(now), now + 100);
+  for (let now = 2_000; now < 8_000; now += 1_000) {
+    const late = post(now);
+    arrive(post(now + 800), now + 900);
+    flush(now + 900);
+    arrive(late, now + 901);
+  }
+
+  post(8_000); // lost
+  arrive(post(8_150), 8_250);
+  expect(flush(8_250)).toHaveLength(1);
+});
