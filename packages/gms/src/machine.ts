@@ -103,6 +103,7 @@ import {
   onLeaderAck,
   onProbe,
   onSlow,
+  onTrialReset,
   slowMemberOf,
   watchFollowers,
   watchLeader,
@@ -661,6 +662,7 @@ function onAdvance(group: GroupState, peer: Address): void {
 }
 
 function onReset(group: GroupState, peer: Address): void {
+  onTrialReset(group, peer);
   onMemberReset(group, peer);
   group.fills.delete(peer);
   onTransferReset(group, peer);

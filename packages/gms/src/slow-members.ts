@@ -290,10 +290,20 @@ function beginTrial(group: GroupState, table: ViewTable, doubt: Doubt, bytesPerS
 }
 
 function sendRound(group: GroupState, table: ViewTable, trial: Trial): void {
-  const bytes = Math.ceil(Math.min(trial.bytesPerSecond, bytesPerSecondMax) * (roundSeconds[trial.round] as number));
+  const bytes = roundBytes(trial);
   trial.sentBytes += bytes;
   for (const rank of trial.returned.keys()) sendProbes(group, table.memberAt(rank).address, bytes);
   group.deadlines.set('trial', group.now + (trial.round === lastRound ? lastRoundMs : responseMs));
+}
+
+function roundBytes({ bytesPerSecond, round }: Trial): number {
+  return Math.ceil(Math.min(bytesPerSecond, bytesPerSecondMax) * (roundSeconds[round] as number));
+}
+
+/** A reset has dropped the bytes that circulated, so this follower would seem slow. */
+export function onTrialReset(group: GroupState, peer: Address): void {
+  const trial = group.speed.doubt?.trial;
+  if (trial?.returned.has(group.table?.rankAt(peer) ?? -1)) sendProbes(group, peer, roundBytes(trial));
 }
 
 function sendProbes(group: GroupState, to: Address, bytes: number): void {

@@ -67,6 +67,22 @@ describe('a slow leader', () => {
     expect(service.problems).toEqual(['a excluded']);
   });
 
+  test('is replaced by the first trial, although a reset drops its probes', async () => {
+    const service = await groupOf('a b c');
+    const { world } = service;
+    const { links } = world.node('c');
+    const { address } = world.node('b').self;
+    service.slow('a', mbit);
+    for (let count = 0; count < 100; count++) world.node('b').post(new Uint8Array(20_000));
+    await world.runUntil(() => (links.progress?.(address).receivedBytes ?? 0) > 200_000, { everyMs: 1 });
+    world.network.cut({ from: 'b', to: 'c' });
+    await world.run(50);
+    links.forget(address);
+    world.network.heal();
+    await world.run(1_500);
+    expect(findingAt(service, 'b')).toBe('a was too slow to lead the multicast group');
+  });
+
   test('stays if the others are too few for expect', async () => {
     const service = new Service(['a', 'b', 'c']);
     const { world } = service;
