@@ -44,8 +44,8 @@ test.each(gmsScenarios)('the scenario %s runs by name, and twice the same', (sce
 });
 
 test.each([
-  { seed: 103, why: 'it has responded quickly once' },
-  { seed: 145, why: 'a stream ends while its line is measured' },
-])('a slow leader is replaced in time although $why', ({ seed }) => {
+  { seed: 2_043, who: 'leader' },
+  { seed: 190, who: 'follower' },
+])('the others serve in time beside a slow $who, although all lines lose packets', ({ seed }) => {
   expect(runGmsScenario('slow', { seed, nodeCount: 5, durationMs: 10_000, loss: 0.1 }).violations).toEqual([]);
 });

@@ -360,6 +360,8 @@ export class LinkDriver implements OpenedLinks {
         if (!this.#isScheduled) this.#schedule();
         return isQueued;
       },
+      hasTicket: (peer) => this.#engine.peers.get(peer)?.send.heldBytes === 0,
+      ping: (to, onPong) => this.#engine.peers.get(to)?.ping(onPong),
       listeners: {
         ...user,
         deliver: (from, message) => {

@@ -112,6 +112,7 @@ export class Peer {
   refusedAt: Millis = -Infinity;
   /** The length of the message that `send` refused last. Undefined: nobody waits for room. */
   wantedBytes: number | undefined;
+  #onPong: (() => void) | undefined;
 
   constructor(address: Address, node: Node, now: Millis) {
     this.address = address;
@@ -190,6 +191,7 @@ export class Peer {
       else if (receipt === 'taken') this.receivedBytes += packet.length;
       else return this.drop(`receive.${receipt}`);
     } else if (((packet[offsets.type] as number) & packetFlags.ackNow) !== 0) receive.ackDue = true;
+    else this.#pong();
     this.#takeAcks(packet, type, now);
     if (receive.ackDue || send.heldBytes > send.inFlightBytes) this.touch();
     this.arm();
@@ -229,6 +231,17 @@ export class Peer {
       this.#problemAt = now + silentMs * 2 ** Math.min(this.problemCount, 10);
       this.#node.events.add('silent', this.address);
     }
+  }
+
+  /** Asks for an ack, as a keepalive does. Only the callback of the last ping is called. */
+  ping(onPong: () => void): void {
+    this.#onPong = onPong;
+    if (this.session !== undefined) this.#acknowledge(this.session.outgoing, packetFlags.ackNow);
+  }
+
+  #pong(): void {
+    this.#onPong?.();
+    this.#onPong = undefined;
   }
 
   /** Lets the next flush send an ack that waits for its timer. */

@@ -10,6 +10,10 @@ export interface PeerStreamsOptions {
   readonly settings: LinkSettings;
   /** Sends a ticket over the links. False: their queue is full. */
   readonly sendTicket: (to: Address, ticket: Uint8Array) => boolean;
+  /** Whether the peer has acknowledged all datagrams, the last of which is the ticket. */
+  readonly hasTicket: (peer: Address) => boolean;
+  /** Asks a peer for a datagram. Either of the two can be lost. */
+  readonly ping: (to: Address, onPong: () => void) => void;
   readonly listeners: LinkListeners;
   /** A peer has acknowledged everything. */
   readonly onFlushed: () => void;
@@ -63,6 +67,14 @@ const ackDelayMs = 20;
  * stream ends after this time without an acknowledgement.
  */
 const silentMsMax = 1_500;
+/** A silent stream ends earlier if so many pings have overtaken it. */
+const pongsMax = 4;
+/** A reset would restart a long transfer. So a transfer may be silent for this share of the time in which it has advanced. */
+const patienceShare = 1 / 2;
+/** Enough for a segment that is lost twice. */
+const patienceMsMax = 600;
+/** An overtaken stream counts as so many failures, because the next one would suffer the same losses. */
+const overtakenFailures = 4;
 const blockBytes = 65_536;
 /** What a full stream is still given. It aborts at 16 MiB by default, so the rest of a long message waits here. */
 const blockedBytesMax = 4_194_304;
@@ -177,6 +189,7 @@ export class PeerStreams {
       if (this.#senders.get(to) !== sender) return;
       this.#senders.delete(to);
       if (sender.isOpen && clock.now() - dialledAt >= steadyMs) traffic.failures = 0;
+      if (sender.isOvertaken) traffic.failures = Math.max(traffic.failures, overtakenFailures);
       traffic.dialAt = clock.now() + redialMs * 2 ** traffic.failures;
       traffic.failures = Math.min(traffic.failures + 1, redialsMax);
       if (sender.isOpen) listeners.reset(to);
@@ -213,6 +226,8 @@ class Sender {
   isOpen = false;
   /** A message was refused, so the user waits for `writable`. */
   isRefusing = false;
+  /** It has ended because datagrams are faster. */
+  isOvertaken = false;
   #ticket: Uint8Array | undefined;
   /** Received bytes that are not a whole ticket or acknowledgement yet. */
   #rest: Uint8Array = new Uint8Array(0);
@@ -230,10 +245,15 @@ class Sender {
   /** Bytes that the peer has acknowledged. */
   releasedBytes = 0;
   #isClosed = false;
-  /** The peer reads this stream: it has acknowledged something. Until then, the links watch the peer. */
+  /** The peer reads this stream: it has acknowledged something, or the ticket. Until then, the links watch the peer. */
   #isRead = false;
   #silentMs = 0;
+  /** For how long it may be silent before the pings begin. */
+  #patienceMs = 0;
+  /** The responses to pings since the last acknowledgement. */
+  #pongCount = 0;
   #cancelWatch: Cancel | undefined;
+  #cancelPing: Cancel | undefined;
 
   constructor(options: PeerStreamsOptions, freeBlocks: Block[], peer: Address, onClose: () => void) {
     this.#options = options;
@@ -316,6 +336,7 @@ class Sender {
   #stop(): void {
     this.#isClosed = true;
     this.#cancelWatch?.();
+    this.#cancelPing?.();
   }
 
   #writeWaiting(): void {
@@ -384,21 +405,50 @@ class Sender {
       const acked = new ByteReader(rest, usable - ackBytes).u32(); // modulo 2³²
       this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
       this.#isRead = true;
-      if (this.isFlushed) this.#options.onFlushed();
+      this.#pongCount = 0;
+      if (this.isFlushed) {
+        this.#patienceMs = 0;
+        this.#options.onFlushed();
+      }
     }
     this.#rest = rest.slice(usable);
   }
 
   #watch(): void {
-    const { clock, settings, listeners } = this.#options;
+    const { clock, settings, listeners, hasTicket } = this.#options;
     const acked = this.releasedBytes;
     this.#cancelWatch = clock.wakeAt(clock.now() + settings.silentMs, () => {
       this.#cancelWatch = undefined;
       const isSilent = this.#isRead && !this.isFlushed && acked === this.releasedBytes;
       this.#silentMs = isSilent ? this.#silentMs + settings.silentMs : 0;
       if (this.#silentMs >= silentMsMax) return this.#stream.abort();
+
+      const patienceMs = this.#patienceMs + settings.silentMs * (isSilent ? -1 : patienceShare);
+      this.#patienceMs = Math.max(0, Math.min(patienceMs, patienceMsMax));
+      if (patienceMs < 0) this.#ping(acked);
       if (isSilent) listeners.trouble(this.#peer, 'silent');
+      this.#isRead ||= hasTicket(this.#peer);
       if (!this.isFlushed) this.#watch();
+    });
+  }
+
+  /**
+   * Invariant: a stream ends early only if its peer responds to several pings in turn, and has time to acknowledge after each.
+   * So a busy or distant peer, or a long queue, is no reason: these delay the pings, too.
+   *
+   * Example: a segment is lost three times, which costs TCP 1.4 s. Datagrams would need a few round trips.
+   */
+  #ping(acked: number): void {
+    const { clock, ping } = this.#options;
+    if (acked !== this.releasedBytes) return;
+    this.isOvertaken = this.#pongCount >= pongsMax;
+    if (this.isOvertaken) return this.#stream.abort();
+
+    this.#cancelPing?.();
+    ping(this.#peer, () => {
+      if (this.#isClosed || acked !== this.releasedBytes) return;
+      this.#pongCount++;
+      this.#cancelPing = clock.wakeAt(clock.now() + ackDelayMs, () => this.#ping(acked));
     });
   }
 }
