@@ -29,6 +29,7 @@ export function tapLinks(links: Links, recorder: Recorder): Links {
     onWritable: (listener) => links.onWritable(listener),
     onTrouble: (listener) => links.onTrouble(listener),
     track: (peer) => links.track?.(peer),
+    resetIfStalled: (peer) => links.resetIfStalled?.(peer),
     progress: (peer) => links.progress?.(peer),
     forget: (peer) => links.forget(peer),
     close: () => links.close(),

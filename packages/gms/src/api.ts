@@ -363,6 +363,8 @@ export interface Links extends FifoTransport {
   onTrouble(listener: (peer: Address, reason: 'refused' | 'silent') => void): Cancel;
   /** The function is true while a message that was sent to this peer before the call is unacknowledged. */
   track?(peer: Address): (() => boolean) | undefined;
+  /** Leaves a stalled stream for datagrams, at the cost of a reset. */
+  resetIfStalled?(peer: Address): void;
   /** Counts bytes, also those of unfinished messages. Without it, a peer is silent while its long message arrives. */
   progress?(peer: Address):
     | {

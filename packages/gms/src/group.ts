@@ -431,7 +431,10 @@ class GroupNode implements LocalGroup<unknown> {
         push({ type: 'reset', peer });
         this.#comparisons.onReset(peer);
       }),
-      links.onTrouble((peer, reason) => push({ type: 'trouble', peer, isRefused: reason === 'refused' })),
+      links.onTrouble((peer, reason) => {
+        if (!this.#machine.transfersStateWith(peer)) links.resetIfStalled?.(peer);
+        push({ type: 'trouble', peer, isRefused: reason === 'refused' });
+      }),
       links.onWritable((peer) => this.#outbox.drain(peer)),
       detector.onSuspect((member) => push({ type: 'suspect', member })),
       detector.onTrust((member) => push({ type: 'trust', member })),

@@ -117,6 +117,7 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
       onWritable: (listener) => links.onWritable(listener),
       onTrouble: (listener) => links.onTrouble(listener),
       track: (peer) => links.track?.(peer),
+      resetIfStalled: (peer) => links.resetIfStalled?.(peer),
       progress: (peer) => links.progress?.(peer),
       forget: (peer) => links.forget(peer),
       close() {

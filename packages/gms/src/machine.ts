@@ -122,6 +122,7 @@ import {
   onStateRestoring,
   onTransferAdvance,
   onTransferReset,
+  transfersStateWith,
   startDonations,
 } from './state-transfer.ts';
 import {
@@ -201,6 +202,11 @@ export class GroupMachine implements Machine<Input, Effect> {
   /** Why this member stays behind, although it is joined. Undefined if it does not. */
   lagAt(now: Millis): string | undefined {
     return lagOf(this.#group, now);
+  }
+
+  /** Whether a reset of this link would restart a transfer of the state. */
+  transfersStateWith(peer: Address): boolean {
+    return transfersStateWith(this.#group, peer);
   }
 
   /** Which other member is slow, in words. */

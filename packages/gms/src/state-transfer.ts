@@ -77,6 +77,10 @@ export function onStateRefused(group: GroupState, from: Address, { transfer, has
   else retrySoon(group);
 }
 
+export function transfersStateWith(group: GroupState, peer: Address): boolean {
+  return peer === donorAddress(group) || [...group.donor.donations.values()].some(({ to }) => to === peer);
+}
+
 /** Chunks have no numbers, so a transfer cannot continue after the link may have lost some. */
 export function onTransferReset(group: GroupState, peer: Address): void {
   for (const { id, to, transfer } of group.donor.donations.values()) {

@@ -1,5 +1,7 @@
-import { expect, test } from 'vitest';
+import { LinkDriver } from '@grp/link/internal';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { judge, wholeRing } from './support/small.ts';
+import { addressOf, groupWorld, outcome } from './support/world.ts';
 
 // One member sends the state to a joining member. If it crashes, another one starts again.
 test('one member sends the state', () => {
@@ -53,4 +55,31 @@ test('a joining member searches again if all members with the state crash', () =
   ring.send('n2', { type: 'suspect', member: 'n1#1' as never });
   expect(ring.runUntil(() => (ring.counters['gms.start-over'] ?? 0) > 0, 30_000)).toBe(true);
   expect(ring.peer('n2').machine.status).toBe('joining');
+});
+
+test('a stalled stream is not reset early while it carries the state', async () => {
+  const resetEarly = vi.spyOn(LinkDriver.prototype, 'resetIfStalled');
+  onTestFinished(() => resetEarly.mockRestore());
+  const state = {
+    capture: () => [new Uint8Array(6_000_000)],
+    restore: async (chunks: AsyncIterable<Uint8Array>) => void (await Array.fromAsync(chunks)),
+  };
+  const world = groupWorld(['ann', 'bob'], () => ({ state }), 1, 4_000);
+  world.network.set({ bandwidth: 2_000_000 });
+  const stall = async (): Promise<void> => {
+    world.network.set({ loss: 1 });
+    await world.run(380);
+    world.network.set({ loss: 0 });
+    await world.run(500);
+  };
+
+  await outcome(world, world.node('ann').join());
+  const joined = world.node('bob').join([addressOf(world, 'ann')]);
+  await world.run(700);
+  await stall();
+  expect(resetEarly).not.toHaveBeenCalled();
+
+  await outcome(world, joined);
+  await stall();
+  expect(new Set(resetEarly.mock.calls.flat())).toEqual(new Set(world.names.map((name) => addressOf(world, name))));
 });

@@ -125,6 +125,11 @@ export interface Links extends FifoTransport {
    * until the peer has acknowledged them, or a reset or `forget` has dropped them. Later messages do not count.
    */
   track?(peer: string): () => boolean;
+  /**
+   * Call it from `onTrouble` if you can repeat what a reset drops. If the peer's stream has stalled while datagrams pass,
+   * the link is then reset early, and continues with datagrams.
+   */
+  resetIfStalled?(peer: string): void;
   stats(): LinkStats;
 }
 
@@ -310,6 +315,11 @@ export class LinkDriver implements OpenedLinks {
 
     const end = queue.releasedBytes + queue.heldBytes;
     return () => queue.heldBytes > 0 && queue.releasedBytes < end;
+  }
+
+  resetIfStalled(peer: string): void {
+    checkValue('links.resetIfStalled', 'the address', peer, is.string);
+    this.#streams?.of(peer as Address).sender?.resetIfStalled();
   }
 
   stats(): LinkStats {

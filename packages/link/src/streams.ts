@@ -250,6 +250,8 @@ class Sender {
   #silentMs = 0;
   /** For how long it may be silent before the pings begin. */
   #patienceMs = 0;
+  /** It has been silent for longer. */
+  #isOverdue = false;
   /** The responses to pings since the last acknowledgement. */
   #pongCount = 0;
   #cancelWatch: Cancel | undefined;
@@ -333,6 +335,10 @@ class Sender {
     this.#stream.abort();
   }
 
+  resetIfStalled(): void {
+    if (this.#isOverdue) this.#ping(this.releasedBytes);
+  }
+
   #stop(): void {
     this.#isClosed = true;
     this.#cancelWatch?.();
@@ -405,6 +411,7 @@ class Sender {
       const acked = new ByteReader(rest, usable - ackBytes).u32(); // modulo 2³²
       this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
       this.#isRead = true;
+      this.#isOverdue = false;
       this.#pongCount = 0;
       if (this.isFlushed) {
         this.#patienceMs = 0;
@@ -425,7 +432,7 @@ class Sender {
 
       const patienceMs = this.#patienceMs + settings.silentMs * (isSilent ? -1 : patienceShare);
       this.#patienceMs = Math.max(0, Math.min(patienceMs, patienceMsMax));
-      if (patienceMs < 0) this.#ping(acked);
+      this.#isOverdue = patienceMs < 0;
       if (isSilent) listeners.trouble(this.#peer, 'silent');
       this.#isRead ||= hasTicket(this.#peer);
       if (!this.isFlushed) this.#watch();

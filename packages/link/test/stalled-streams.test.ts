@@ -6,7 +6,7 @@ import { expect, test } from 'vitest';
 import { port } from './world.ts';
 
 /** Node a has just dialled a stream to b. While that stream is paused, it gets no acknowledgements. */
-function dialled(network: object = {}) {
+function dialled(network: object = {}, mayReset = true) {
   const opened: ByteStream[] = [];
   const world = createWorld({
     seed: 1,
@@ -32,6 +32,7 @@ function dialled(network: object = {}) {
   });
   const resets: string[] = [];
   world.node('a').onReset((peer) => resets.push(peer));
+  if (mayReset) world.node('a').onTrouble((peer) => world.node('a').resetIfStalled?.(peer));
   const send = (bytes = 100) => world.node('a').send(world.address('b', port), new Uint8Array(bytes));
   send();
   send();
@@ -48,6 +49,15 @@ test('a stream that pings overtake ends early, and the next one comes much later
 
   for (; opened.length === 1; world.runFor(500)) send();
   expect(world.now).toBeGreaterThan(80_000);
+});
+
+test('a program that does not ask for a reset keeps its stream through a stall', () => {
+  const { world, stream, resets, send } = dialled({}, false);
+  world.runFor(500);
+  stream.pause();
+  send();
+  world.runFor(1_300);
+  expect(resets).toEqual([]);
 });
 
 test('a stream ends although its first acknowledgement has never come', () => {

@@ -207,6 +207,7 @@ export const linksSubject = subject<Opened<typeof openLinks>, Opened<typeof open
     send: (_, peer) => [peer.self, bytes],
     forget: ['127.0.0.1:1'],
     progress: ['127.0.0.1:1'],
+    resetIfStalled: ['127.0.0.1:1'],
     track: ['127.0.0.1:1'],
     ...Object.fromEntries(['onWritable', 'onTrouble', 'onReset', 'onReceive'].map((name) => [name, [nothing]])),
     ...without('flush', 'stats', 'close'),
