@@ -1,3 +1,4 @@
+import { buffer } from 'node:stream/consumers';
 import { LinkDriver } from '@grp/link/internal';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { judge, wholeRing } from './support/small.ts';
@@ -62,7 +63,7 @@ test('a stalled stream is not reset early while it carries the state', async () 
   onTestFinished(() => resetEarly.mockRestore());
   const state = {
     capture: () => [new Uint8Array(6_000_000)],
-    restore: async (chunks: AsyncIterable<Uint8Array>) => void (await Array.fromAsync(chunks)),
+    restore: async (chunks: AsyncIterable<Uint8Array>) => void (await buffer(chunks)),
   };
   const world = groupWorld(['ann', 'bob'], () => ({ state }), 1, 4_000);
   world.network.set({ bandwidth: 2_000_000 });
