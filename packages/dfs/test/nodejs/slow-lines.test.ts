@@ -1,9 +1,12 @@
 // On a slow line, content arrives about once, and a server that has failed is still given up.
 import { randomBytes } from 'node:crypto';
-import { sleep, type Streams } from '@grp/core';
+import { sleep, systemClock, type Streams } from '@grp/core';
 import { Arrival } from '@grp/core/internal';
 import { expect, test } from 'vitest';
+import { encodeFrameHeader, encodeHello, kinds, protocolVersion } from '../../src/nodejs/net/frames.ts';
 import { frameProgress, patienceOf } from '../../src/nodejs/net/progress.ts';
+import { Session } from '../../src/nodejs/net/session.ts';
+import { FrameBuffers } from '../../src/nodejs/store/frame-buffers.ts';
 import { slowServerRun } from './simulated-slow-server.ts';
 import { inStore, type Scene } from './simulated-store.ts';
 
@@ -194,4 +197,27 @@ test('a trickle is no progress', () => {
 
 test('the patience with a server has a limit and an end', () => {
   expect([0, 30_001].map((now) => patienceOf({ flowingMs: 60_000, at: 0 }, now))).toEqual([10_000, 0]);
+});
+
+test('whole records of an encrypted stream are progress, although the reader frees their memory', () => {
+  let now = 0;
+  const reports: number[] = [];
+  const { handlers } = new Session({
+    node: 'n1',
+    windowBytes: 1_000_000,
+    buffers: new FrameBuffers(),
+    arrivals: {
+      clock: { ...systemClock(), now: () => now },
+      onProgress: ({ flowingMs }) => void reports.push(flowingMs),
+    },
+    onFrame() {},
+    onClose() {},
+  });
+  const hello = encodeHello({ version: protocolVersion, node: '', windowBytes: 1_000_000 });
+  handlers.onData?.(
+    Buffer.concat([encodeFrameHeader(kinds.hello, 0, hello.length), hello, encodeFrameHeader(kinds.data, 1, 500_000)]),
+  );
+
+  for (; now <= 600; now += 200) handlers.onData?.(new Uint8Array(16_384));
+  expect(reports).toEqual([200, 400, 600]);
 });

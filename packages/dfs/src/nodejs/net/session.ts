@@ -100,8 +100,9 @@ export class Session {
     this.#reader = new FrameReader({ ...options, onFrame: (frame) => this.#heard(frame) });
     this.handlers = {
       onData: (bytes) => {
-        this.receivedBytes += bytes.length;
-        if (this.#reader.push(bytes)) this.#watchArrival(bytes.length);
+        const { length } = bytes; // the reader may free them
+        this.receivedBytes += length;
+        if (this.#reader.push(bytes)) this.#watchArrival(length);
         else this.cut('no-protocol');
       },
       readInto: () => this.#reader.nextMemory(),
