@@ -16,6 +16,8 @@ export interface BatcherOptions {
   readonly entryBytesMax: number;
   /** Most bytes of all waiting commands. */
   readonly waitingBytesMax: number;
+  /** True if proposals can overtake each other, as over HTTP. Each part of a split batch then waits for the one before. */
+  readonly sendsPartsInTurn?: boolean;
 }
 
 /** Most commands that leave together and whose responses may be long. */
@@ -108,30 +110,39 @@ export class Batcher {
     }
   }
 
-  /** The parts of a batch leave together and count as one entry, so that splitting it adds no pauses. */
+  /** The parts of a batch count as one entry, so that splitting it adds no pauses. */
   #send(batch: readonly Waiting[]): void {
-    const { propose, newRequestId } = this.#options;
     const parts = splitByResponses(batch);
-    let unanswered = parts.length;
+    const sequences = this.#options.sendsPartsInTurn === true ? [parts] : parts.map((part) => [part]);
+    let unanswered = sequences.length;
     const onAnswered = (): void => {
       unanswered--;
       if (unanswered === 0) this.#ended(batch.length);
     };
 
     this.#entries++;
-    for (const part of parts) {
-      const commands = part.map(({ command }) => command);
-      propose(codec.encodeBatch(commands, newRequestId())).then(
-        (result) => {
-          resolveAll(part, result);
-          onAnswered();
-        },
-        (cause: unknown) => {
-          for (const { reject } of part) reject(cause);
-          onAnswered();
-        },
-      );
+    for (const sequence of sequences) {
+      this.#sendInTurn(sequence, onAnswered);
     }
+  }
+
+  /** If a part fails, the later ones fail with it: it may still take effect, and they must not overtake it. */
+  #sendInTurn(parts: readonly (readonly Waiting[])[], onAnswered: () => void): void {
+    const [part, ...later] = parts;
+    if (part === undefined) return onAnswered();
+
+    const { propose, newRequestId } = this.#options;
+    const commands = part.map(({ command }) => command);
+    propose(codec.encodeBatch(commands, newRequestId())).then(
+      (result) => {
+        resolveAll(part, result);
+        this.#sendInTurn(later, onAnswered);
+      },
+      (cause: unknown) => {
+        for (const { reject } of parts.flat()) reject(cause);
+        onAnswered();
+      },
+    );
   }
 
   #wakeAt(at: Millis): void {
@@ -180,8 +191,8 @@ function resolveAll(batch: readonly Waiting[], result: Uint8Array): void {
 
 /**
  * Invariant: the response to a part fits into one frame, because it has few values, or only those of one command. For
- * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts. Over HTTP, parts
- * can overtake each other, so a command without values never begins one.
+ * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts. Over HTTP, each
+ * part costs a round trip, so a command without values never begins one.
  */
 function splitByResponses(batch: readonly Waiting[]): readonly (readonly Waiting[])[] {
   if (batch.length === 1) return [batch];

@@ -54,6 +54,56 @@ test('writes that come together are one request, which takes effect once, also i
   expect(asked).toBeLessThanOrEqual(4);
 });
 
+/** A client whose requests wait until the test lets them pass or fail. */
+function heldClient() {
+  const { service } = oneServer();
+  const held: PromiseWithResolvers<void>[] = [];
+  const transport: KvTransport = {
+    async post(_server, path, body) {
+      const request = { name: path.slice('/v1/kv/'.length), body: { ...body } };
+      if (request.name === 'batch') {
+        const turn = Promise.withResolvers<void>();
+        held.push(turn);
+        await turn.promise;
+      }
+      return one(JSON.stringify(await answerKvRequest(service, request, {})));
+    },
+    get: async () => one('{}'),
+  };
+  const kv = connectKv({ servers: ['one:1'], transport });
+  const putAndList = (value: string) => kv.txn({ do: [{ put: 'a', value }, { get: { prefix: 'list/' } }] });
+  return { kv, held, putAndList };
+}
+
+test('the parts of a split batch keep their order, and a later batch does not wait for them', async () => {
+  const { kv, held, putAndList } = heldClient();
+  const parts = Promise.all(['1', '2', '3'].map(putAndList));
+  await expect.poll(() => held.length).toBe(1);
+  const later = kv.put('b', '');
+  await expect.poll(() => held.length).toBe(2);
+  held.pop()?.resolve();
+  expect(await later).toBe(2);
+
+  for (let part = 0; part < 3; part++) {
+    await expect.poll(() => held.length).toBe(1);
+    held.pop()?.resolve();
+  }
+  expect((await parts).map(({ revision }) => revision)).toEqual([3, 4, 5]);
+  await kv.close();
+});
+
+test('if a part of a split batch fails, the later parts fail with it and are not sent', async () => {
+  const { kv, held, putAndList } = heldClient();
+  const parts = Promise.allSettled(['1', '2', '3'].map(putAndList));
+  await expect.poll(() => held.length).toBe(1);
+  held[0]?.resolve();
+  await expect.poll(() => held.length).toBe(2);
+  held[1]?.reject(new GrpError({ code: 'NODE_TOKEN_REFUSED', kind: 'denied', message: 'refused' }));
+  expect((await parts).map(({ status }) => status)).toEqual(['fulfilled', 'rejected', 'rejected']);
+  expect(held).toHaveLength(2);
+  await kv.close();
+});
+
 test('writes that come together stay below 1 MiB, the default limit of nginx', async () => {
   const { service } = oneServer();
   const lengths: number[] = [];

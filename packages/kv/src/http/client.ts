@@ -209,6 +209,7 @@ export class KvHttpClient implements KvBackend {
       newRequestId: () => this.#newId(),
       entryBytesMax: batchBytesMax,
       waitingBytesMax,
+      sendsPartsInTurn: true,
       propose: async (batch) => {
         const commands = Buffer.from(batch.buffer, batch.byteOffset, batch.length).toString('base64');
         const { answers } = (await this.#ask('batch', { commands }, {}, lane)) as { readonly answers: string };
