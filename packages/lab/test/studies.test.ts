@@ -1,5 +1,5 @@
 import { readFileSync } from 'node:fs';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, onTestFinished, test, vi } from 'vitest';
 import { labStudies, type LabStudy, type StudyReport } from '../src/index.ts';
 
 const page = readFileSync(new URL('../../../docs/lab/studies.md', import.meta.url), 'utf8').replaceAll(/\s+/g, ' ');
@@ -39,7 +39,10 @@ describe.each(labStudies)('$name', ({ name, question, explanation, variants, exp
   });
 
   test.each(Object.keys(variants))('%s breaks what the study says, and nothing else', async (chosen) => {
+    const warn = vi.spyOn(process, 'emitWarning');
+    onTestFinished(() => warn.mockRestore());
     const report = await study(name).run(chosen, seed);
+    expect(warn).not.toHaveBeenCalled();
     expect(broken(report)).toEqual((wanted[chosen] ?? []).toSorted());
     expect(report.trace.events.length).toBeGreaterThan(50);
     expect(report.trace.lanes.length).toBeGreaterThan(2);

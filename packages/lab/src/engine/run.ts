@@ -113,10 +113,13 @@ export abstract class Run<App, Event = never> {
     };
   }
 
-  /** Checks that the operations of all clients are linearizable. */
+  /** Checks that the operations of all clients are linearizable. A run without clients, such as a study, has none. */
   protected judge(history: OperationHistory): readonly Operation[] {
     const operations = history.all();
-    const { violations, undecided } = checkLinearizability(operations, registerModel, { statesMax: 300_000 });
+    const { violations, undecided } =
+      operations.length === 0
+        ? { violations: [], undecided: [] }
+        : checkLinearizability(operations, registerModel, { statesMax: 300_000 });
     this.#add(violations);
     this.count('undecided', undecided.length);
     this.count('operations', operations.length);
