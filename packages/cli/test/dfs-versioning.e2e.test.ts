@@ -153,31 +153,22 @@ describe('after versioning is suspended', () => {
     return { bucket, name, put };
   }
 
-  test.each(Object.entries(doors))(
-    'later versions through %s are limited, and earlier ones stay',
-    async (way, door) => {
-      const { bucket, name } = await suspended();
-      for (const text of '123') await door.put(bucket, 'a', text);
-      await s3.putBucketAcl({ Bucket: bucket, ACL: 'public-read' });
-      for (const text of '4567') await door.put(bucket, 'a', text);
-      expect(await history(name)).toBe(way === 'S3' ? 'abcdefg7' : 'abcdefg34567');
-    },
-  );
-
-  test('concurrent puts and removals are limited, too', async () => {
-    const { name, put } = await suspended();
-    await Promise.all(Array.from({ length: 40 }, () => put('x')));
-    await client.remove(name);
-    expect(await history(name)).toBe('abcdefgxxxx-');
+  test.each(Object.entries(doors))('%s keeps the earlier versions, and limits a new file', async (way, door) => {
+    const { bucket, name } = await suspended();
+    for (const key of 'ab') for (const text of '123') await door.put(bucket, key, text);
+    await s3.putBucketAcl({ Bucket: bucket, ACL: 'public-read' });
+    for (const key of 'ab') for (const text of '4567') await door.put(bucket, key, text);
+    const kept = [await history(name), await history(`${bucket}/b`)];
+    expect(kept).toEqual(way === 'S3' ? ['abcdefg7', '7'] : ['abcdefg1234567', '34567']);
   });
 
-  test('a second time of versioning is kept like the first', async () => {
+  test('single versions can be erased, through S3 and DfsClient', async () => {
     const { bucket, name, put } = await suspended();
-    await setVersioning(bucket, 'Enabled');
-    await put('hi');
-    await setVersioning(bucket, 'Suspended');
-    await put('123456');
-    expect(await history(name)).toBe('abcdefghi23456');
+    await put('123');
+    const [, second, first] = await client.versions(name);
+    await s3.deleteObject({ Bucket: bucket, Key: 'a', VersionId: String(first?.version) });
+    await client.remove(name, { erase: second?.version ?? NaN });
+    expect(await history(name)).toBe('abcdefg3');
   });
 
   test('an explicit keep counts', async () => {
@@ -187,27 +178,27 @@ describe('after versioning is suspended', () => {
     expect(await history(name)).toBe('bcdefg1234567');
   });
 
-  test('puts with the highest keep erase nothing', async () => {
+  test('plain puts erase nothing after a put with the highest keep', async () => {
     const { name, put } = await suspended();
-    await put('1234567', { keep: 100_000 });
+    await put('1', { keep: 100_000 });
+    await put('234567');
     expect(await history(name)).toBe('abcdefg1234567');
   });
 
-  test('a point that was copied from another record erases nothing, and the next suspension sets a new one', async () => {
-    const { bucket, name, put } = await suspended();
+  test('a position that was copied from another record does not count', async () => {
+    const { bucket } = await suspended();
+    await client.put(`${bucket}/c`, Buffer.from('o'));
     const [record] = await client.versions(bucketPrefix + bucket);
     await client.put(bucketPrefix + bucket, Buffer.alloc(0), { attributes: record?.attributes, at: 1 });
-    await put('hijklm');
-    await setVersioning(bucket, 'Suspended');
-    await put('123456');
-    expect(await history(name)).toBe('abcdefghijklm23456');
+    for (const text of '123456') await doors.DfsClient.put(bucket, 'c', text);
+    expect(await history(`${bucket}/c`)).toBe('o123456');
   });
 
   test('an object of S3 stays beside the later files of its name', async () => {
     const { bucket } = await suspended();
     await doors.S3.put(bucket, 'b', 'o');
     for (const text of '1234567') await doors.DfsClient.put(bucket, 'b', text);
-    expect(await history(`${bucket}/b`)).toBe('o34567');
+    expect(await history(`${bucket}/b`)).toBe('o1234567');
   });
 });
 

@@ -179,7 +179,8 @@ UNFINISHED are uploads that were not completed. They are deleted after 7 days.`,
     summary: 'Create a bucket, or change who may use it',
     logs: ['name', 'owner', 'allow'],
     description: `Files whose names begin with NAME/ are the objects of the bucket, also those that exist already.
-People and programs are those that have keys. "*" is everybody, also without a key.`,
+People and programs are those that have keys. "*" is everybody, also without a key.
+After --versions off, existing files keep all versions, also those that "dfs put" adds later. To erase one, delete it by its version id with an S3 client. "dfs put --keep N" drops the oldest.`,
     examples: {
       'Use the files in photos/ as a bucket': 'grp dfs bucket photos --owner ann',
       'Let others read or write': 'grp dfs bucket photos --allow bob=read,backup=write',
@@ -191,7 +192,7 @@ People and programs are those that have keys. "*" is everybody, also without a k
     flags: {
       owner: text('who owns it; needed for a new bucket', 64, 'USER'),
       allow: { ...pairs('rights of others: read, write, owner or none'), shown: 'USER=RIGHT', schema: rightsSchema },
-      versions: choice('on: keep all versions; off: keep no more versions from now on', ['on', 'off']),
+      versions: choice('on: keep all versions; off: limit the versions of new files and of S3 writes', ['on', 'off']),
       quota: text('limit for all its versions and unfinished uploads: 500MB, 2GiB, or none', 32, 'SIZE'),
     },
     answer: async (access: Access, { name, owner, allow = {}, versions, quota }) => {

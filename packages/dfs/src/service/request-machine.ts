@@ -12,15 +12,7 @@ import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
 import { hasDetails } from './levels.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
-import {
-  isAllowed,
-  lockOf,
-  refusalCommand,
-  refused,
-  surplusAfter,
-  withVersioning,
-  type WriteLock,
-} from './write-rules.ts';
+import { isAllowed, lockOf, refusalCommand, refused, withVersioning, type WriteLock } from './write-rules.ts';
 
 /** Options of `RequestMachine`. */
 export interface RequestMachineOptions {
@@ -45,8 +37,6 @@ const itemBytes = 128;
 const entryCharactersMax = 65_536;
 /** How long the leader lets puts wait for the next running server to join. */
 const joinTimeoutMs = 5_000;
-/** How many surplus versions one write erases. Later writes erase the others. */
-const surplusMax = 16;
 
 /** A request that waits for the result of a command. Without a request, the master waits. */
 interface Waiter {
@@ -57,8 +47,6 @@ interface Waiter {
   readonly refusal?: MetaReply;
   readonly lock?: WriteLock | undefined;
   readonly wallMs?: number;
-  /** The command erases a surplus version after a write. The last such command has the response to that write. */
-  readonly surplus?: { readonly version: number; readonly reply: MetaReply | undefined };
 }
 
 interface Reader {
@@ -81,8 +69,6 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #barriers = new Map<number, readonly Reader[]>();
   /** The blobs of puts whose refusal for a limit is on its way to the log. */
   readonly #overLimit = new Set<BlobId>();
-  /** Surplus versions whose erasure is on its way to the log. */
-  readonly #erasing = new Set<number>();
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
   #number = 0;
@@ -357,31 +343,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return waiters;
   }
 
-  /** Responds to a committed write, after the versions that it has made surplus are erased. */
-  #acknowledge(ticket: number, request: MetaRequest, reply: MetaReply): void {
-    const versions = surplusAfter(this.#state, request)
-      .filter((version) => !this.#erasing.has(version))
-      .slice(-surplusMax);
-    if (versions.length === 0 || !('name' in request)) return this.#give(ticket, reply);
-
-    for (const version of versions) {
-      const requestId = `surplus ${version} ${this.#state.position}`;
-      const command: Command = { kind: 'remove', name: request.name, requestId, at: 0, erase: version };
-      const surplus = { version, reply: version === versions.at(-1) ? reply : undefined };
-      this.#erasing.add(version);
-      this.#waiting.push({ ticket, command, request: undefined, surplus });
-    }
-  }
-
-  /** The write counts even if the erasure has failed. The next write repeats that. */
-  #onErased(ticket: number, { version, reply }: NonNullable<Waiter['surplus']>): void {
-    this.#erasing.delete(version);
-    if (reply !== undefined) this.#give(ticket, reply);
-  }
-
-  #finish(waiter: Waiter, result: Result | undefined, failure: LogFailure): void {
-    const { ticket, request, refusal, surplus, wallMs = 0 } = waiter;
-    if (surplus !== undefined) return this.#onErased(ticket, surplus);
+  #finish({ ticket, request, refusal, wallMs = 0 }: Waiter, result: Result | undefined, failure: LogFailure): void {
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
     this.waitingCount--;
     if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
@@ -394,7 +356,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
     const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
     const { serversChangedAt, forgottenTo } = this.#state;
-    if (reply?.kind === 'committed') this.#acknowledge(ticket, request, { ...reply, serversChangedAt });
+    if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
     else if (result?.kind === 'conflict' && refusal !== undefined) this.#give(ticket, refusal);
     else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
     else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));

@@ -4,7 +4,7 @@ import { parseRecord } from '@grp/core';
 import { attributesMax } from '../codec.ts';
 import type { BucketCondition, MetaRequest } from '../messages.ts';
 import type { Command, CommandOf } from '../meta/commands.ts';
-import { keepsAll, type VersionRecord } from '../meta/records.ts';
+import { keepsAll } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
 import { bucketNameOf, bucketPrefix, uploadPrefix } from '../names.ts';
 
@@ -84,7 +84,8 @@ function isProtected(state: MetaState, name: string): boolean {
 }
 
 /**
- * Records in the attributes of a bucket at which position its versioning was suspended.
+ * Records in the attributes of a bucket at which position its versioning was suspended. So a later change of the bucket
+ * does not protect the files that were first put since then.
  *
  * Invariant: no version from a time of versioning is above a recorded position. Example: under a leader of 0.6.0, versioning is
  * turned on and off again, which copies the old position. So a position counts only in the record whose blob it names.
@@ -98,36 +99,6 @@ function withSwitch(state: MetaState, request: MetaRequest, command: CommandOf<'
   const position = bucketIn(state, command.name.slice(bucketPrefix.length))?.suspendedAt ?? state.position;
   const attributes = JSON.stringify({ ...record, suspended: { position, blob: command.blob } });
   return attributes.length > attributesMax ? command : { ...command, attributes };
-}
-
-/**
- * The versions to erase after a write, newest first. A file from a time of versioning keeps all versions, because a lower `keep`
- * would drop the oldest. So those since the suspension are limited here: with 3 from before and 6 since, the fourth one goes.
- */
-export function surplusAfter(state: MetaState, request: MetaRequest): readonly number[] {
-  if (request.kind !== 'commit-put' && request.kind !== 'remove') return [];
-  if (request.keep !== undefined || state.files.keepOf(request.name) < keepsAll) return [];
-  if (request.kind === 'remove' && request.erase !== undefined) return [];
-  const suspendedAt = bucketIn(state, bucketNameOf(request.name))?.suspendedAt;
-  if (suspendedAt === undefined) return [];
-
-  const later: number[] = [];
-  for (const one of state.files.history(request.name)) {
-    if (one.version <= suspendedAt) break;
-    if (!isOfS3(one)) later.push(one.version);
-  }
-  // If the file has no other versions, a user has chosen its `keep`.
-  if (later.length === state.files.countOf(request.name)) return [];
-  return later.slice(state.config.keepVersions);
-}
-
-/**
- * Reads S3's stored attributes. S3 limits its own versions, and those with an id stay, also if a restore has given them new
- * numbers.
- */
-function isOfS3({ attributes }: VersionRecord): boolean {
-  const { e: etag, v: isVersioned } = parseRecord(attributes ?? '{}') ?? {};
-  return etag !== undefined || isVersioned === 1 || attributes === '{}';
 }
 
 /** How many versions a file keeps after a write without `keep`. */
