@@ -25,6 +25,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   '475ed8a7': 6,
   da865171: 6,
   f2e26798: 6,
+  '75a4dc0c': 6,
   today: 6,
 };
 
