@@ -1,11 +1,11 @@
 // What the role dfs says about a node that is to stop, lose its disk or retire. The master of the store decides.
 import { plural, sanitizeText } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
+import type { Registration } from '@grp/dfs/internal';
 import type { DfsClient } from '@grp/dfs/node';
 import type { Departure, Intent } from '@grp/dfs/protocol';
 import { bytesText } from '@grp/host/api';
 import type { Forgetting, Obstacle, RetireProgress } from '@grp/host/internal';
-import type { Registration } from './registration.ts';
 
 type Client = Pick<DfsClient, 'request'>;
 

@@ -17,7 +17,7 @@ import {
   type MetaService,
   type RepairStatus,
 } from '@grp/dfs';
-import { withGate, type ClusterName } from '@grp/dfs/internal';
+import { Registration, withGate, type ClusterName } from '@grp/dfs/internal';
 import {
   createFileServer,
   DfsClient,
@@ -64,7 +64,6 @@ import { OwnReplicas } from './own-replicas.ts';
 import { unrepairableVersions } from './gone.ts';
 import { DfsPeers } from './peers.ts';
 import { tapOrders } from './record.ts';
-import { Registration } from './registration.ts';
 import type { S3Summary } from './s3-routes.ts';
 import { createScrubber } from './scrubber.ts';
 import { SlowServer } from './slow-server.ts';

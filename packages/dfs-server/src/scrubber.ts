@@ -1,6 +1,6 @@
 import { causeText, sleep, type Clock, type Logger, type Millis } from '@grp/core';
+import type { Registration } from '@grp/dfs/internal';
 import { scrub, type BlobStore } from '@grp/dfs/node';
-import type { Registration } from './registration.ts';
 
 interface ScrubberOptions {
   readonly store: BlobStore;

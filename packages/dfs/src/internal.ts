@@ -13,3 +13,4 @@ export { versionsPerRecord } from './meta/file-table.ts';
 export { bucketNameOf } from './names.ts';
 export { isRemovalFinal, versionsKept } from './service/write-rules.ts';
 export { listRemoved } from './meta/reads.ts';
+export { Registration } from './nodejs/server/registration.ts';

@@ -4,23 +4,19 @@ import { Readable } from 'node:stream';
 import { below, chance, pick, type ByteStream, type Streams } from '@grp/core';
 import { createWorld, type Host, type SeedOutcome } from '@grp/sim';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
-import { createFileServer, DfsClient, type BlobStore, type FileServer } from '../../src/nodejs/index.ts';
+import { DfsClient } from '../../src/nodejs/index.ts';
 import { headerBytes } from '../../src/nodejs/net/frames.ts';
 import { frameBytes } from '../../src/nodejs/store/config.ts';
 import { deepDigest } from '../../src/nodejs/store/scrub.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
+import { startFileServer, type SimulatedServer } from './simulated-server.ts';
 
 const port = 7_952;
 export const servers = ['n1', 'n2', 'n3'] as const;
 /** Small, so that a short file fills it. */
 const transfer = { windowBytes: 4 * frameBytes, stallMs: 5_000 };
 const never = (): Promise<never> => new Promise(() => {});
-
-interface Running {
-  readonly store: BlobStore;
-  readonly server: FileServer;
-}
 
 /**
  * Starts three servers and a client. There is no repair, so every copy comes from the put.
@@ -29,7 +25,8 @@ interface Running {
 export async function chainWorld(seed: number, released: readonly string[] = []) {
   const world = createWorld({ seed, network: { bandwidth: 50_000_000 } });
   const meta = new DfsMeta();
-  const running = new Map<string, Running>();
+  const running = new Map<string, SimulatedServer>();
+  const haveJoined = (): boolean => servers.every((name) => (running.get(name)?.registration.incarnation ?? 0) > 0);
   const sent = { bytes: 0 };
   const fatal = (cause: unknown): never => {
     throw cause;
@@ -42,7 +39,7 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
     service = createMetaService({ meta, log: memoryLog(meta), membership, orders, clock, random, onFatal: fatal });
   });
   for (const name of servers) world.addNode(name, startServer);
-  await world.runUntil(() => running.size === servers.length);
+  await world.runUntil(() => haveJoined());
   world.addNode('client', (host) => {
     const streams = watched(host.streams(0), (bytes) => void (sent.bytes += bytes.length));
     const { clock, random } = host;
@@ -51,24 +48,13 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
   });
 
   async function startServer(host: Host): Promise<void> {
-    const { name: node, clock } = host;
+    const { name: node } = host;
     running.delete(node);
     const store = await openSimulated(host);
     const own = host.streams(port);
     const streams = released.includes(node) ? watched(own, asVersion1) : own;
-    const life = `${node}-${host.incarnation}`;
-    const reply = await service.answer({ kind: 'join', node, life, address: own.self, zone: '', freeBytes: 1e12 });
-    const incarnation = (): number => (reply.kind === 'joined' ? reply.incarnation : 0);
-    const server = createFileServer({
-      node,
-      store,
-      streams,
-      clock,
-      config: transfer,
-      incarnation,
-      answer: (request) => service.answer(request),
-    });
-    running.set(node, { store, server });
+    const answer: MetaService['answer'] = (request) => service.answer(request);
+    running.set(node, startFileServer(host, { meta, store, streams, answer, config: transfer }));
   }
 
   async function settled<Value>(promise: Promise<Value>): Promise<Value> {
@@ -78,7 +64,7 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
     return promise;
   }
 
-  const statusOf = (name: string) => (running.get(name) as Running).server.status();
+  const statusOf = (name: string) => (running.get(name) as SimulatedServer).server.status();
   const countOf = (name: string, counter: string): number => statusOf(name).counters[counter] ?? 0;
   return {
     world,
@@ -103,11 +89,11 @@ export async function chainWorld(seed: number, released: readonly string[] = [])
       for (const name of servers) if (world.state(name) !== 'crashed') world.crash(name, 'host');
       running.clear();
       world.calm();
-      await world.runUntil(() => running.size === servers.length);
+      await world.runUntil(() => haveJoined());
       const found: string[] = [];
       const blob = meta.state.newest('large')?.blob ?? '';
       for (const name of servers) {
-        const { store } = running.get(name) as Running;
+        const { store } = running.get(name) as SimulatedServer;
         if (!store.has(blob)) continue;
         if ((await settled(store.open(blob).then(deepDigest))) !== sha256) throw new Error(`${name} has other content`);
         found.push(name);

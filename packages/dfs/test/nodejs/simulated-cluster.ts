@@ -1,21 +1,15 @@
-// A whole file store in the simulator: the real blob store, file server and client on simulated disks and streams. The metadata has
-// a log that never fails, because the simulated runs of @grp/lab judge the log.
+// A whole file store in the simulator: the real blob store, file server, registration and client on simulated disks and streams.
+// The metadata has a log that never fails, because the simulated runs of @grp/lab judge the log.
 import { below, chance, pick, silentLogger, sleep } from '@grp/core';
 import { createWorld, OperationHistory, type DiskFaults, type Host, type SeedOutcome } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
-import { blobIdFrom, type MetaReply, type MetaRequest } from '../../src/protocol.ts';
+import type { MetaReply, MetaRequest } from '../../src/protocol.ts';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
-import {
-  createFileServer,
-  DfsClient,
-  fileServerOrders,
-  InlineWriter,
-  Peers,
-  transferConfig,
-} from '../../src/nodejs/index.ts';
+import { DfsClient, fileServerOrders, InlineWriter, Peers, transferConfig } from '../../src/nodejs/index.ts';
 import type { BlobStore } from '../../src/nodejs/store/blob-store.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
+import { startFileServer } from './simulated-server.ts';
 
 const port = 7_952;
 const servers = ['n1', 'n2', 'n3', 'n4'];
@@ -82,18 +76,12 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
       host.exit('the store does not open'); // its disk has faults
       return undefined;
     }
-    const streams = host.streams(port);
-    let incarnation = 0;
-    const onDamaged = (blob: string): void => void ask({ kind: 'rot-report', node, incarnation, blob });
-    createFileServer({
-      node,
+    const { registration } = startFileServer(host, {
+      meta,
       store,
-      streams,
-      clock,
-      config: transfer,
-      incarnation: () => incarnation,
+      streams: host.streams(port),
       answer: ask,
-      onDamaged,
+      config: transfer,
     });
     const inline = new InlineWriter({
       node,
@@ -102,40 +90,12 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
       clock,
       ask,
       logger: silentLogger,
-      incarnation: () => incarnation,
+      incarnation: () => registration.incarnation,
     });
     store.onFailed = () => {
       void inline.stop();
       host.exit('the disk failed');
     };
-    const live = async (): Promise<void> => {
-      for (const life = blobIdFrom(host.random); ; await sleep(clock, 300)) {
-        const { freeBytes } = store.status();
-        const reply = await ask(
-          incarnation === 0
-            ? { kind: 'join', node, life: `${life}-${clock.now()}`, address: streams.self, zone: '', freeBytes }
-            : { kind: 'heartbeat', node, incarnation, freeBytes, storesInline: true },
-        );
-        if (reply.kind === 'expelled') incarnation = 0;
-        if (reply.kind === 'joined') {
-          incarnation = reply.incarnation;
-          await report(reply.incarnation);
-        }
-      }
-    };
-    const report = async (asOf: number): Promise<void> => {
-      const blobs = await Promise.all(
-        store.list(10_000).map(async ({ blob }) => {
-          const reader = await store.open(blob);
-          reader.close();
-          return { blob, epoch: reader.epoch, bytes: reader.bytes, sha256: reader.sha256 };
-        }),
-      );
-      const reply = await ask({ kind: 'hold-report', node, incarnation, asOf, blobs });
-      if (reply.kind === 'unwanted')
-        for (const blob of reply.blobs) await store.remove(blob, reply.epoch).catch(() => false); // the disk is full
-    };
-    live().catch(() => host.exit('the disk failed'));
     return store;
   }
 

@@ -4,7 +4,6 @@ import { createWorld, type World } from '@grp/sim';
 import { expect } from 'vitest';
 import { createMetaService, DfsMeta, type MetaService } from '../../src/index.ts';
 import {
-  createFileServer,
   DfsClient,
   fileServerOrders,
   Peers,
@@ -14,6 +13,7 @@ import {
 } from '../../src/nodejs/index.ts';
 import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
+import { startFileServer, type SimulatedServer } from './simulated-server.ts';
 
 const port = 7_952;
 
@@ -38,7 +38,7 @@ export async function inStore(
 ): Promise<void> {
   const world = createWorld({ seed });
   const meta = new DfsMeta();
-  const stores: BlobStore[] = [];
+  const started: SimulatedServer[] = [];
   let service: MetaService;
   world.addNode('meta', ({ streams, clock, random }) => {
     const orders = fileServerOrders(new Peers({ streams: streams(port), config: transferConfig.defaults, clock }));
@@ -57,34 +57,13 @@ export async function inStore(
   for (const node of names)
     world.addNode(node, async (host) => {
       const store = await openSimulated(host);
-      const streams = host.streams(port);
-      const joined = await service.answer({
-        kind: 'join',
-        node,
-        life: node,
-        address: streams.self,
-        zone: '',
-        freeBytes: 1e12,
-      });
-      const incarnation = (): number => (joined.kind === 'joined' ? joined.incarnation : 0);
-      createFileServer({
-        node,
-        store,
-        streams,
-        clock: host.clock,
-        incarnation,
-        answer: (request) => service.answer(request),
-      });
-      await service.answer({
-        kind: 'heartbeat',
-        node,
-        incarnation: incarnation(),
-        freeBytes: 1e12,
-        keepsDetails: true,
-      });
-      stores.push(store);
+      const answer: MetaService['answer'] = (request) => service.answer(request);
+      started.push(startFileServer(host, { meta, store, streams: host.streams(port), answer }));
     });
-  await world.runUntil(() => stores.length === names.length);
+  await world.runUntil(
+    () => started.filter(({ registration }) => registration.incarnation > 0).length === names.length,
+  );
+  const stores = started.map(({ store }) => store);
   const readable = async (blobs: readonly string[]): Promise<number> => {
     const opened = await Promise.allSettled(stores.flatMap((store) => blobs.map((blob) => store.open(blob))));
     return opened.flatMap((one) => (one.status === 'fulfilled' ? [one.value.close()] : [])).length;

@@ -1,13 +1,31 @@
 import { plural, sleep, type Clock, type Logger, type Millis, type Random } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
-import type { MetaReply, MetaRequest } from '@grp/dfs';
-import type { BlobStore, StoredBlob } from '@grp/dfs/node';
-import { blobIdFrom } from '@grp/dfs/protocol';
-import type { Impaired } from '@grp/host';
-import type { CorruptReplicas } from './corrupt-replicas.ts';
-import type { UnnamedContent } from './unnamed-content.ts';
+import type { MetaReply, MetaRequest } from '../../messages.ts';
+import { blobIdFrom } from '../../model.ts';
+import type { BlobStore, StoredBlob } from '../store/blob-store.ts';
 
-interface RegistrationOptions {
+/** A warning about the disk, for the status of a node. */
+export interface DamageWarning {
+  readonly code: 'damage';
+  readonly reason: string;
+}
+
+/** The replicas that this server has found corrupt, also before its start. */
+interface CorruptList {
+  readonly saving: Promise<void> | undefined;
+  add(blob: string): void;
+  scrubbed(): void;
+  refresh(): readonly string[];
+}
+
+/** Decides which blobs the master hears of. */
+interface ReportFilter {
+  joined(incarnation: number): Promise<void>;
+  reportable(page: readonly StoredBlob[], asOf: number): readonly StoredBlob[] | undefined;
+}
+
+/** What a `Registration` runs on. */
+export interface RegistrationOptions {
   /** The node's name: that of the file server in the metadata. */
   readonly node: string;
   /** The address for clients and other file servers. */
@@ -22,8 +40,8 @@ interface RegistrationOptions {
   readonly random: Random;
   readonly logger: Logger;
   readonly onJoined: () => void;
-  readonly corrupt?: CorruptReplicas;
-  readonly unnamed?: Pick<UnnamedContent, 'joined' | 'reportable'>;
+  readonly corrupt?: CorruptList;
+  readonly unnamed?: ReportFilter;
 }
 
 /** What servers of older releases cannot do. */
@@ -138,7 +156,7 @@ export class Registration {
   }
 
   /** Corruption found in the last day, because the disk may be about to fail. */
-  warning(): Impaired | undefined {
+  warning(): DamageWarning | undefined {
     if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
     const { size } = this.#damaged;
     if (size === 0) {

@@ -2,10 +2,10 @@ import { mkdtemp, rm } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { silentLogger, systemClock, systemRandom } from '@grp/core';
-import type { MetaReply, MetaRequest } from '@grp/dfs';
-import { openBlobStore, type BlobStore } from '@grp/dfs/node';
 import { expect, test } from 'vitest';
-import { Registration } from '../src/registration.ts';
+import type { MetaReply, MetaRequest } from '../../src/index.ts';
+import { openBlobStore, type BlobStore } from '../../src/nodejs/index.ts';
+import { Registration } from '../../src/nodejs/server/registration.ts';
 
 const [needed, unneeded] = ['1'.repeat(32), '2'.repeat(32)];
 /** The digest of no bytes. */
