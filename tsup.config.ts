@@ -4,9 +4,10 @@ import { dirname, join } from 'node:path';
 import { defineConfig, type Options } from 'tsup';
 import { compact, collectLicences, target } from './scripts/build/bundles.ts';
 import { settingReasons } from './scripts/build/setting-reasons.ts';
+import { entryFiles } from './scripts/workspace/packages.ts';
 
 interface Manifest {
-  readonly exports?: Readonly<Record<string, string | Readonly<Record<string, string>>>>;
+  readonly exports?: Readonly<Record<string, unknown>>;
   readonly grp?: {
     /** Sources, besides the exported ones, that `package.json` or `bin` names. */
     readonly programs?: readonly string[];
@@ -16,9 +17,7 @@ interface Manifest {
 }
 
 const { exports = {}, grp = {} } = JSON.parse(readFileSync('package.json', 'utf8')) as Manifest;
-const exported = Object.values(exports).flatMap((target) =>
-  typeof target === 'string' ? [] : (target['@grp/source'] ?? []),
-);
+const exported = Array.from(entryFiles({ exports }).values(), (files) => files['@grp/source']);
 const bundles = [...new Set(Object.values(grp.bundles ?? {}))];
 const shared: Options = { target, platform: 'node', silent: true };
 
@@ -32,7 +31,11 @@ export default defineConfig([
     format: 'esm',
     sourcemap: true,
     skipNodeModulesBundle: true,
-    esbuildPlugins: [{ name: 'import-bundles', setup: importBundles }, settingReasons],
+    esbuildPlugins: [
+      { name: 'import-bundles', setup: importBundles },
+      { name: 'import-entries', setup: importEntries },
+      settingReasons,
+    ],
   },
   ...bundles.map((source): Options => ({
     ...shared,
@@ -77,6 +80,15 @@ function importBundles(build: Build): void {
       ? undefined
       : { path: source.replace('/src/', '/').replace('.ts', '.cjs'), external: true };
   });
+}
+
+/** The main entry for Node.js imports the files of two other entries. Shared chunks would add a module to each of them. */
+function importEntries(build: Build): void {
+  build.onResolve({ filter: /^\.\.?\/index\.ts$/ }, ({ path, importer }) =>
+    importer === join(process.cwd(), 'src/nodejs/main.ts')
+      ? { path: path.replace('.ts', '.js'), external: true }
+      : undefined,
+  );
 }
 
 function writeLicences(build: Build): void {

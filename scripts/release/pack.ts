@@ -27,6 +27,7 @@ import { gzipSync } from 'node:zlib';
 import { build, transformSync, type Plugin } from 'esbuild';
 import { bundlePackage, compact, target as nodeTarget } from '../build/bundles.ts';
 import {
+  entryFiles,
   installedFolder,
   type Placed,
   placeDependencies,
@@ -149,11 +150,11 @@ interface ExportedPath {
 function exportedPaths(root: string): readonly ExportedPath[] {
   return publicPackages(root).flatMap(({ folder, manifest }) => {
     const short = manifest.name.replace('@grp/', '');
-    return Object.entries(manifest.exports ?? {}).flatMap(([path, target]) => {
-      if (!(target instanceof Object && 'types' in target && 'default' in target)) return [];
-      const script = join(short, String(target.default));
-      return [{ name: join(short, path), script, types: join(folder, String(target.types)) }];
-    });
+    return Array.from(entryFiles(manifest), ([path, files]) => ({
+      name: join(short, path),
+      script: join(short, files.default),
+      types: join(folder, files.types),
+    }));
   });
 }
 

@@ -14,17 +14,17 @@ import {
   type ProjectReflection,
   OptionDefaults,
 } from 'typedoc';
-import { publicPackages } from '../workspace/packages.ts';
+import { entryFiles, publicPackages } from '../workspace/packages.ts';
 import { compareEntries, guideReaders, undescribedOptions, unexplainedEntries } from './api-guide.ts';
 import type { ApiName } from './browser/searched.ts';
 
 /** Source file → what users import. */
 function entryPoints(): ReadonlyMap<string, string> {
   const entries = publicPackages('.').flatMap(({ folder, manifest }) =>
-    Object.entries(manifest.exports ?? {}).flatMap(([path, target]): (readonly [string, string])[] => {
-      const { '@grp/source': source } = target as { readonly '@grp/source'?: string };
-      return source === undefined ? [] : [[join(folder, source), manifest.name + path.slice(1)]];
-    }),
+    Array.from(
+      entryFiles(manifest),
+      ([path, files]) => [join(folder, files['@grp/source']), manifest.name + path.slice(1)] as const,
+    ),
   );
   return new Map(entries.toSorted(([, one], [, other]) => compareEntries(one, other)));
 }
@@ -105,7 +105,8 @@ const deprecatedExport =
   /\/\*\*(?:(?!\*\/)[^])*@deprecated(?:(?!\*\/)[^])*\*\/\s*(?:(?:type )?\w+(?: as \w+)?,|export (?:type )?\{[^}]*\}(?: from '[^']+')?;)/g;
 
 function isDeprecatedIn(entry: string, name: string): boolean {
-  const [file = ''] = [...entryPoints()].find(([, one]) => one === entry) ?? [];
+  const [source = ''] = [...entryPoints()].find(([, one]) => one === entry) ?? [];
+  const file = source.replace(join('nodejs', 'main.ts'), 'index.ts'); // the first passes on all of the second
   const text = readFileSync(file, 'utf8');
   const apart = text.includes("from './deprecated.ts'")
     ? readFileSync(join(dirname(file), 'deprecated.ts'), 'utf8')

@@ -2,6 +2,7 @@ import { globSync, readFileSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { TypeScript as ts } from 'typedoc';
+import { entryFiles, readManifest } from '../workspace/packages.ts';
 
 /** What we read of a command's class. */
 interface Command {
@@ -37,6 +38,7 @@ export async function surfaceOf(root: string): Promise<readonly string[]> {
 export const ownEntries: readonly string[] = [
   '/api',
   '/internal',
+  '/portable',
   '@grp/host/raft',
   '@grp/host/recovery',
   '@grp/core/cluster-file',
@@ -58,15 +60,10 @@ export function isPromised(line: string): boolean {
 /** The names of every entry that a package has in its `exports`: a name may move to a sub-path as long as the old entry keeps it. */
 export function exportedNames(root: string): readonly string[] {
   return globSync(join(root, 'packages/*/package.json')).flatMap((file) => {
-    const { name, exports = {} } = JSON.parse(readFileSync(file, 'utf8')) as {
-      readonly name: string;
-      readonly exports?: Readonly<Record<string, string | { readonly '@grp/source'?: string }>>;
-    };
-    return Object.entries(exports).flatMap(([path, target]) => {
-      const source = typeof target === 'string' ? undefined : target['@grp/source'];
-      if (source === undefined) return [];
-      return readNames(join(dirname(file), source)).map((one) => `export ${join(name, path)} ${one}`);
-    });
+    const manifest = readManifest(dirname(file));
+    return [...entryFiles(manifest)].flatMap(([path, { '@grp/source': source }]) =>
+      readNames(join(dirname(file), source)).map((one) => `export ${join(manifest.name, path)} ${one}`),
+    );
   });
 }
 

@@ -14,7 +14,7 @@ import { basename, dirname, join, relative } from 'node:path';
 import { promisify } from 'node:util';
 import { brotliCompressSync, brotliDecompressSync } from 'node:zlib';
 import { TypeScript as ts } from 'typedoc';
-import { installedFolder, publicPackages } from '../workspace/packages.ts';
+import { entryFiles, installedFolder, publicPackages, readManifest } from '../workspace/packages.ts';
 import { breaksOf, type Comparison, type Exceptions, type Flow } from './compare.ts';
 import { exportedNames } from './surface.ts';
 
@@ -30,8 +30,7 @@ export interface Types {
 export async function readTypes(root: string): Promise<Types> {
   const folders = publicPackages(root).map(({ folder }) => folder);
   const files = await emitDeclarations(root, folders);
-  for (const folder of folders)
-    files[`@grp/${basename(folder)}/package.json`] = packageWithTypes(join(folder, 'package.json'));
+  for (const folder of folders) files[`@grp/${basename(folder)}/package.json`] = packageWithTypes(folder);
   const isOurs = (line: string): boolean => `${line.split(/[ /]/).slice(1, 3).join('/')}/package.json` in files;
   return { names: exportedNames(root).filter(isOurs), files };
 }
@@ -84,15 +83,12 @@ function publicPart(text: string): string {
 }
 
 /** Leads an import to the types beside it. */
-function packageWithTypes(file: string): string {
-  const { name, exports = {} } = JSON.parse(readFileSync(file, 'utf8')) as {
-    readonly name: string;
-    readonly exports?: Readonly<Record<string, Readonly<Record<string, string>> | string>>;
-  };
-  const entries = Object.entries(exports).flatMap(([path, target]) => {
-    const source = typeof target === 'string' ? undefined : target['@grp/source'];
-    return source === undefined ? [] : [[path, { types: source.replace(/\.ts$/, '.d.ts') }]];
-  });
+function packageWithTypes(folder: string): string {
+  const { name, exports = {} } = readManifest(folder);
+  const entries = Array.from(entryFiles({ exports }), ([path, { '@grp/source': source }]) => [
+    path,
+    { types: source.replace(/\.ts$/, '.d.ts') },
+  ]);
   return JSON.stringify({ name, type: 'module', exports: Object.fromEntries(entries) as object });
 }
 

@@ -6,6 +6,7 @@ import { TypeScript as ts } from 'typedoc';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
 import { exportedNames } from '../surface/surface.ts';
+import { entryFiles, readManifest } from '../workspace/packages.ts';
 
 const root = resolve(import.meta.dirname, '../..');
 
@@ -78,12 +79,11 @@ function moduleOf({ file, code }: Example, exported: readonly (readonly string[]
 function compilerOptions(): ts.CompilerOptions {
   const settings = ts.readConfigFile(join(root, 'tsconfig.base.json'), (file) => readFileSync(file, 'utf8'));
   const paths = globSync('packages/*/package.json', { cwd: root }).flatMap((file) => {
-    const { name, exports = {} } = JSON.parse(readFileSync(join(root, file), 'utf8')) as {
-      readonly name: string;
-      readonly exports?: Readonly<Record<string, { readonly '@grp/source'?: string }>>;
-    };
-    return Object.entries(exports).flatMap(([path, { '@grp/source': source }]) =>
-      source === undefined ? [] : [[name + path.slice(1), [join(root, file, '..', source)]] as const],
+    const folder = join(root, file, '..');
+    const manifest = readManifest(folder);
+    return Array.from(
+      entryFiles(manifest),
+      ([path, files]) => [manifest.name + path.slice(1), [join(folder, files['@grp/source'])]] as const,
     );
   });
   return {

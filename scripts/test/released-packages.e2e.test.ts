@@ -86,14 +86,55 @@ test('every entry of every package compiles with the strictest settings', async 
   const imported = entries.filter((entry) => !['@grp/cli', '@grp/gms/socket.io'].includes(entry));
   expect(imported.length).toBeGreaterThan(20);
   const lines = imported.map((entry, index) => `export * as e${index} from '${entry}';`);
-  writeFileSync(join(folder, 'entries.mts'), lines.join('\n'));
-  const typeRoots = [join(root, 'node_modules/@types')];
-  const compilerOptions = { strict: true, skipLibCheck: false, noEmit: true, module: 'nodenext', target: 'es2024' };
-  const settings = { compilerOptions: { ...compilerOptions, types: ['node'], typeRoots }, files: ['entries.mts'] };
-  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify(settings));
+  expect(await typeErrors(lines.join('\n'), inNode)).toBe('');
+});
+
+const inNode = { module: 'nodenext', types: ['node'], typeRoots: [join(root, 'node_modules/@types')] };
+const inBrowser = { module: 'preserve', moduleResolution: 'bundler', lib: ['esnext', 'dom'], types: [] };
+
+/** What a strict compiler says about a program and all declarations that it reads. */
+async function typeErrors(program: string, options: object): Promise<string> {
+  writeFileSync(join(folder, 'program.mts'), program);
+  const compilerOptions = { strict: true, skipLibCheck: false, noEmit: true, target: 'es2024', ...options };
+  writeFileSync(join(folder, 'tsconfig.json'), JSON.stringify({ compilerOptions, files: ['program.mts'] }));
   const args = ['--pretty', 'false', '-p', folder];
   const { stdout } = await run(join(root, 'node_modules/.bin/tsc'), args).catch((error: { stdout: string }) => error);
-  expect(stdout).toBe('');
+  return stdout;
+}
+
+const openers = `export { DfsClient } from '@grp/dfs';
+  export { jsonCodec, openGroup } from '@grp/gms';
+  export { openOrdering } from '@grp/ordering';
+  export { connectRaft, openRaft } from '@grp/raft';
+  export { openSwim } from '@grp/swim';
+  export { openTracker, openTrackerClient } from '@grp/tracker';`;
+
+test('Node.js finds each opener in the main entry', async () => {
+  const options = { cwd: folder, env: cleanEnvironment() };
+  expect(await run('node', ['--input-type=module', '-e', openers], options)).toEqual({ stdout: '', stderr: '' });
+});
+
+test.each([
+  ['nodenext', inNode],
+  ['bundler', { ...inNode, module: 'preserve', moduleResolution: 'bundler' }],
+])('TypeScript finds each opener in the main entry with %s', async (_resolution, options) => {
+  expect(await typeErrors(openers, options)).toBe('');
+});
+
+const protocols = ['dfs', 'gms', 'ordering', 'raft', 'swim', 'tracker'];
+const wholeEntries = protocols.map((name) => `export * as ${name} from '@grp/${name}';`).join('\n');
+
+test('a bundle for browsers gets the main entries without the openers', async () => {
+  const stdin = { contents: wholeEntries, resolveDir: folder };
+  const { outputFiles } = await build({ stdin, bundle: true, platform: 'browser', format: 'esm', write: false });
+
+  expect(outputFiles[0]?.text).toContain('createSwim: ()');
+  expect(outputFiles[0]?.text).not.toContain('openSwim: ()');
+});
+
+test('a browser project compiles without the types of Node.js, and with swim also without skipLibCheck', async () => {
+  expect(await typeErrors(wholeEntries, { ...inBrowser, skipLibCheck: true })).toBe('');
+  expect(await typeErrors(`export * from '@grp/swim';`, inBrowser)).toBe('');
 });
 
 test.each([

@@ -4,7 +4,7 @@ import { join } from 'node:path';
 import { pathToFileURL } from 'node:url';
 import { isLong } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
-import { readManifest } from '../workspace/packages.ts';
+import { entryFiles, readManifest, type EntryFiles } from '../workspace/packages.ts';
 import { readDeprecations } from '../surface/deprecations.ts';
 import { subjects, titled } from './sweep/subjects.ts';
 import { sweep } from './sweep/sweep.ts';
@@ -22,7 +22,7 @@ async function stableEntries(): Promise<ReadonlyMap<string, Readonly<Record<stri
   for (const entry of new Set(Array.from(found, ([, name = '']) => name))) {
     const [name = '', ...path] = entry.split('/');
     const folder = join(root, 'packages', name);
-    const target = readManifest(folder).exports?.[['.', ...path].join('/')] as { readonly '@grp/source': string };
+    const target = entryFiles(readManifest(folder)).get(['.', ...path].join('/')) as EntryFiles;
     entries.set(entry, (await import(pathToFileURL(join(folder, target['@grp/source'])).href)) as never);
   }
   return entries;

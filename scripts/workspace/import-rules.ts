@@ -24,10 +24,21 @@ export function importCircles(texts: ReadonlyMap<string, string>): readonly stri
   return circles;
 }
 
+/** An import that loads the main entry of a package with an opener there, and so all that the opener needs. */
+const openerImport =
+  /(?:^(?:import|export) (?!type )[^;']*from |\bimport\()'(@grp\/(?:dfs|gms|ordering|raft|swim|tracker))'/gm;
+
+function openerImports(file: string, text: string): readonly string[] {
+  return Array.from(text.matchAll(openerImport), ({ 1: name, index }) => {
+    const line = text.slice(0, index).split('\n').length;
+    return `${file}:${line}: Import from ${name}/portable or ${name}/node: the main entry loads both.`;
+  });
+}
+
 /** What is wrong with the imports of a file, such as `packages/kv/src/index.ts`. */
 export function importProblems(file: string, text: string): readonly string[] {
   const [, owner, folder] = file.split('/');
-  return text.split('\n').flatMap((line, index) => {
+  const problems = text.split('\n').flatMap((line, index) => {
     const problem = (words: string): string => `${file}:${index + 1}: ${words}`;
     if (line.includes('@boundaries-ignore'))
       return problem(
@@ -39,6 +50,7 @@ export function importProblems(file: string, text: string): readonly string[] {
     if (imported === 'testkit' && folder === 'src') return problem('@grp/testkit is for tests, and is not published.');
     return [];
   });
+  return folder === 'src' ? [...problems, ...openerImports(file, text)] : problems;
 }
 
 if (import.meta.main) {

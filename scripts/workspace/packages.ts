@@ -78,6 +78,22 @@ export function readManifest(folder: string): Manifest {
   return JSON.parse(readFileSync(join(folder, 'package.json'), 'utf8')) as Manifest;
 }
 
+/** The files of an entry in `exports`, relative to its package. */
+export interface EntryFiles {
+  readonly '@grp/source': string;
+  readonly types: string;
+  readonly default: string;
+}
+
+/** The entries of a package as Node.js resolves them, by their paths, such as `.` and `./node`. */
+export function entryFiles({ exports = {} }: Pick<Manifest, 'exports'>): ReadonlyMap<string, EntryFiles> {
+  const entries = Object.entries(exports).flatMap(([path, target]) => {
+    const conditions = target as string | (EntryFiles & { readonly node?: EntryFiles });
+    return typeof conditions === 'string' ? [] : [[path, conditions.node ?? conditions] as const];
+  });
+  return new Map(entries);
+}
+
 /** A package of the workspace that is published. */
 export interface PublicPackage {
   readonly folder: string;

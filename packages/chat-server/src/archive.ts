@@ -18,7 +18,7 @@ export async function* chatLines(
   const { file, ...options } = checkOptions('chatLines', given, { file: is.string, passwords: is.anything });
   const { archiveLines, ChatMachine, stateConfig } = await import('@grp/chat');
   const { LimitedState } = await import('@grp/host/raft');
-  const { SessionedStateMachine } = await import('@grp/raft');
+  const { SessionedStateMachine } = await import('@grp/raft/portable');
   raftFactsOf(file, await firstPart(parts));
   const machine = new ChatMachine();
   await new SessionedStateMachine(new LimitedState({ machine, table: stateConfig })).restore(readContent(parts));
@@ -36,7 +36,7 @@ export async function importChat(options: Omit<RestoreOptions, 'onProgress'>): P
   const checks = { file: required(is.name), dataDir: required(is.name), name: required(is.string) };
   const { file, dataDir, name } = checkOptions('importChat', options, checks);
   const { archiveError, ArchiveReader } = await import('@grp/chat');
-  const { SessionedStateMachine } = await import('@grp/raft');
+  const { SessionedStateMachine } = await import('@grp/raft/portable');
   const reader = new ArchiveReader();
   const refused = (line: number, problem: string): Error =>
     archiveError('CHAT_ARCHIVE_INVALID', { context: { line, problem } });

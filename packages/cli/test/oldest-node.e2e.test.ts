@@ -9,9 +9,13 @@ import { promisify } from 'node:util';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { installed, nodeVersion } from './support/installed.ts';
 
+interface Built {
+  readonly default: string;
+}
+
 interface Manifest {
   readonly private?: boolean;
-  readonly exports?: Readonly<Record<string, string | { readonly default: string }>>;
+  readonly exports?: Readonly<Record<string, string | (Built & { readonly node?: Built })>>;
 }
 
 const root = resolve(import.meta.dirname, '../../..');
@@ -37,7 +41,9 @@ describe(`on Node ${version}`, () => {
     const files = manifests
       .filter((one) => one.private !== true)
       .flatMap(({ folder, exports = {} }) =>
-        Object.values(exports).flatMap((target) => (typeof target === 'string' ? [] : join(folder, target.default))),
+        Object.values(exports).flatMap((target) =>
+          typeof target === 'string' ? [] : join(folder, (target.node ?? target).default),
+        ),
       );
     const program = `for (const file of ${JSON.stringify(files)}) await import(file); console.log(process.version);`;
     const printed = await run(node, ['--input-type=module', '-e', program], options);

@@ -1,5 +1,5 @@
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
-import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs';
+import { dfsError, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 import type { DfsClient } from '@grp/dfs/node';
 import { finalFailure, unansweredError } from '@grp/dfs/protocol';
 import type { HostedGroup } from '@grp/host/raft';

@@ -12,11 +12,11 @@ import { dfsHelp, type DfsRoleOptions } from './options.ts';
 export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   ...dfsHelp,
   settings: {
-    limits: async () => (await import('@grp/dfs')).metaConfig,
+    limits: async () => (await import('@grp/dfs/portable')).metaConfig,
     config: dfsServerConfig,
-    service: async () => (await import('@grp/dfs')).serviceConfig,
-    master: async () => (await import('@grp/dfs')).masterConfig,
-    client: async () => (await import('@grp/dfs')).clientConfig,
+    service: async () => (await import('@grp/dfs/portable')).serviceConfig,
+    master: async () => (await import('@grp/dfs/portable')).masterConfig,
+    client: async () => (await import('@grp/dfs/portable')).clientConfig,
     transfer: async () => (await import('@grp/dfs/node')).transferConfig,
     store: async () => (await import('@grp/dfs/node')).storeConfig,
     s3Server: async () => (await import('@grp/s3')).s3Config,

@@ -16,7 +16,7 @@ import {
   type MetaRequest,
   type MetaService,
   type RepairStatus,
-} from '@grp/dfs';
+} from '@grp/dfs/portable';
 import { Registration, withGate, type ClusterName } from '@grp/dfs/internal';
 import {
   createFileServer,

@@ -1,5 +1,5 @@
 import { defined, type Clock } from '@grp/core';
-import { assertName, type MetaReply, type MetaRequest } from '@grp/dfs';
+import { assertName, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 import { isRemovalFinal, listRemoved } from '@grp/dfs/internal';
 import type { PutFileResult } from '@grp/dfs/node';
 import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protocol';

@@ -7,7 +7,7 @@ import { causeText, defined, GrpError, type Cancel, type Clock, type Logger } fr
 import { diskFullText } from '@grp/core/internal';
 import { withResolvers } from '@grp/core/compat';
 import type { ByteRange, ConditionalRequest, Validators } from '@grp/core/edge';
-import { dfsError, type Manifest } from '@grp/dfs';
+import { dfsError, type Manifest } from '@grp/dfs/portable';
 import { inlineBytesMax, keepsAll, nameFromBytes, type FoundReply } from '@grp/dfs/protocol';
 import { asDocument, bytesText, type Input } from '@grp/host/api';
 import {

@@ -1,6 +1,6 @@
 import { join } from 'node:path';
 import { invariant } from '@grp/core';
-import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs';
+import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } from '@grp/dfs/portable';
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';

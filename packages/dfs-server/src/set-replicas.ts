@@ -1,5 +1,5 @@
 // Changes the replication factor of stored files, one page of versions at a time. The master then makes the replicas.
-import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs';
+import { dfsError, type Manifest, type MetaReply, type MetaRequest } from '@grp/dfs/portable';
 
 /** Sends a request to the metadata, until the response has this kind. @throws GrpError */
 export type Ask = <Kind extends MetaReply['kind']>(

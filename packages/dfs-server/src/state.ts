@@ -1,6 +1,6 @@
 // The metadata as a replicated state: its limits, what replicas compare, and what can fill up.
 import { digestOf } from '@grp/core/wire';
-import { metaConfig, type DfsMeta } from '@grp/dfs';
+import { metaConfig, type DfsMeta } from '@grp/dfs/portable';
 import type { Capacity } from '@grp/host';
 import { memoryCapacity, type HostedGroup, type LimitedParts } from '@grp/host/raft';
 import type { CheckedState } from '@grp/raft/protocol';

@@ -1,5 +1,5 @@
 import { defined, type GrpError } from '@grp/core';
-import { dfsError, type DfsMeta, type Manifest } from '@grp/dfs';
+import { dfsError, type DfsMeta, type Manifest } from '@grp/dfs/portable';
 import type { BlobRecord, VersionRecord } from '@grp/dfs/internal';
 import { isoTime } from '@grp/host/api';
 import { restoredAttributes, versionIdOf, type BackedUpVersion, type Bucket } from '@grp/s3';

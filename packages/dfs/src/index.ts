@@ -1,9 +1,5 @@
 /**
- * The names, versions and settings of the replicated file store. To store files, use `@grp/dfs/node`; to run a server,
- * use `@grp/dfs-server`.
- *
- * {@link FileSummary} describes a file, {@link Manifest} one of its versions, and {@link DfsErrorCode} lists the
- * errors.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */

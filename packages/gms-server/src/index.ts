@@ -20,8 +20,8 @@ export const gms = defineRole<GmsRoleOptions, Group>({
   ...gmsHelp,
   settings: {
     config: gmsServerConfig,
-    member: async () => (await import('@grp/gms')).gmsConfig,
-    heartbeat: async () => (await import('@grp/gms')).heartbeatConfig,
+    member: async () => (await import('@grp/gms/portable')).gmsConfig,
+    heartbeat: async () => (await import('@grp/gms/portable')).heartbeatConfig,
     link: async () => (await import('@grp/link')).linkConfig,
   },
   // The group checks its name, and `check` the quorum.

@@ -1,5 +1,5 @@
 import type { Address } from '@grp/core';
-import { describeMessage, type Links } from '@grp/gms';
+import { describeMessage, type Links } from '@grp/gms/portable';
 import type { NodeEventBody } from '@grp/host/api';
 import { digestOf, type RecordedMessage, type Recorder } from '@grp/host/internal';
 

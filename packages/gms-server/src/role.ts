@@ -9,7 +9,7 @@ import {
   type HeartbeatDetector,
   type Links,
   type StateTransfer,
-} from '@grp/gms';
+} from '@grp/gms/portable';
 import { lastVoteMs, machineOf } from '@grp/gms/internal';
 import { Worker } from '@grp/gms/protocol';
 import { serve, type Registry, type RoleContext, type RoleStop, type Router, type RunningRole } from '@grp/host';

@@ -1,12 +1,9 @@
 /**
- * Multicast groups whose members deliver the same messages in the same order. In Node.js, open a member with
- * `@grp/gms/node`.
- *
- * {@link Group} is a member, {@link View} lists the members, and {@link Delivery} is a delivered message.
- * {@link valueState} gives your state to new members. {@link createGroup} runs a member on your own network and clock.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */
+export { jsonCodec } from '@grp/core';
 export { createGroup } from './group.ts';
 export type {
   BatchOptions,

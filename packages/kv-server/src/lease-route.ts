@@ -1,6 +1,6 @@
 import { Keyring, silentLogger, systemClock, systemRandom } from '@grp/core';
 import { KvMachine, KvService, type KvBackend } from '@grp/kv';
-import { RaftClient } from '@grp/raft';
+import { RaftClient } from '@grp/raft/portable';
 import { dialStreams, nodeAead, sealStreams } from '@grp/transport-udp';
 
 /** The other servers of the store. */

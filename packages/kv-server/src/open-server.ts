@@ -124,7 +124,7 @@ async function openWithOthers(
   parts: { readonly build: () => Promise<OwnServer>; readonly timeoutMs: number; readonly clock: Clock },
 ): Promise<Kv> {
   // All workers wait during a takeover, so the code of the server is loaded now.
-  await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim')]);
+  await Promise.all([import('./role.ts'), import('@grp/host/raft'), import('@grp/swim/portable')]);
   const { openShared } = await import('./shared-server.ts');
   const { dataDir, name, bind, join, expect, limits, signal, logger, onError } = options;
   const settings = JSON.stringify({ name, bind, join, expect, limits });

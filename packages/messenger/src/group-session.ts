@@ -1,7 +1,13 @@
 import { defined, drive, type NodeId, causeText } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
-import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering';
-import { verifyTicket, type GroupReport, type JoinedGroup, type TrackerEvent, type TrackerMember } from '@grp/tracker';
+import { createOrdering, type Delivery, type InstalledView, type UnsettledMessage } from '@grp/ordering/portable';
+import {
+  verifyTicket,
+  type GroupReport,
+  type JoinedGroup,
+  type TrackerEvent,
+  type TrackerMember,
+} from '@grp/tracker/portable';
 import {
   AgreementMachine,
   decodeAgreement,

@@ -47,7 +47,7 @@ import {
   type TrackerClientConfig,
   type TrackerCrypto,
   type TrackerEvent,
-} from '@grp/tracker';
+} from '@grp/tracker/portable';
 import { foldName, randomBytes } from '@grp/tracker/protocol';
 import { isLoopbackAddress } from './addresses.ts';
 import type {

@@ -1,8 +1,5 @@
 /**
- * Multicast in FIFO, causal or total order. In Node.js, open a member with `@grp/ordering/node`.
- *
- * {@link Ordering} is a member, {@link Order} names the orders, and {@link Delivery} is a delivered message.
- * {@link createOrdering} runs a member on your own links and clock.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */

@@ -2,7 +2,7 @@ import { asDocument, type RoleContext, type Router, type RunningRole } from '@gr
 import { httpError } from '@grp/host/api';
 import type { OfflineState, Recorder } from '@grp/host/internal';
 import { lifecycleOf, memoryCapacity, type HostedGroup } from '@grp/host/raft';
-import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft';
+import { decodeMapAnswer, encodeMapCommand, MapStateMachine, type MapCommand } from '@grp/raft/portable';
 import { digestsOfMap, sizedMap } from '@grp/raft/protocol';
 
 /** The group of the role raft. */

@@ -1,8 +1,5 @@
 /**
- * Raft consensus for your own state machine. In Node.js, open a server or a client with `@grp/raft/node`.
- *
- * You write a {@link TypedStateMachine} for values, or a {@link StateMachine} for bytes. {@link Raft} is a server, and
- * {@link RaftClient} a client. {@link createRaft} runs a server on your own network, disk and clock.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */

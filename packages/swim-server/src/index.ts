@@ -15,7 +15,7 @@ export type { SwimRoleOptions } from './options.ts';
 /** The role swim: the membership of a host, on its base port. Its service is a `Swim`. */
 export const swim = defineRole<SwimRoleOptions, Swim>({
   ...swimHelp,
-  settings: { config: async () => (await import('@grp/swim')).swimConfig },
+  settings: { config: async () => (await import('@grp/swim/portable')).swimConfig },
   // The member checks the tags themselves.
   options: { tags: is.recordOf(is.anything), create: is.function },
   port: { offset: 0, protectedBy: 'key', answersStatus: true },

@@ -2,7 +2,7 @@ import { causeText, defined, type GrpError } from '@grp/core';
 import { serve, type Registry, type RoleContext, type RoleStop, type RunningRole, type Unready } from '@grp/host';
 import { byLabel, nodeError, type Sample } from '@grp/host/api';
 import { advertisedPort, defaultPort, livingMembers, loadPeers, openPeersFile, type Peer } from '@grp/host/internal';
-import { createSwim, type Swim, type SwimEvent } from '@grp/swim';
+import { createSwim, type Swim, type SwimEvent } from '@grp/swim/portable';
 import { Joiner } from '@grp/swim/internal';
 import { callNow, settlesWithin } from '@grp/core/edge';
 import type { SwimRoleOptions } from './options.ts';

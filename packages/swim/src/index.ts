@@ -1,8 +1,5 @@
 /**
- * Membership and failure detection by gossip. In Node.js, open a member with `@grp/swim/node`.
- *
- * {@link Swim} is your own member, {@link Member} is an entry of its list, and {@link SwimEvent} reports a change.
- * {@link createSwim} runs a member on your own network and clock.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */

@@ -18,7 +18,7 @@ export interface TrackerRoleOptions {
 export const tracker = defineRole<TrackerRoleOptions, Tracker>({
   name: 'tracker',
   summary: 'Keeps the channels of messengers',
-  settings: { config: async () => (await import('@grp/tracker')).trackerConfig },
+  settings: { config: async () => (await import('@grp/tracker/portable')).trackerConfig },
   options: {},
   // The network's limits are at least those of the tracker, so the tracker's own limits apply.
   port: { offset: 3, isForClients: true, streams: { maxStreams: 16_384, maxStreamsPerPeer: 2_048 } },

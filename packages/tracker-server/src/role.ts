@@ -4,7 +4,7 @@ import { serve, type Registry, type RoleContext, type RunningRole } from '@grp/h
 import { byLabel, type Sample } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
 import { nodeDisk } from '@grp/storage/node';
-import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker';
+import { createTracker, type Tracker, type TrackerConfig, type TrackerMetrics } from '@grp/tracker/portable';
 import { nodeCrypto, tlsStreams, type RenewableStreams } from '@grp/tracker/node';
 import type { Network } from '@grp/transport-udp';
 import { trackerApi } from './routes.ts';

@@ -1,8 +1,5 @@
 /**
- * The server through which peers find each other, and its client. In Node.js, open both with `@grp/tracker/node`.
- *
- * {@link Tracker} is the server, and {@link TrackerClient} joins its channels (groups). {@link createTracker} and
- * {@link createTrackerClient} run them on your own streams and clock.
+ * The part of the main entry that needs no Node.js, which is all that a browser gets.
  *
  * @module
  */

@@ -1,3 +1,4 @@
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import type { RemoteInfo, Socket } from 'node:dgram';
 import type { Address, BandwidthMeter, Cancel, Clock, Logger, Millis, Transport } from '@grp/core';
 import { checkValue, is, warn, type Report } from '@grp/core/edge';

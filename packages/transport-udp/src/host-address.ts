@@ -3,6 +3,7 @@ import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
 import { BlockList, isIP } from 'node:net';
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import { isLoopback } from '@grp/core/edge';
 import { canonicalHost, type Family } from './endpoints.ts';

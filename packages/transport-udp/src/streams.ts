@@ -1,3 +1,4 @@
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import { connect, type OnReadOpts, type Server, type Socket } from 'node:net';
 import {
   BandwidthMeter,

@@ -276,7 +276,7 @@ function gitFlags({ npm }: Machine): readonly string[] {
 function writeApp(folder: string, library: string): void {
   mkdirSync(folder, { recursive: true });
   writeFileSync(join(folder, 'package.json'), '{ "name": "app", "private": true, "type": "module" }\n');
-  const program = `import { openSwim } from '${library}/node';
+  const program = `import { openSwim } from '${library}';
 const first = await openSwim({ name: 'first', bind: '127.0.0.1:0', preset: 'local' });
 const second = await openSwim({ name: 'second', bind: '127.0.0.1:0', preset: 'local' });
 await second.join([first.self.address]);

@@ -7,11 +7,13 @@
 // Only AsyncResource is used, which does not enable async hooks. Browsers have no contexts.
 // oxlint-disable-next-line no-restricted-imports -- only types, so a browser can load this file
 import type { AsyncResource } from 'node:async_hooks';
-// oxlint-disable-next-line no-restricted-imports -- the same
-import type * as Timers from 'node:timers';
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
+import type Process from 'node:process'; // oxlint-disable-line no-restricted-imports -- only types
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
+import type * as Timers from 'node:timers'; // oxlint-disable-line no-restricted-imports -- only types
 
 /** Undefined in browsers. */
-export const nodeProcess: NodeJS.Process | undefined = (globalThis as { readonly process?: NodeJS.Process }).process;
+export const nodeProcess: typeof Process | undefined = (globalThis as { readonly process?: NodeJS.Process }).process;
 
 const Resource = nodeProcess?.getBuiltinModule?.('node:async_hooks').AsyncResource;
 

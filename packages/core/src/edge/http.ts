@@ -1,6 +1,6 @@
 // How the HTTP and gRPC clients of grp treat a web proxy.
-// oxlint-disable-next-line no-restricted-imports -- only types, so a browser can load this file
-import type * as Https from 'node:https';
+/** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
+import type * as Https from 'node:https'; // oxlint-disable-line no-restricted-imports -- only types
 
 /**
  * Whether a connection to this host stays on this machine. It then never goes to a web proxy, which cannot reach the

@@ -3,7 +3,7 @@ import { createHash, hash, randomBytes } from 'node:crypto';
 import { setImmediate as turn } from 'node:timers/promises';
 import { parseRecord, sleep, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
-import { dfsError, type DfsMeta, type MetaReply } from '@grp/dfs';
+import { dfsError, type DfsMeta, type MetaReply } from '@grp/dfs/portable';
 import { keptMs, type BlobRecord, type FileRecord, type StoreFacts, type VersionRecord } from '@grp/dfs/internal';
 import { ownPrefix, type FoundReply } from '@grp/dfs/protocol';
 import type { Bucket } from '@grp/s3';

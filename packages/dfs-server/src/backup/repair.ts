@@ -1,7 +1,7 @@
 // Finds versions without an intact replica, and gives them one from a backup. The master does the rest.
 import { hash } from 'node:crypto';
 import { GrpError, type Clock } from '@grp/core';
-import { dfsError, type FileServerInfo } from '@grp/dfs';
+import { dfsError, type FileServerInfo } from '@grp/dfs/portable';
 import {
   contentOfParts,
   Discarded,

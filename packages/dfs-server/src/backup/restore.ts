@@ -2,7 +2,7 @@
 import { hash, randomBytes } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
-import { dfsError, type DfsMeta } from '@grp/dfs';
+import { dfsError, type DfsMeta } from '@grp/dfs/portable';
 import {
   contentOfParts,
   Discarded,

@@ -2,7 +2,7 @@
 import { PassThrough } from 'node:stream';
 import { causeText, type Clock, type Logger } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
-import { dfsError } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/portable';
 import { asDocument } from '@grp/host';
 import { inQuery } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';

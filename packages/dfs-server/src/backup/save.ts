@@ -4,7 +4,7 @@ import type { Writable } from 'node:stream';
 import { setImmediate as turn } from 'node:timers/promises';
 import { defined, GrpError, sleep, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
-import { dfsError } from '@grp/dfs';
+import { dfsError } from '@grp/dfs/portable';
 import {
   BackupEncoder,
   backupPartBytesMax,

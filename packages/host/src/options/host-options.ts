@@ -24,7 +24,7 @@ export const hostSettings = {
   settings: {
     config: hostConfig,
     network: networkConfig,
-    raft: async () => (await import('@grp/raft')).raftConfig,
+    raft: async () => (await import('@grp/raft/portable')).raftConfig,
     raftLog: async () => (await import('@grp/storage')).logConfig,
     faults: faultConfig,
   },

@@ -1,5 +1,5 @@
 import { GrpError, silentLogger, type Address, type Clock, type Random, type Streams } from '@grp/core';
-import { RaftClient } from '@grp/raft';
+import { RaftClient } from '@grp/raft/portable';
 import { withoutTracing } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
 import { overloaded, underOneLeader } from './replicated-log.ts';

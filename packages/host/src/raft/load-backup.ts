@@ -18,7 +18,7 @@ const programState = /^(?:[[{]|\u00ffgrp-(?:state|parts))/;
 
 /** Needs as much memory as a server of the group. @throws GrpError if the file is no backup of a Raft group */
 export async function loadBackup(file: string, roles: RecoveredRoles): Promise<LoadVerdict> {
-  const { SessionedStateMachine } = await import('@grp/raft');
+  const { SessionedStateMachine } = await import('@grp/raft/portable');
   const { isOutOfMemory, sessionsVersion } = await import('@grp/raft/internal');
   const parts = readBackup(file);
   const { group } = raftFactsOf(file, await firstPart(parts));

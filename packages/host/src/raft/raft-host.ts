@@ -2,7 +2,7 @@ import { Readable } from 'node:stream';
 import { invariant, type Address } from '@grp/core';
 import { settlesWithin, type MemorySize } from '@grp/core/edge';
 import type { Registry } from '@grp/core/metrics';
-import { RaftNetwork, type Message, type StateMachine } from '@grp/raft';
+import { RaftNetwork, type Message, type StateMachine } from '@grp/raft/portable';
 import { addRaftMetrics, encodeJson, groupOfWire } from '@grp/raft/internal';
 import { budgetOf, type GroupLevel } from '@grp/raft/protocol';
 import { newestLevel } from '@grp/storage';

@@ -46,7 +46,7 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
     const context = { group: of, folder: dataDir, groups: groups.join(', ') || 'none' };
     throw nodeError('RAFT_LOG_NONE', { context });
   }
-  const { PayloadCodec } = await import('@grp/raft');
+  const { PayloadCodec } = await import('@grp/raft/portable');
   const { recovered, entries, snapshots } = await inspectLog({
     disk: readOnlyDisk(isOfProgram ? dataDir : logFolder(dataDir, group)),
   });

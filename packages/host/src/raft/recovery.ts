@@ -87,7 +87,7 @@ async function restoredContent(
 ): Promise<SnapshotPieces> {
   if (state?.rewrite === undefined) return saved;
   const { stateMachine, rewrite } = state;
-  const { SessionedStateMachine } = await import('@grp/raft');
+  const { SessionedStateMachine } = await import('@grp/raft/portable');
   const { LimitedState } = await import('./limited-state.ts');
   const limited = firstLimits !== undefined && stateMachine instanceof LimitedState ? stateMachine : undefined;
   limited?.beginWith(firstLimits ?? {});

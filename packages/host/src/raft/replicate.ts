@@ -1,6 +1,6 @@
 import { jsonCodec, silentLogger } from '@grp/core';
 import { checkOptions, checkValue, is, required, type Report, type SizedState } from '@grp/core/edge';
-import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft';
+import { RaftClient, type StateMachine, type Versions, type WaitOptions } from '@grp/raft/portable';
 import { withoutTracing } from '@grp/raft/internal';
 import {
   answerLost,

@@ -1,6 +1,6 @@
 import { below, chance, drive, pick, type Driver } from '@grp/core';
 import { fromUtf8, utf8 } from '@grp/core/wire';
-import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs';
+import { clientConfig, type Manifest, type MetaReply, type MetaRequest, type ServerView } from '@grp/dfs/portable';
 import {
   GetMachine,
   PutMachine,

@@ -1,6 +1,6 @@
 import { below, chance, type Millis } from '@grp/core';
 import { fromUtf8 } from '@grp/core/wire';
-import { DfsMeta, type Ack, type BlobId, type MetaReply, type MetaRequest, type RepairStatus } from '@grp/dfs';
+import { DfsMeta, type Ack, type BlobId, type MetaReply, type MetaRequest, type RepairStatus } from '@grp/dfs/portable';
 import {
   decodeRequest,
   encodeReply,

@@ -1,7 +1,7 @@
 import { GrpError, type Address, type Millis, type Random } from '@grp/core';
 import { equalBytes } from '@grp/core/wire';
-import { DfsMeta, type MasterConfig } from '@grp/dfs';
-import { raftConfig } from '@grp/raft';
+import { DfsMeta, type MasterConfig } from '@grp/dfs/portable';
+import { raftConfig } from '@grp/raft/portable';
 import { createWorld, OperationHistory, TypedMessages, type World } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';

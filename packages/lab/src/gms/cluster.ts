@@ -11,7 +11,7 @@ import {
   type HeartbeatConfig,
   type JoinOptions,
   type StateTransfer,
-} from '@grp/gms';
+} from '@grp/gms/portable';
 import { createLinks, type LinkSettings } from '@grp/link';
 import { createWorld, type Host, type World } from '@grp/sim';
 import type { GroupEvent } from '@grp/sim/checkers';

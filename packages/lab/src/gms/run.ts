@@ -1,5 +1,5 @@
 import { below, chance, pick, sample } from '@grp/core';
-import { heartbeatConfig } from '@grp/gms';
+import { heartbeatConfig } from '@grp/gms/portable';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { anyNode, chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';

@@ -1,6 +1,6 @@
 import { fromBase64, toBase64 } from '@grp/core/wire';
 import { jsonCodec, type Cancel, type Millis } from '@grp/core';
-import { raftConfig, raftPresets, type StateMachine } from '@grp/raft';
+import { raftConfig, raftPresets, type StateMachine } from '@grp/raft/portable';
 import {
   decodeMessage,
   encodeMessage,

@@ -8,7 +8,7 @@ import {
   type OrderingConfig,
   type OrderingMember,
   type OrderingView,
-} from '@grp/ordering';
+} from '@grp/ordering/portable';
 import { createWorld, Findings, seededRandom, type Checker, type World, type Host } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import { nodeNames, Run, type RunOptions, type RunReport } from '../engine/run.ts';

@@ -1,5 +1,5 @@
 import { below, chance, pick, type Millis, type Random } from '@grp/core';
-import { decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft';
+import { decodeMapAnswer, encodeMapCommand, type MapCommand } from '@grp/raft/portable';
 import type { ClientPayload, Ended } from '@grp/raft/protocol';
 import type { OngoingOperation, OperationHistory, World } from '@grp/sim';
 import type { CommandEvent } from '@grp/sim/checkers';

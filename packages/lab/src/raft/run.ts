@@ -6,7 +6,7 @@ import {
   raftPresets,
   type RaftConfig,
   type RaftPreset,
-} from '@grp/raft';
+} from '@grp/raft/portable';
 import type { Restored, Rules, SessionRules } from '@grp/raft/protocol';
 import { createWorld, OperationHistory, type Host, type World } from '@grp/sim';
 import {

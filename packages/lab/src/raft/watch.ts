@@ -1,4 +1,4 @@
-import { decodeMapCommand } from '@grp/raft';
+import { decodeMapCommand } from '@grp/raft/portable';
 import type { Entry, Message } from '@grp/raft/protocol';
 import { TraceTap, type Described } from '../trace/tap.ts';
 import { RaftRun, type RaftRunOptions } from './run.ts';

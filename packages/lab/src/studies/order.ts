@@ -1,4 +1,4 @@
-import { decodeMessage, type Order } from '@grp/ordering';
+import { decodeMessage, type Order } from '@grp/ordering/portable';
 import { createWorld, History, seededRandom, type Host, type World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
 import type { Plan } from '../engine/plan.ts';

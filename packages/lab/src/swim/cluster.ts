@@ -1,6 +1,6 @@
 import { BandwidthMeter, defined, type Keyring, type Transport } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
-import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim';
+import { createSwim, type Swim, type SwimConfig, type SwimEvent, type SwimPorts } from '@grp/swim/portable';
 import { nodeNames, type RunOptions } from '../engine/run.ts';
 
 /** The port of the membership in simulated worlds, as in real nodes. */

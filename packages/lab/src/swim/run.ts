@@ -1,5 +1,5 @@
 import type { World } from '@grp/sim';
-import { swimConfig, type Swim, type MemberStatus } from '@grp/swim';
+import { swimConfig, type Swim, type MemberStatus } from '@grp/swim/portable';
 import { Run, type RunReport } from '../engine/run.ts';
 import {
   createSwimCluster,

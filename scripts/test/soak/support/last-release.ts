@@ -4,7 +4,7 @@ import { execFileSync } from 'node:child_process';
 import { existsSync, globSync, mkdirSync, readdirSync, realpathSync, symlinkSync } from 'node:fs';
 import { basename, dirname, join } from 'node:path';
 import { pathToFileURL } from 'node:url';
-import { publicPackages } from '../../../workspace/packages.ts';
+import { entryFiles, publicPackages } from '../../../workspace/packages.ts';
 
 /** The newest commit whose types are recorded as released. */
 export function lastRelease(root: string): string {
@@ -41,11 +41,11 @@ interface Entry {
 
 /** The entries of all published packages. */
 export function entriesOf(root: string): readonly Entry[] {
-  return publicPackages(root).flatMap(({ folder, manifest: { name, exports = {} } }) =>
-    Object.entries(exports).flatMap(([path, target]) => {
-      const { '@grp/source': source } = target as Partial<Record<string, string>>;
-      return source === undefined ? [] : [{ name: name + path.slice(1), source: join(folder, source) }];
-    }),
+  return publicPackages(root).flatMap(({ folder, manifest }) =>
+    Array.from(entryFiles(manifest), ([path, files]) => ({
+      name: manifest.name + path.slice(1),
+      source: join(folder, files['@grp/source']),
+    })),
   );
 }
 

@@ -17,7 +17,7 @@ import { reworded, unreachable } from '../../client/failure.ts';
  * @throws GrpError DFS_NAME_INVALID, also for U+FFFD, with which Node.js replaces bytes that are not UTF-8
  */
 export async function checkName(name: string): Promise<string> {
-  const { assertName, dfsError } = await import('@grp/dfs'); // no other command should load it
+  const { assertName, dfsError } = await import('@grp/dfs/portable'); // no other command should load it
   if (name.includes('\uFFFD')) throw dfsError('DFS_NAME_INVALID', { context: { problem: 'it is not valid UTF-8' } });
   assertName(name);
   return name;

@@ -136,7 +136,7 @@ async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags):
   const files = [...first.filter((file) => file.name.normalize() === name.normalize()), ...below.files];
   if (files.length > 0) return files;
 
-  const { dfsError } = await import('@grp/dfs');
+  const { dfsError } = await import('@grp/dfs/portable');
   throw dfsError('DFS_NOT_FOUND', {
     context: { name },
     hint: `Check the name: \`dfs ls\` lists the files.${flags.erase ? ` ${removedHint}` : ''}`,

@@ -145,7 +145,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
       }
     const { found, changed, higher } = counts;
     if (found === 0 && prefix !== '')
-      throw (await import('@grp/dfs')).dfsError('DFS_NOT_FOUND', {
+      throw (await import('@grp/dfs/portable')).dfsError('DFS_NOT_FOUND', {
         context: { name: `${prefix}…` },
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });

@@ -10,7 +10,7 @@ import type {
   Messenger,
   StopOptions,
 } from '@grp/messenger';
-import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker';
+import { foldName, type GroupInfo, type ListedMember } from '@grp/tracker/portable';
 import { GrpError, tryParseAddress, type Address, type NodeId, type WaitOptions } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 import { usageError } from '../../frame/errors.ts';

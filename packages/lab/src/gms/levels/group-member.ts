@@ -1,5 +1,5 @@
 import { Events, jsonCodec, type NodeId, type Transport } from '@grp/core';
-import { createGroup, valueState, type FailureDetector } from '@grp/gms';
+import { createGroup, valueState, type FailureDetector } from '@grp/gms/portable';
 import { createLinks } from '@grp/link';
 import { levelPort, type LevelMember, type MemberEnvironment } from './member.ts';
 import { changed, freshWorker, type ColourChange, type WorkerState } from './messages.ts';

@@ -1,4 +1,4 @@
-import { nextColour, type Colour } from '@grp/gms';
+import { nextColour, type Colour } from '@grp/gms/portable';
 import type { GroupView } from '@grp/sim/checkers';
 
 /** A change of colour, as a worker asks for it. */

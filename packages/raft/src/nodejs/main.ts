@@ -1,0 +1,13 @@
+/**
+ * Raft consensus for your own state machine.
+ *
+ * {@link openRaft} starts a {@link RaftServer} with your {@link TypedStateMachine}, and {@link connectRaft} connects a
+ * {@link RaftClient}. {@link restoreRaft} and {@link recoverRaft} begin a new group if the majority is lost. In a
+ * browser, use {@link createRaft}, which runs a {@link StateMachine} for bytes on your own network, disk and clock.
+ *
+ * @module
+ */
+export * from '../index.ts';
+export { connectRaft, openRaft, recoverRaft, restoreRaft } from './index.ts';
+export type { ConnectRaftOptions, OpenRaftOptions, RaftServer, RaftServerOptions } from './index.ts';
+export type { RaftBackup, RaftRemains, RecoverRaftOptions, RestoreRaftOptions } from './index.ts';

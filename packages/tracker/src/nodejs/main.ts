@@ -1,0 +1,13 @@
+/**
+ * The server through which peers find each other, and its client.
+ *
+ * {@link openTracker} starts the server. {@link openTrackerClient} connects an {@link OpenedTrackerClient}, which joins
+ * channels (groups). In a browser, use {@link createTracker} and {@link createTrackerClient}, which run on your own
+ * streams and clock.
+ *
+ * @module
+ */
+export * from '../index.ts';
+export { openTracker, openTrackerClient } from './index.ts';
+export type { OpenedTracker, OpenedTrackerClient, OpenTrackerClientOptions, OpenTrackerOptions } from './index.ts';
+export type { OpenedTrackerEvent, RelayedMessage, TlsClientOptions, TlsServerOptions } from './index.ts';
