@@ -5,7 +5,7 @@
 //   node drop.js c 7301 8003 127.0.0.1:7101
 import { createServer } from 'node:http';
 import { pipeline } from 'node:stream/promises';
-import { DfsClient } from '@grp/dfs/node';
+import { DfsClient } from '@grp/dfs';
 import { createNode } from '@grp/node';
 import { page } from './page.js';
 

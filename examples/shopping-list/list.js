@@ -1,9 +1,7 @@
 // One copy of a shared shopping list: node list.js NAME
 import { readFileSync } from 'node:fs';
 import { createInterface } from 'node:readline';
-import { jsonCodec } from '@grp/core';
-import { valueState } from '@grp/gms';
-import { openGroup } from '@grp/gms/node';
+import { jsonCodec, openGroup, valueState } from '@grp/gms';
 
 const name = process.argv[2];
 const addresses = JSON.parse(readFileSync('members.json', 'utf8'));

@@ -2,7 +2,7 @@
 // To begin a new group from a backup, first run: node server.js a restore FILE
 import { readFileSync } from 'node:fs';
 import { createServer } from 'node:http';
-import { openRaft, restoreRaft } from '@grp/raft/node';
+import { openRaft, restoreRaft } from '@grp/raft';
 import { config, openDatabase } from './database.js';
 
 const id = process.argv[2] ?? '';

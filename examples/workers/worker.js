@@ -1,7 +1,7 @@
 // One worker of a pool: node worker.js NAME [HOST:PORT [OTHER…]]
 import { createHash } from 'node:crypto';
 import { readFileSync } from 'node:fs';
-import { openSwim } from '@grp/swim/node';
+import { openSwim } from '@grp/swim';
 
 const [name, bind = '127.0.0.1:0', ...others] = process.argv.slice(2);
 if (name === undefined) {

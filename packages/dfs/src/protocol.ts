@@ -1,6 +1,6 @@
 /**
  * For your own drivers, simulators and tools, and for other packages of grp: the encoding of requests and replies, and
- * the machines of the master, of puts and of gets. Applications use `@grp/dfs/node`.
+ * the machines of the master, of puts and of gets. Applications use `@grp/dfs`.
  *
  * @module
  */

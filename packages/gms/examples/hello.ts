@@ -1,6 +1,5 @@
 // Three members of a group in one process. Usually each runs on its own host, and `bind` is an address that the others reach.
-import { jsonCodec } from '@grp/core';
-import { openGroup } from '@grp/gms/node';
+import { jsonCodec, openGroup } from '@grp/gms';
 
 const bind = '127.0.0.1:0'; // port 0: a free port
 const ann = await openGroup({ name: 'ann', bind, codec: jsonCodec });

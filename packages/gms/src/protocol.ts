@@ -1,5 +1,5 @@
 /**
- * The state machines and messages of a group, for your own drivers and simulators. Applications use `@grp/gms/node`.
+ * The state machines and messages of a group, for your own drivers and simulators. Applications use `@grp/gms`.
  *
  * @module
  */

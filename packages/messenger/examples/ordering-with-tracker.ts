@@ -1,7 +1,7 @@
 // The tracker says who the members are, and the ordering delivers their messages.
 import { setTimeout as sleep } from 'node:timers/promises';
-import { openOrdering } from '@grp/ordering/node';
-import { openTracker, openTrackerClient } from '@grp/tracker/node';
+import { openOrdering } from '@grp/ordering';
+import { openTracker, openTrackerClient } from '@grp/tracker';
 
 async function join(tracker: string, nick: string) {
   // The member's id is its address, with a new port at each start. Do not use the session's id, which can change.

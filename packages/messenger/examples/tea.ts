@@ -1,6 +1,6 @@
 // A tracker and two messengers in one process, over real sockets.
 import { openMessenger } from '@grp/messenger';
-import { openTracker } from '@grp/tracker/node';
+import { openTracker } from '@grp/tracker';
 
 const tracker = await openTracker({ bind: '127.0.0.1:0' });
 

@@ -1,5 +1,5 @@
 // Three members deliver the same messages in the same order. Usually each runs on its own host.
-import { openOrdering } from '@grp/ordering/node';
+import { openOrdering } from '@grp/ordering';
 
 const all = await Promise.all([1, 2, 3].map(() => openOrdering({ bind: '127.0.0.1:0', order: 'total' })));
 const screens = all.map(() => '');

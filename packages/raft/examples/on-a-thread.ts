@@ -1,7 +1,7 @@
 // A server on a worker thread, so that a busy program does not delay its group. It writes to ./data.
 import { once } from 'node:events';
 import { isMainThread, parentPort, Worker } from 'node:worker_threads';
-import { connectRaft, openRaft } from '@grp/raft/node';
+import { connectRaft, openRaft } from '@grp/raft';
 
 const servers = { a: `127.0.0.1:${process.env['PORT'] ?? 7950}` }; // in production: three hosts
 

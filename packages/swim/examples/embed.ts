@@ -1,5 +1,5 @@
 // Two members of a cluster in one process. Usually each runs on its own host, and `bind` is an address that the others reach.
-import { openSwim } from '@grp/swim/node';
+import { openSwim } from '@grp/swim';
 
 const ann = await openSwim({ name: 'ann', bind: '127.0.0.1:0' }); // port 0: a free port
 const bob = await openSwim({ name: 'bob', bind: '127.0.0.1:0', tags: { role: 'web' } });

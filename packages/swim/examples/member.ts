@@ -1,5 +1,5 @@
 // A member of a cluster in your own program. It can join through any other member.
-import { openSwim } from '@grp/swim/node';
+import { openSwim } from '@grp/swim';
 
 const swim = await openSwim({ name: 'ann', bind: '127.0.0.1:0', tags: { role: 'web' } });
 swim.on('join', ({ member }) => console.log('join', member.name));

@@ -1,6 +1,6 @@
 // An encrypted cluster: only members that have the key can join.
 import { randomBytes } from 'node:crypto';
-import { openSwim } from '@grp/swim/node';
+import { openSwim } from '@grp/swim';
 
 const key = randomBytes(32); // all members need the same key
 const open = (name: string, secret: Uint8Array) =>

@@ -1,5 +1,5 @@
 // Two members meet in a group through a tracker, and one checks the other's ticket.
-import { openTracker, openTrackerClient } from '@grp/tracker/node';
+import { openTracker, openTrackerClient } from '@grp/tracker';
 
 const tracker = await openTracker({ bind: '127.0.0.1:0' }); // port 0: a free port
 const ann = await openTrackerClient({ tracker: tracker.address, nick: 'ann', address: '10.0.0.1:7100' });
