@@ -90,6 +90,7 @@ const ofRaft = {
   power: raft.powerCutRun,
   steady: raft.steadyRaftRun,
   slow: raft.slowServerRun,
+  import: raft.importRun,
 } satisfies Scenarios;
 
 // With three replicas, the store can only choose their servers if there are more than three servers.

@@ -1,6 +1,8 @@
 // One slow server does not hold the others back, and slow lines everywhere cause few elections. `c` leads at first.
 import { chaos } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
+import { raftPresets } from '../src/index.ts';
+import type { Input } from '../src/protocol.ts';
 import { Script } from './support/script.ts';
 import { megabit, slowGroup } from './support/slow-group.ts';
 
@@ -40,7 +42,7 @@ async function afterYield(): Promise<Group> {
   const group = await slowGroup();
   chaos(group.world, { kinds: [] }); // frames arrive in parts
   limit(group, ['c']);
-  await lateCount(group, 8);
+  await lateCount(group, 16);
   return group;
 }
 
@@ -55,9 +57,9 @@ describe('a leader whose queue keeps ageing', () => {
     await group.world.run(15_000);
     expect(leaderOf(group)).toBe('c');
 
-    await lateCount(group, 8);
+    await lateCount(group, 16);
     await group.world.run(330_000);
-    expect(leaderOf(group), 'the second rest is longer').toBe('b');
+    expect(leaderOf(group), 'the second cooldown is longer').toBe('b');
   });
 
   test('drops its queue, and tells its callers that their commands were not applied', async () => {
@@ -66,9 +68,9 @@ describe('a leader whose queue keeps ageing', () => {
     await lateCount(group, 0.4, 200_000);
     const queued = group
       .server('c')
-      .propose(new Uint8Array(1), { timeoutMs: 7_000 })
+      .propose(new Uint8Array(1), { timeoutMs: 10_000 })
       .catch((error: unknown) => error);
-    await lateCount(group, 2.4);
+    await lateCount(group, 5.4);
     await group.world.run(5_000);
     expect(leaderOf(group)).toBe('b');
     expect(await queued).toMatchObject({ code: 'RAFT_OVERWRITTEN' });
@@ -85,10 +87,10 @@ describe('a leader whose queue keeps ageing', () => {
     expect(leaderOf(group)).toBe('c');
   });
 
-  test('yields again at once if it is elected during its rest', async () => {
+  test('yields again at once if it is elected during its cooldown', async () => {
     const group = await afterYield();
     await group.outcome(group.server('b').transfer('c', { isLasting: false }));
-    await lateCount(group, 8);
+    await lateCount(group, 16);
     expect(await lateCount(group, 5)).toBe(0);
     expect(group.term()).toBe(4);
   });
@@ -97,7 +99,7 @@ describe('a leader whose queue keeps ageing', () => {
     const group = await slowGroup();
     group.world.network.partition(['a']);
     limit(group, ['c']);
-    await lateCount(group, 15);
+    await lateCount(group, 25);
     expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 1 });
   });
 
@@ -105,15 +107,31 @@ describe('a leader whose queue keeps ageing', () => {
     const group = await slowGroup();
     group.world.network.cut({ from: 'a', to: 'b' });
     limit(group, ['c']);
-    await lateCount(group, 20);
+    await lateCount(group, 28);
     expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 2 });
+  });
+
+  test('starts no election while its former followers still receive a queue that its host cannot drop', () => {
+    const script = new Script({ voters: names });
+    script.live(500);
+    const roles = new Set<string>();
+    for (let turn = 0; turn < 200; turn++) {
+      script.propose('c');
+      for (const id of ['a', 'b']) {
+        const first = script.flying.find(({ to }) => to === id);
+        script.deliver((flying) => flying === first || flying.to === 'c');
+      }
+      script.pass(100);
+      roles.add(script.status('c').role);
+    }
+    expect([...roles]).toEqual(['leader', 'follower']);
   });
 
   test('stays if only the disks of its followers are slow', () => {
     const script = new Script({ voters: names });
     script.live(500);
     for (const id of ['a', 'b']) script.stick(id);
-    for (let count = 0; count < 8; count++) {
+    for (let count = 0; count < 16; count++) {
       script.propose('c');
       script.live(500);
     }
@@ -121,117 +139,119 @@ describe('a leader whose queue keeps ageing', () => {
   });
 });
 
-describe('a leader whose writers wait for each response', () => {
-  /** Four writers keep its queue short, but never empty. */
-  async function termAfterWrites(group: Group): Promise<number> {
-    const write = (): void =>
-      void group
-        .server('c')
-        .propose(new Uint8Array(3_000))
-        .then(write, () => {});
-    for (let count = 0; count < 4; count++) {
-      write();
-      await group.world.run(110);
-    }
-    await group.world.run(8_000);
-    return group.term();
-  }
-
-  test('yields if its line is slow', async () => {
-    const group = await slowGroup();
-    limit(group, ['c']);
-    expect(await termAfterWrites(group)).toBe(2);
-    expect(leaderOf(group)).toBe('b');
-  });
-
-  test('stays if its followers are only far away', async () => {
-    const group = await slowGroup();
-    group.world.network.set({ delay: 150 });
-    expect(await termAfterWrites(group)).toBe(1);
-  });
-
-  test('stays if its own process is short of CPU', () => {
-    const script = new Script({ voters: names });
-    script.live(500);
-    for (let turn = 0; turn < 20; turn++) {
-      script.propose('c', 'x'.repeat(10_000));
-      script.deliver(({ from }) => from !== 'c');
-      script.pass(200, []);
-      script.deliver(({ from }) => from === 'c');
-      script.pass(150, []);
-    }
-    expect(script.status('c')).toMatchObject({ role: 'leader', term: 1, commitIndex: 20 });
-  });
+describe('writers that wait for each response', () => {
+  test.each([
+    ['lan', 8, 100_000],
+    ['lan', 12, 300_000],
+    ['wan', 5, 900_000],
+  ] as const)(
+    'fill links of 10 Mbit/s without an election or a failed write (%s, %i writers)',
+    async (preset, count, bytes) => {
+      const group = await slowGroup({ config: raftPresets[preset] });
+      limit(group, names, names, 10 * megabit);
+      const endsAt = group.world.now + 12_000;
+      const write = async (): Promise<void> => {
+        while (group.world.now < endsAt) await group.client.propose(new Uint8Array(bytes), { timeoutMs: 5_000 });
+      };
+      expect(await group.outcome(Promise.all(Array.from({ length: count }, write)))).toBe('done');
+      expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 1 });
+      expect(group.server('c').status().isSlow).toBeUndefined();
+    },
+  );
 });
 
-describe('a leader whose requests arrive slowly', () => {
-  /** The responses of these followers wait in the same queue as the client's requests. */
-  async function withQueue(followers: readonly string[], clientBandwidth = megabit): Promise<Group> {
-    const group = await slowGroup();
-    limit(group, ['client'], ['c'], clientBandwidth);
-    for (const from of followers) group.world.network.set({ delay: 100 }, { from, to: 'c' });
-    return group;
+describe('a server whose disk has a problem', () => {
+  function started(voters = names): Script {
+    const script = new Script({ voters, config: { takeoverStableMs: 100 } });
+    script.live(1_000);
+    return script;
   }
 
-  /** The client proposes five commands a second, by default at 1.6 Mbit/s. Returns how many were applied meanwhile. */
-  async function appliedCount({ client, world }: Group, seconds: number, bytes = 40_000): Promise<number> {
-    let count = 0;
-    for (let left = 5 * seconds; left > 0; left--) {
-      client.propose(new Uint8Array(bytes)).then(
-        () => count++,
-        () => {},
-      );
-      await world.run(200);
+  /** The disk of `c` hangs during one write. Returns the leader 5 s later. */
+  function stall(script: Script): string | undefined {
+    script.stick('c');
+    script.propose(script.leader() as string);
+    script.live(4_000);
+    script.unstick('c');
+    script.live(5_000);
+    return script.leader();
+  }
+
+  test('takes over again after one stall, but only five minutes after the second', () => {
+    const script = started();
+    expect([stall(script), stall(script)]).toEqual(['c', 'b']);
+    expect(script.status('c').isSlow).toBe(true);
+    expect(script.take('c', 'role').filter(({ startsCooldown }) => startsCooldown)).toHaveLength(1);
+    script.live(285_000);
+    expect(script.leader()).toBe('b');
+    script.live(15_000);
+    expect(script.leader()).toBe('c');
+
+    stall(script);
+    script.live(330_000);
+    expect(script.leader(), 'the second cooldown is longer').toBe('b');
+  });
+
+  test('is not offered the leadership after two stalls as follower', () => {
+    const script = started();
+    script.ask('c', (ticket) => ({ type: 'transfer', ticket, to: 'a' }));
+    script.live(1_000);
+    expect([stall(script), stall(script)]).toEqual(['a', 'a']);
+    script.ask('a', (ticket) => ({ type: 'transfer', ticket, to: 'b', isLasting: false }));
+    script.live(5_000);
+    expect(script.leader()).toBe('b');
+  });
+
+  test('starts no cooldown if its whole process is paused during writes', () => {
+    const script = started();
+    for (let count = 0; count < 2; count++) {
+      script.stick('c');
+      script.propose('c');
+      script.pass(4_000, []);
+      script.live(500);
+      script.unstick('c');
+      script.live(5_000);
     }
-    return count;
-  }
+    expect(script.leader()).toBe('c');
+  });
 
-  test.each([false, true])('yields if its incoming line is full (encrypted records: %s)', async (hasRecords) => {
-    const group = await withQueue(['a', 'b']);
-    group.wire.hasRecords = hasRecords;
-    await appliedCount(group, 6);
-    expect(await appliedCount(group, 1)).toBe(5);
-    expect(group.server('c').status()).toMatchObject({ role: 'follower', term: 2, isSlow: true });
+  test('takes over again if its stalls are more than ten minutes apart', () => {
+    const script = started();
+    stall(script);
+    script.live(600_000);
+    expect(stall(script)).toBe('c');
+  });
+
+  test('does not extend its cooldown if it leads and stalls during it', () => {
+    const script = started();
+    stall(script);
+    stall(script);
+    script.ask('b', (ticket) => ({ type: 'transfer', ticket, to: 'c' }));
+    script.live(1_000);
+    expect([script.leader(), stall(script)]).toEqual(['c', 'b']);
+    script.live(290_000);
+    expect(script.leader()).toBe('c');
+  });
+
+  test('starts no cooldown as the only voter', () => {
+    const script = started(['c']);
+    expect([stall(script), stall(script)]).toEqual(['c', 'c']);
+    expect(script.status('c').isSlow).toBeUndefined();
   });
 
   test.each([
-    ['only the client is slow', [], megabit, 40_000],
-    ['only the client and one follower are slow', ['a'], megabit, 40_000],
-    ['its line has room', ['a', 'b'], megabit, 10_000],
-    ['its line is fast', ['a', 'b'], 100 * megabit, 40_000],
-  ])('stays if %s', async (_, followers, clientBandwidth, bytes) => {
-    const group = await withQueue(followers, clientBandwidth);
-    await appliedCount(group, 8, bytes);
-    expect(group.term()).toBe(1);
-  });
-
-  test('stays beside a slow client if a distant follower stands in for the near one', async () => {
-    const group = await withQueue(['a']);
-    // In the new term, `a` is distant from the beginning.
-    await group.outcome(group.server('c').transfer('b'));
-    await group.world.run(1_000);
-    await group.outcome(group.server('b').transfer('c'));
-    await group.world.run(1_000);
-    const term = group.term();
-
-    limit(group, ['c'], ['b']);
-    await appliedCount(group, 8);
-    expect(group.term()).toBe(term);
-  });
-
-  test('stays during one long command beside short ones', async () => {
-    const group = await withQueue(['a', 'b']);
-    const long = group.client.propose(new Uint8Array(700_000));
-    await lateCount(group, 7, 100);
-    expect(await group.outcome(long)).toBe('done');
-    expect(group.term()).toBe(1);
-  });
-
-  test('stays beside a slow client if other requests arrive fast', async () => {
-    const group = await withQueue(['a', 'b']);
-    group.client.propose(new Uint8Array(700_000)).catch(() => {});
-    await lateCount(group, 4, 400_000);
-    expect(group.term()).toBe(1);
+    ['low space', (isLow: boolean): Input => ({ type: 'space', isLow })],
+    ['quarantine', (isAside: boolean): Input => ({ type: 'aside', isAside })],
+  ])('starts no cooldown after repeated %s', (_, input) => {
+    const script = started();
+    for (let count = 0; count < 3; count++) {
+      script.input('c', input(true));
+      script.live(1_000);
+      expect(script.leader()).toBe('b');
+      script.input('c', input(false));
+      script.live(5_000);
+      expect(script.leader()).toBe('c');
+    }
   });
 });
 
@@ -240,20 +260,11 @@ describe('if all lines are slow', () => {
     const group = await slowGroup();
     limit(group, names);
     const terms: number[] = [];
-    for (const seconds of [10, 20, 15, 45, 20]) {
+    for (const seconds of [16, 20, 15, 45, 20]) {
       await lateCount(group, seconds);
       terms.push(group.term());
     }
     expect(terms).toEqual([2, 2, 3, 3, 4]);
-  });
-
-  test('short commands cause no election while the round trip grows', async () => {
-    const group = await slowGroup();
-    for (let delay = 25; delay <= 300; delay += 25) {
-      group.world.network.set({ delay });
-      await lateCount(group, 1, 100);
-    }
-    expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 1 });
   });
 
   test('a burst of long commands causes no election', async () => {

@@ -63,7 +63,7 @@ export function slownessWarning(
   if (server.status()?.isSlow === true)
     return {
       code: 'slow-peer',
-      reason: `as leader of the Raft group ${group}, its line was too slow for the load`,
+      reason: `as leader of the Raft group ${group}, its network, disk or CPU was too slow for the load`,
     };
   if (slowFollowers.length === 0) return undefined;
   const reason = `in the Raft group ${group}, entries take seconds longer to reach ${slowFollowers.join(', ')}`;

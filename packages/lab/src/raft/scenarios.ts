@@ -135,6 +135,52 @@ export function slowServerRun(options: RaftRunOptions & { readonly durationMs: M
   return settled(run);
 }
 
+/**
+ * An import fills equal links of 10 to 100 Mbit/s, with either preset. Each writer waits for its response, so a write takes
+ * about 3 s at most. No write may fail, and the leader must stay. Links and writes have a tenth of their real size.
+ */
+export function importRun(options: RaftRunOptions & { readonly durationMs: Millis }): RaftRunReport {
+  const random = seededRandom(options.seed).fork('import');
+  const preset = chance(random, 0.5) ? 'lan' : 'wan';
+  const megabits = pick(random, [10, 20, 50, 100]) as number;
+  const bandwidth = megabits * 12_500;
+  const valueBytes = pick(random, [10_000, 30_000, 90_000]) as number;
+  const queueBytes = (bandwidth * (500 + below(random, 2_500))) / 1_000;
+  const run = new RaftRun({ preset, pauseMs: 300, ...options });
+  const { world } = run;
+  const termOf = (name: string): number => world.node(name).replica.status().term;
+  // A takeover by the highest id is over by then.
+  world.runFor(run.config.takeoverStableMs + 5_000);
+  run.until(() => run.leader() !== undefined, 5_000, 'the first election');
+  const leader = run.leader() as string;
+  const term = termOf(leader);
+  // As on streams, messages wait instead of being dropped, and none is lost during the import.
+  world.network.set({ bandwidth, queueBytesMax: 1e9, loss: 0, delay: preset === 'wan' ? 15 : 1 });
+
+  const endsAt = world.now + options.durationMs;
+  const latencies: Millis[] = [];
+  let count = 0;
+  const write = (): void => {
+    const from = world.now;
+    world.node(leader).replica.propose(writeOf('import'.padEnd(valueBytes), `import.${++count}`), ({ type }) => {
+      if (type !== 'done') return;
+      latencies.push(world.now - from);
+      if (world.now < endsAt) write();
+    });
+  };
+  const writerCount = Math.max(2, Math.floor(queueBytes / valueBytes));
+  for (let writer = 0; writer < writerCount; writer++) write();
+  world.runFor(options.durationMs);
+  run.until(() => latencies.length === count, 10_000, 'the last write of the import');
+
+  run.count(`${preset}-${megabits}-mbit`);
+  run.figure('writeMaxMs', Math.round(Math.max(0, ...latencies)));
+  if (run.leader() !== leader || termOf(leader) !== term) {
+    run.violate('stable leadership', `${leader} lost the leadership during an import at ${megabits} Mbit/s.`);
+  }
+  return settled(run);
+}
+
 /** Waits until a write is done by whatever server leads by then, and returns how long that took. */
 function gap(run: RaftRun, withinMs: Millis): Millis {
   const { world } = run;

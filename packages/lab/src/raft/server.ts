@@ -39,6 +39,8 @@ export interface RaftGroupOptions {
 /** The raft group under a simulated service, with its disks. */
 export class RaftGroup {
   readonly options: RaftGroupOptions;
+  /** The streams on which each message was sent. A reset loses the messages that are under way. */
+  readonly streamsOf = new WeakMap<Message, { readonly isReset: boolean }>();
   readonly #disks = new Map<string, SimDisk>();
   readonly #payloads = new PayloadCodec();
   readonly #bus = new TypedMessages<{ readonly from: string; readonly message: Message }>({
@@ -154,6 +156,8 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     const stateMachine = new SessionedStateMachine(state, sessionRules);
     if (snapshot !== undefined) stateMachine.restore([snapshot.bytes]);
     this.#observe({ type: 'restore', index: snapshot?.info.index ?? 0 });
+    let streams = { isReset: false };
+    const isLost = (message: Message): boolean => group.streamsOf.get(message)?.isReset === true;
     this.replica = new Replica({
       machine: this.#machine,
       stateMachine,
@@ -161,9 +165,14 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
       clock,
       peers: {
         send: (to, message) => {
+          group.streamsOf.set(message, streams);
           if (world.names.includes(to)) messages.send(world.address(to, raftPort), { from: name, message });
         },
         configure: () => {},
+        dropQueues: () => {
+          streams.isReset = true;
+          streams = { isReset: false };
+        },
       },
       onEffect: (effect) => this.#onEffect(effect),
       onApplied: (entry) => this.#observe({ type: 'apply', entry }),
@@ -171,8 +180,12 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
       onFatal: (cause) => onFatal(name, cause),
     });
     messages.onReceive(
-      (_, { from, message }) => this.replica.receive(from, message),
-      (_, { from }) => this.replica.receiving(from),
+      (_, { from, message }) => {
+        if (!isLost(message)) this.replica.receive(from, message);
+      },
+      (_, { from, message }) => {
+        if (!isLost(message)) this.replica.receiving(from);
+      },
     );
     this.replica.start();
   }

@@ -1,7 +1,6 @@
-import type { ByteStream, Clock, Millis } from '@grp/core';
+import type { ByteStream } from '@grp/core';
 import { isFinalName } from '@grp/core/internal';
 import type { PayloadCodec } from '../protocol/payload.ts';
-import { slowBytesPerMs } from '../protocol/slowness.ts';
 import * as frames from './frames.ts';
 import type { ClientRequest, ClientResponse } from './frames.ts';
 
@@ -75,30 +74,5 @@ export function serveStream(
       sentServers = sent;
       responses.frame((writer) => frames.writeServers(writer, servers));
     },
-  };
-}
-
-/** Takes the number of bytes that have arrived, and whether they end inside a request. */
-export type RequestMeter = (byteCount: number, isInRequest: boolean) => void;
-
-/** Waits are reported when they add up to this time. */
-const reportMs: Millis = 100;
-
-/** Measures how long a stream waits for the rest of its requests. A client writes each at once, so that is the line's time. */
-export function requestMeter(clock: Clock, onSlow: (waitedMs: Millis) => void): RequestMeter {
-  let waitingSince: Millis | undefined;
-  let waitedMs = 0;
-  let awaitedBytes = 0;
-  return (byteCount, isInRequest) => {
-    if (waitingSince !== undefined) {
-      waitedMs += clock.now() - waitingSince;
-      awaitedBytes += byteCount;
-    }
-    waitingSince = isInRequest ? clock.now() : undefined;
-    if (waitedMs < reportMs) return;
-
-    if (awaitedBytes < slowBytesPerMs * waitedMs) onSlow(waitedMs);
-    waitedMs = 0;
-    awaitedBytes = 0;
   };
 }

@@ -15,7 +15,7 @@ import { decodeMessage, EntriesCodec, type Message, writeMessage } from '../prot
 import { PeerRequests } from './peer-requests.ts';
 import { allServers, allVoters, smallGroupMax } from '../protocol/configurations.ts';
 import type { RaftPeers } from '../protocol/effects.ts';
-import { requestMeter, serveStream, type RequestMeter, type ServeClient } from './client-stream.ts';
+import { serveStream, type ServeClient } from './client-stream.ts';
 import { type Dial, dialer, type ResolveAddress } from './dial.ts';
 import { Link, PeerAddresses } from './link.ts';
 import type { Configuration, ServerId } from '../protocol/types.ts';
@@ -75,8 +75,6 @@ interface Joined {
   take(frame: Uint8Array): boolean;
   /** A long frame has advanced. */
   receiving?(): void;
-  /** Only for clients. */
-  readonly meter?: RequestMeter | undefined;
   /** What replaces the next keep-alive after that. Only clients get it. */
   progress?(): Uint8Array | undefined;
   drained?(): void;
@@ -237,7 +235,6 @@ export class RaftNetwork {
 
     return {
       onPartialRecord(byteCount) {
-        joined?.meter?.(byteCount, true);
         advance(byteCount);
         if (joined?.progress === undefined || clock.now() - advancedAt < trickleMs) keepAlive();
       },
@@ -254,7 +251,6 @@ export class RaftNetwork {
         }
         if (joined === undefined && early > helloBytesMax) return refuse();
 
-        joined?.meter?.(bytes.length, reader.pendingBytes > 0);
         if (received.length > 0) {
           arrival.end();
           partBytes = 0;
@@ -341,7 +337,7 @@ interface GroupOptions {
   readonly receive: (from: ServerId, message: Message) => void;
   /** More bytes of a long message have arrived. */
   readonly receiving?: ((from: ServerId) => void) | undefined;
-  /** For so long, requests of a client have been arriving slowly. */
+  /** @deprecated It is never called. Leave it out. */
   readonly slowRequests?: ((waitedMs: number) => void) | undefined;
   readonly connected: (peer: ServerId) => void;
   readonly disconnected: (peer: ServerId) => void;
@@ -490,13 +486,12 @@ class Group {
 
   /** Undefined: this group serves no clients, or none of that cluster. */
   acceptedClient(stream: ByteStream, { wantsServers, label }: ClientHello): Joined | undefined {
-    const { serveClient, payloads, groupId, slowRequests } = this.#options;
+    const { serveClient, payloads, groupId } = this.#options;
     if (serveClient === undefined || this.#isOtherLabel(label)) return undefined;
     const client = serveStream(stream, payloads, serveClient, wantsServers ? groupId?.storeName : undefined);
     this.#clients.set(stream, wantsServers ? client : undefined);
     if (wantsServers) client.sendServers(this.#servers());
-    const meter = slowRequests && requestMeter(this.#ports.clock, slowRequests);
-    return { ...client, meter, close: () => this.#clients.delete(stream) };
+    return { ...client, close: () => this.#clients.delete(stream) };
   }
 
   /** Handles a hello for a group that is not on this port. It may be this group with another lineage. */

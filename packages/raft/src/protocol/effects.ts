@@ -33,7 +33,7 @@ export type Input =
   | { readonly type: 'receive'; readonly from: ServerId; readonly message: Message }
   /** More bytes of a long message have arrived. A host that reports this prevents elections on a slow line. */
   | { readonly type: 'receiving'; readonly from: ServerId }
-  /** For so long, requests of a client have been arriving slowly. With this, a leader notices a full incoming line. */
+  /** Has no effect. Hosts that were written for 0.7.0 may send it. */
   | { readonly type: 'slow-requests'; readonly waitedMs: number }
   | { readonly type: 'propose'; readonly ticket: Ticket; readonly payload: ClientPayload }
   /** A linearizable read: by a round of heartbeats, or by the lease when there is one. */
@@ -153,6 +153,8 @@ export type Effect =
       readonly leader: ServerId | undefined;
       /** It has given up the leadership because it is slow. The host should drop the messages that are under way. */
       readonly hasYielded?: boolean;
+      /** It has yielded, or its disk has stalled twice. So it has the lowest priority for at least five minutes. */
+      readonly startsCooldown?: boolean;
     }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'transferred'; readonly ticket: Ticket; readonly isDone: boolean }

@@ -8,7 +8,7 @@ import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload
 import { allVoters, comparePriorities, isVoter, quorumValue, targetOf, transition } from './configurations.ts';
 import { Progress, unnoticedLife } from './progress.ts';
 import { endHandover, lagMsMax, slowBeatMs, stepDown } from './roles.ts';
-import { countIntake, isLastResort, measureLag, reportedPriority } from './slowness.ts';
+import { isLastResort, reportedPriority, updateLag } from './slowness.ts';
 import {
   quarantinePriority,
   appendToLog,
@@ -61,7 +61,6 @@ function append(state: RaftState, payload: Payload): LogIndex {
   leading.uncommitted.push({ index: entry.index, bytes, at: state.now });
   leading.uncommittedBytes += bytes;
   leading.usedAt = state.now;
-  countIntake(state, bytes);
   return entry.index;
 }
 
@@ -153,7 +152,6 @@ export function beat(state: RaftState): void {
   const { now, deadlines, config, leading } = state;
   leading.rounds.push({ round: ++leading.round, at: now });
   if (leading.rounds.length > roundsMax) leading.rounds.splice(0, roundsMax / 2);
-  for (const progress of leading.followers.values()) progress.timedRound ??= leading.rounds.at(-1);
   leading.mustBeat = true;
   deadlines.set('heartbeat', now + config.heartbeatMs * (isQuiet(state) ? 2 : 1));
   confirmRounds(state);
@@ -175,26 +173,17 @@ function isQuiet({ now, config, leading, election: { connected } }: RaftState): 
 
 /** A follower has responded to this round as a follower of this server. */
 function confirmRound(state: RaftState, progress: Progress, round: number): void {
-  const { leading, now } = state;
   progress.round = Math.max(progress.round, round);
-  if (progress.timedRound !== undefined && round >= progress.timedRound.round) {
-    progress.fastestRoundMs = Math.min(progress.fastestRoundMs, now - progress.timedRound.at);
-    progress.timedRound = undefined;
-  }
-
-  const before = leading.confirmedRound;
   confirmRounds(state);
-  if (leading.confirmedRound > before) leading.expectedRoundMs = progress.fastestRoundMs;
 }
 
-function confirmRounds({ configuration, id, leading, now }: RaftState): void {
+function confirmRounds({ configuration, id, leading }: RaftState): void {
   const round = quorumValue(configuration, (voter) =>
     voter === id ? leading.round : (leading.followers.get(voter)?.round ?? 0),
   );
   if (round <= leading.confirmedRound) return;
   leading.confirmedRound = round;
   for (const begun of leading.rounds) if (begun.round === round) leading.confirmedAt = begun.at;
-  leading.roundMs = now - leading.confirmedAt;
   leading.rounds = leading.rounds.filter((begun) => begun.round > round);
 }
 
@@ -595,7 +584,7 @@ function considerTakeover(state: RaftState): void {
   const { config, now, log, handover, leading } = state;
   // Checks only once per heartbeat, because comparing the voters takes as long as the rest of a small write.
   handover.handoverCheckAt = now + config.heartbeatMs;
-  for (const progress of leading.followers.values()) measureLag(state, progress);
+  for (const progress of leading.followers.values()) updateLag(state, progress);
   if (!config.priorityElections || handover.target !== undefined) return;
   if (now - Math.max(handover.ledSince, handover.failedAt) < config.takeoverStableMs * handover.backOff) return;
   // No successor would get the queued entries before the handover times out.

@@ -11,7 +11,7 @@ import * as reads from './reads.ts';
 import * as recovery from './recovery.ts';
 import * as repair from './repair.ts';
 import { becomeFollower } from './roles.ts';
-import { considerYielding, excusePause, measureIntake, sitOutElection, wasSlow } from './slowness.ts';
+import { considerYielding, recordStall, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
 /** If a timer fires this much too late, the process or the machine was paused. */
@@ -46,7 +46,7 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly isRecovering: boolean;
   /** True while its disk is full. Then it does not lead. */
   readonly isLowOnSpace?: boolean;
-  /** True if it has led within the last minute, and its line was too slow for the load. */
+  /** True if it has led within the last minute, and its network, disk or CPU was too slow for the load. */
   readonly isSlow?: boolean;
   /**
    * The corruption that it has found on its disk within the last day: while it was running, or as the only voter at its
@@ -92,18 +92,17 @@ export class RaftMachine implements Machine<Input, Effect> {
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
     const state = this.#state;
-    const due = this.nextDeadline();
+    const pausedMs = now - (this.nextDeadline() ?? now);
     state.now = now;
     for (const input of inputs)
       if (state.stoppedFor === undefined) (inputHandlers[input.type] as InputHandler<never>)(state, input as never);
     if (state.stoppedFor === undefined) {
-      if (due !== undefined && now - due > lateMs) {
-        election.postponeElection(state, now - due);
-        leader.postponeStepDown(state, now - due);
-        excusePause(state, now - due);
+      if (pausedMs > lateMs) {
+        election.postponeElection(state, pausedMs);
+        leader.postponeStepDown(state, pausedMs);
       }
       if (state.role === 'leader') considerYielding(state);
-      runDeadlines(state);
+      runDeadlines(state, pausedMs);
       this.#emitRole();
       endStep(state);
     }
@@ -174,8 +173,11 @@ export class RaftMachine implements Machine<Input, Effect> {
     const reported = this.#reported;
     if (reported?.role === role && reported.term === term && reported.leader === leader) return;
     this.#reported = { role, term, leader };
-    const hasYielded = reported?.role === 'leader' && reported.term === slowness.yieldedTerm;
-    emit(this.#state, { type: 'role', role, term, leader, ...(hasYielded && { hasYielded }) });
+    const wasLeader = reported?.role === 'leader';
+    const hasYielded = wasLeader && reported.term === slowness.yieldedTerm;
+    const startsCooldown = wasLeader && reported.term === slowness.cooldownTerm;
+    const reasons = { ...(hasYielded && { hasYielded }), ...(startsCooldown && { startsCooldown }) };
+    emit(this.#state, { type: 'role', role, term, leader, ...reasons });
   }
 }
 
@@ -202,7 +204,7 @@ const inputHandlers: {
     follower.onReceiving(state, from);
     repair.onReceiving(state, from);
   },
-  'slow-requests': (state, { waitedMs }) => measureIntake(state, waitedMs),
+  'slow-requests': () => {},
   propose(state, { ticket, payload }) {
     if (isServing(state, ticket)) leader.propose(state, ticket, payload);
   },
@@ -296,7 +298,7 @@ function onDiskFailure(state: RaftState, reason: string): void {
   emit(state, { type: 'stopped', reason });
 }
 
-function runDeadlines(state: RaftState): void {
+function runDeadlines(state: RaftState, pausedMs: Millis): void {
   const { deadlines, now } = state;
   for (let name = deadlines.takeDue(now); name !== undefined; name = deadlines.takeDue(now)) {
     if (name === 'election') election.onElectionTimeout(state);
@@ -309,7 +311,9 @@ function runDeadlines(state: RaftState): void {
       if (recovery.lacksEntries(state)) repair.pollRepair(state);
     } else {
       state.isStalled = state.disk.waitingSince !== undefined;
-      if (state.isStalled) leader.escape(state);
+      if (!state.isStalled) continue;
+      recordStall(state, pausedMs);
+      leader.escape(state);
     }
   }
 }

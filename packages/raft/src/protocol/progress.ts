@@ -43,9 +43,6 @@ export class Progress {
   /** The leader's round when `replicate` began. Rejections of earlier rounds say nothing about the entries since. */
   replicateRound = 0;
   round = 0;
-  /** The round whose response is being timed. */
-  timedRound: { readonly round: number; readonly at: Millis } | undefined;
-  fastestRoundMs: Millis = Infinity;
   /** The last commit index that was sent to it. */
   sentCommit: LogIndex = 0;
   /** Entries for it are being read from disk. */
@@ -54,7 +51,7 @@ export class Progress {
   heardAt: Millis;
   /** Since when it has accepted entries without a problem. */
   stableSince: Millis | undefined;
-  /** An earlier commit index with its time, by which `measureLag` measures. */
+  /** An earlier commit index with its time, by which `updateLag` measures. */
   goal: { readonly index: LogIndex; readonly at: Millis } | undefined;
   /** It responds, but lags by seconds. */
   isSlow = false;

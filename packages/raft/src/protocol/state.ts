@@ -243,10 +243,6 @@ export class LeadingState {
   rounds: { readonly round: number; readonly at: Millis }[] = [];
   confirmedRound = 0;
   confirmedAt: Millis;
-  /** How long that round has taken. */
-  roundMs: Millis = 0;
-  /** The fastest round of the follower that has completed its quorum. A distant one may stand in for a near one. */
-  expectedRoundMs: Millis = 0;
   mustBeat = false;
   /** Whether to send the commit index to the followers even without entries. */
   mustSendCommit = false;
@@ -254,8 +250,6 @@ export class LeadingState {
   readonly ranks = new Map<ServerId, number>();
   uncommittedBytes = 0;
   readonly uncommitted: { readonly index: LogIndex; readonly bytes: number; readonly at: Millis }[] = [];
-  readonly queue = new QueueState();
-  readonly intake = new IntakeState();
   /** The last time at which an entry was appended or a read needed a round. */
   usedAt: Millis;
   /** After this leader has asked another server to take over, it has no lease for the rest of the term. */
@@ -291,37 +285,20 @@ interface HandoverTarget {
   isNotified: boolean;
 }
 
-/** Whether a leader's queue never drains: `measureQueue` in `slowness.ts`. */
-class QueueState {
-  /** The last commit index, with its time. */
-  commit: LogIndex = 0;
-  committedAt: Millis = -Infinity;
-  /** The greatest age of the confirmed round since then. */
-  peakLagMs: Millis = 0;
-  /** Its least age in this term, which is the round trip without a queue. */
-  leastLagMs: Millis = Infinity;
-  /** The time with a queue, less the time without one. */
-  standingMs: Millis = 0;
-}
-
-/** Whether a leader's incoming line is full: `measureIntake` in `slowness.ts`. */
-class IntakeState {
-  /** When slow requests were last reported. */
-  reportedAt: Millis = -Infinity;
-  /** The time with a full line, less the time without one. */
-  fullMs: Millis = 0;
-  /** The entries since that time was 0. A short entry counts as a part of one. */
-  entries = 0;
-}
-
 /** What a server remembers of being a slow leader: `slowness.ts`. */
 class SlownessState {
-  /** When its queue was last too old. */
+  /** When it was last too slow as leader. */
   noticedAt: Millis = -Infinity;
-  yieldedAt: Millis = -Infinity;
+  /** When its disk last stalled. */
+  stalledAt: Millis = -Infinity;
+  /** The term in which it last stepped down because its queue was too old. */
   yieldedTerm: Term | undefined;
-  /** How often the group had tried another leader by then, including that time. */
-  trials = 0;
+  /** When its last cooldown began. */
+  cooldownAt: Millis = -Infinity;
+  /** The last term in which it began a cooldown as leader. */
+  cooldownTerm: Term | undefined;
+  /** The level of that cooldown, or 0 before the first one. */
+  level = 0;
 }
 
 /** Pending reads: `reads.ts`. */

@@ -81,8 +81,10 @@ export type RaftEvent =
       readonly role: RoleName;
       readonly term: Term;
       readonly leader: ServerId | undefined;
-      /** It has given up the leadership because its line was too slow for the load. */
+      /** It has given up the leadership because it was too slow for the load. */
       readonly hasYielded?: boolean;
+      /** It has yielded, or its disk has stalled twice. So it has the lowest priority for at least five minutes. */
+      readonly startsCooldown?: boolean;
     }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'applied'; readonly index: LogIndex }

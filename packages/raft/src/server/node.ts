@@ -227,7 +227,6 @@ class RaftNode implements Raft {
       payloads,
       receive: (from, message) => replica.receive(from, message),
       receiving: (from) => replica.receiving(from),
-      slowRequests: (waitedMs) => replica.slowRequests(waitedMs),
       connected: (peer) => replica.connected(peer),
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
@@ -269,8 +268,9 @@ class RaftNode implements Raft {
 
   #announce(event: RaftEvent): void {
     const { id, group = 'raft' } = this.#options;
-    if (event.type === 'role' && event.hasYielded === true)
+    if (event.type === 'role' && event.startsCooldown === true) {
       this.#ports.logger.log('warn', 'raft.slow-leader', { group, id, hint: slowLeaderHint });
+    }
     this.#events.emit(event);
   }
 
@@ -573,7 +573,7 @@ function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Re
 }
 
 const slowLeaderHint =
-  'The line of this server was too slow for the load, so it lets another one lead. Check its network.';
+  'This server was too slow for the load, so it lets others lead for at least five minutes. Check its network, disk and CPU.';
 
 const fullDiskHint =
   'Nothing was changed. Its disk is full, so it cannot lead. Free some space, and it continues by itself.';

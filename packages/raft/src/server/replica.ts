@@ -138,10 +138,8 @@ export class Replica {
     this.#driver.push({ type: 'receiving', from });
   }
 
-  /** Optional: reports for how long requests have been arriving slowly, so that a leader notices a full incoming line. */
-  slowRequests(waitedMs: number): void {
-    this.#driver.push({ type: 'slow-requests', waitedMs });
-  }
+  /** @deprecated It has no effect. Leave the call out. */
+  slowRequests(_waitedMs: number): void {}
 
   /**
    * Optional: reports an open connection, so that followers wait longer for a silent leader. Report its end with

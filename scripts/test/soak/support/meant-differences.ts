@@ -15,4 +15,18 @@ export const meantDifferences: readonly MeantDifference[] = [
     title: 'on Node 20.19.0 every entry of every package can be imported, without a warning',
     why: "It reads the exports in the release's manifests, which this check removes. Today's test imports all entries.",
   },
+  ...[
+    'a leader whose queue keeps ageing yields, reports that it is slow, and takes over again only after five minutes',
+    'a leader whose queue keeps ageing drops its queue, and tells its callers that their commands were not applied',
+    'a leader whose queue keeps ageing gets the leadership back by a transfer that names it, but not by another one',
+    'a leader whose queue keeps ageing yields again at once if it is elected during its rest',
+    'a leader whose writers wait for each response yields if its line is slow',
+    'a leader whose requests arrive slowly yields if its incoming line is full (encrypted records: false)',
+    'a leader whose requests arrive slowly yields if its incoming line is full (encrypted records: true)',
+    'if all lines are slow each further leader stays twice as long',
+  ].map((title) => ({
+    file: 'raft/test/slow-server.test.ts',
+    title,
+    why: 'It expects a leader to yield while its calls still end in time, which deposed healthy leaders.',
+  })),
 ];
