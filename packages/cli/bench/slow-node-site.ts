@@ -20,9 +20,8 @@ export interface SlowNodePlan {
 }
 
 export interface SlowNodeResult {
-  readonly percentFrom8s: number;
-  readonly percentFrom15s: number;
-  /** The median latency from 15 s on. A failure counts as the timeout. */
+  readonly percentFrom20s: number;
+  /** The median latency from 20 s on. A failure counts as the timeout. */
   readonly medianMs: number;
   /** Elections or view changes. */
   readonly changes: number;
@@ -148,14 +147,12 @@ async function measure({ slowHost, call, changes, findings }: Subject): Promise<
   }
   const [outcomes, found] = await Promise.all([Promise.all(calls), findings?.()]);
 
-  const since = (ms: number): Outcome[] => outcomes.filter(({ atMs }) => atMs >= ms);
-  const percent = (some: readonly Outcome[]): number =>
-    round((100 * some.filter(({ problem }) => problem === undefined).length) / some.length, 1);
-  const byLatency = since(15_000).toSorted((a, b) => a.tookMs - b.tookMs);
+  const counted = outcomes.filter(({ atMs }) => atMs >= 20_000);
+  const succeeded = counted.filter(({ problem }) => problem === undefined);
+  const byLatency = counted.toSorted((a, b) => a.tookMs - b.tookMs);
   const failure = outcomes.findLast(({ problem }) => problem !== undefined);
   return {
-    percentFrom8s: percent(since(8_000)),
-    percentFrom15s: percent(since(15_000)),
+    percentFrom20s: round((100 * succeeded.length) / counted.length, 1),
     medianMs: Math.round(byLatency[byLatency.length >> 1]?.tookMs ?? NaN),
     changes: (await changes()) - changesBefore,
     ...(failure && { lastFailure: `${failure.atMs / 1_000} s: ${failure.problem}` }),

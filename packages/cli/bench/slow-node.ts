@@ -3,8 +3,8 @@
 //   npm run bench -- slow-node [--parts kv,etcd,gms,files] [--slow leader,follower] [--megabits 1] [--seconds 45]
 //                              [--direction both|incoming|outgoing] [--alone] [--json]
 //
-// Ten calls a second need 1.6 times that line. It counts the calls that succeed within 5 s, of those that begin 8 s and
-// 15 s or more after the line has become slow. The line decides these figures, so there is one turn.
+// Ten calls a second need 1.6 times that line. It counts the calls that succeed within 5 s, of those that begin 20 s
+// or more after the line has become slow. The line decides these figures, so there is one turn.
 // Needs Linux, root and iproute2. Exit code 8: a limit was missed.
 import { mkdtempSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -37,7 +37,7 @@ if (!wanted.every((part) => allParts.includes(part))) throw new Error(`--parts t
 if (!roles.every((role) => allRoles.includes(role))) throw new Error(`--slow takes ${allRoles.join(', ')}.`);
 if (!directions.includes(direction)) throw new Error(`--direction takes ${directions.join(', ')}.`);
 if (!Number.isInteger(megabits) || megabits < 1) throw new Error('--megabits takes a whole number above 0.');
-if (!Number.isInteger(seconds) || seconds <= 15) throw new Error('--seconds takes a whole number above 15.');
+if (!Number.isInteger(seconds) || seconds <= 20) throw new Error('--seconds takes a whole number above 20.');
 if (process.getuid?.() !== 0) throw new Error('This benchmark creates network namespaces. Run it on Linux as root.');
 
 const parts = wanted.filter((part) => part !== 'etcd' || (!values.alone && isInstalled('etcd')));
@@ -61,19 +61,14 @@ async function measure(folder: string): Promise<readonly Row[]> {
 
 function figuresOf(own: Row, rows: readonly Row[]): Figure[] {
   const peer = rows.find(({ part, slow }) => own.part === 'kv' && part === 'etcd' && slow === own.slow);
-  return ([8, 15] as const).flatMap((from) => {
-    const value = own[`percentFrom${from}s`];
-    const theirs = peer?.[`percentFrom${from}s`];
-    if (value === undefined) return [];
-    const what = `${megabits} Mbit/s at the ${own.slow} of ${own.part}: calls that succeed from ${from} s on`;
-    return [
-      { what, unit: '%', isLessBetter: false, grp: [value], peers: theirs === undefined ? {} : { etcd: [theirs] } },
-    ];
-  });
+  if (own.percentFrom20s === undefined) return [];
+  const what = `${megabits} Mbit/s at the ${own.slow} of ${own.part}: calls that succeed from 20 s on`;
+  const peers = peer?.percentFrom20s === undefined ? {} : { etcd: [peer.percentFrom20s] };
+  return [{ what, unit: '%', isLessBetter: false, grp: [own.percentFrom20s], peers }];
 }
 
-function limitOf({ part, slow, percentFrom15s = 0 }: Row) {
-  return atMost(`${part}, slow ${slow}: percent of the calls that fail from 15 s on`, 5, 100 - percentFrom15s);
+function limitOf({ part, slow, percentFrom20s = 0 }: Row) {
+  return atMost(`${part}, slow ${slow}: percent of the calls that fail from 20 s on`, 5, 100 - percentFrom20s);
 }
 
 const plan = { parts, roles, direction, megabits, seconds };

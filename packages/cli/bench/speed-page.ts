@@ -44,7 +44,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['RTT 80 ms: put, 1,000 clients', 'etcd'],
   ['10 Mbit/s: put of 700 KB', 'etcd'],
   ['1 Mbit/s: snapshot of 10 MB, bytes for each useful one', 'etcd'],
-  ['1 Mbit/s at the leader of kv: calls that succeed from 8 s on', 'etcd'],
+  ['1 Mbit/s at the leader of kv: calls that succeed from 20 s on', 'etcd'],
 ];
 
 /** The release, the machine and these rows, in Markdown. */
