@@ -1,9 +1,10 @@
-// While a put looks for servers, a web stream must hold its source, and keep its chunks.
+// While a put looks for servers, a web stream must hold its source, and keep its chunks. If it has lost one, it stays locked.
 import { PassThrough, Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
 import { setImmediate } from 'node:timers/promises';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { openSource, type PutSource } from '../../src/nodejs/client/put-source.ts';
+import { inStore } from './simulated-store.ts';
 
 const open = (from: unknown): PutSource => openSource(from, { name: 'a', frees: false, signal: undefined });
 const lengthOf = (source: PutSource) =>
@@ -56,3 +57,67 @@ test('a chunk that comes within the first read is stored', async () => {
   await setImmediate();
   expect(await lengthOf(source)).toBe(7);
 });
+
+describe('a web stream that a failed put has read from', () => {
+  test('stays locked if it gave a chunk before any server was found', async () => {
+    const stream = new ReadableStream({ pull: (one) => one.enqueue(Buffer.from('x')) }, { highWaterMark: 0 });
+    const source = open(stream);
+    await setImmediate();
+    source.stop();
+    await expect(text(stream)).rejects.toThrow('locked');
+  });
+
+  test('stays locked if the put has read all of it', async () => {
+    const stream = new Blob(['content']).stream();
+    const source = open(stream);
+    await lengthOf(source);
+    source.stop();
+    await setImmediate();
+    await expect(text(stream)).rejects.toThrow('locked');
+    expect(() => open(stream)).toThrow(expect.objectContaining({ code: 'DFS_SOURCE_CHANGED' }));
+  });
+
+  test('stays locked if its first chunk comes just before the failure', async () => {
+    const { promise: started, resolve: start } = Promise.withResolvers<ReadableStreamDefaultController>();
+    const stream = new ReadableStream({ start });
+    const [controller, source] = [await started, open(stream)];
+    void lengthOf(source);
+    await setImmediate();
+    controller.enqueue(Buffer.from('first'));
+    source.stop();
+    await setImmediate();
+    expect(stream.locked).toBe(true);
+  });
+
+  test('is not cancelled until the program cancels it', async () => {
+    const cancel = vi.fn<(reason: unknown) => void>();
+    const stream = new ReadableStream({ start: (one) => one.enqueue(Buffer.from('first')), cancel });
+    const source = open(stream);
+    void lengthOf(source);
+    await setImmediate();
+    source.stop();
+    await setImmediate();
+    expect([stream.locked, cancel.mock.calls]).toEqual([true, []]);
+    await stream.cancel('not needed');
+    expect(cancel.mock.calls).toEqual([['not needed']]);
+  });
+});
+
+test('a web stream that gave nothing to a failed put stays usable', async () => {
+  const from = new PassThrough();
+  const stream = ReadableStream.from<Buffer>(from);
+  const source = open(stream);
+  void lengthOf(source);
+  await setImmediate();
+  source.stop();
+  from.end('content');
+  expect(await text(stream)).toBe('content');
+});
+
+test('a web stream is unlocked after a put that succeeds', () =>
+  inStore(async ({ client }) => {
+    const stream = ReadableStream.from([Buffer.from('content')]);
+    await client.put('a', stream);
+    expect(stream.locked).toBe(false);
+    await stream.cancel();
+  }));

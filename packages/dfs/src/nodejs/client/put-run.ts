@@ -137,6 +137,7 @@ export class PutRun {
         const hasStreamed = this.#whole !== undefined;
         const { bytes, sha256 } = this.#whole ?? inlineOf(this.#options.put);
         if (!hasStreamed) this.#options.onProgress?.(bytes);
+        this.#options.source.release?.();
         return this.#result.resolve({ version, holders, serversChangedAt, bytes, sha256, hasStreamed });
       }
       case 'failed': {

@@ -32,6 +32,8 @@ export interface PutSource {
   demand(bytes: number): void;
   /** Stops, because the rest is not needed. */
   stop(): void;
+  /** Called when the put has succeeded. */
+  release?(): void;
 }
 
 const readHint =
@@ -118,7 +120,8 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
     if (chunks?.hasTaken ?? (iterator as object) === from) begun.add(from);
     stream.destroy();
   };
-  return streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
+  const source = streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
+  return { ...source, release: () => chunks?.release() };
 }
 
 /** Of `node:http` or `node:http2`. The response that a client gets has no method. */
