@@ -65,7 +65,12 @@ export const soakGroups: Readonly<Record<string, Readonly<Record<string, Soak>>>
       minutes: 60,
       readsPages: true,
     },
-    'node-versions': { what: 'the oldest and the newest Node.js', judges: 'all', minutes: 20 },
+    'node-versions': {
+      what: 'the oldest and the newest Node.js, Bun and Deno',
+      judges: 'all',
+      minutes: 20,
+      readsPages: true,
+    },
     systems: { what: 'the command on Linux, and on Windows under Wine', judges: ['cli', 'storage'], minutes: 5 },
   },
   'Size and time': {

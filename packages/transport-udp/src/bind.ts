@@ -21,6 +21,7 @@ export interface Binders {
 // With port 0, the system chooses a free UDP port, which may be in use for TCP. 32 attempts are enough even on a host
 // with many connections.
 const attemptsMax = 32;
+const isDeno = 'deno' in process.versions;
 
 /**
  * Binds UDP and TCP to one port; port 0 means any that is free for both.
@@ -65,7 +66,9 @@ export const sharedPort: Binders = {
     const lock = await lockPort(port);
     try {
       const claim = chosen ?? (await bindUdp(endpoint));
-      claim.close(); // frees the port at once, so nothing in this process comes between
+      // Node.js frees the port at once, so nothing in this process comes between. Deno frees it with the event.
+      claim.close();
+      if (isDeno) await once(claim, 'close');
       return await bindUdp({ ...endpoint, port }, { isShared: true });
     } finally {
       lock?.close();
@@ -83,7 +86,7 @@ const lockNameBytes = 108;
  * socket of Linux, which ends with its process. Undefined: a sandbox forbids that, or its holder hangs.
  */
 async function lockPort(port: number): Promise<Server | undefined> {
-  if ('deno' in process.versions) return undefined; // it would need a permission for files
+  if (isDeno) return undefined; // it would need a permission for files
   const path = `\0grp-udp-${port}`.padEnd(lockNameBytes, '\0');
   for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
     const lock = createServer((socket) => socket.destroy());
