@@ -4,6 +4,7 @@ import { symlinkSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import type { Readable } from 'node:stream';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { describe, expect, onTestFinished, test } from 'vitest';
 import { startGuarded } from '../src/frame/guarded-command.ts';
@@ -63,11 +64,11 @@ describe.runIf(process.platform === 'linux').each([
   { where: 'in a terminal', prefix: '', keepsTerminal: true },
 ])('a worker behind a script, $where', ({ prefix, keepsTerminal }) => {
   /** The worker ignores signals, and ends after `finish`. */
-  async function start(rest = '; echo finished') {
+  async function start(rest = '; echo finished', before = '') {
     const done = join(await temporaryFolder(), 'done');
     const worker = `trap "echo term" TERM; echo $$; until [ -e ${done} ]; do sleep 0.05; done`;
     const left = Promise.withResolvers<readonly number[]>();
-    const command = startGuarded(['sh', '-c', `${prefix} sh -c '${worker}' ${rest}`], {
+    const command = startGuarded(['sh', '-c', `${before} ${prefix} sh -c '${worker}' ${rest}`], {
       env: { GRP_LOCK_NAME: done },
       keepsTerminal,
       stdio: ['ignore', 'pipe', 'ignore'],
@@ -109,8 +110,19 @@ describe.runIf(process.platform === 'linux').each([
     await exitCode;
   });
 
-  test('stays as a daemon if the script ends by itself', async () => {
-    const { exitCode, pid } = await start('&');
+  test('is known from the survey, without its parent and the variables of the command', async () => {
+    const { child, stop, exitCode, pid, left, finish } = await start('& wait', 'env -u GRP_LOCK_NAME');
+    await sleep(1_100); // the timer of the survey is due earlier
+    child.kill('SIGKILL');
+    await once(child, 'exit');
+    stop('SIGTERM');
+    expect(await Promise.race([left, exitCode])).toContain(pid);
+    finish();
+    await exitCode;
+  });
+
+  test.each(['&', '& sleep 1.2'])('stays as a daemon if the script ends by itself after "%s"', async (rest) => {
+    const { exitCode, pid } = await start(rest);
     expect(await exitCode).toBe(0);
     expect(lookUp(pid)).toBeDefined();
   });

@@ -14,7 +14,8 @@ export interface RunningProcess {
 const hasProc = process.platform === 'linux';
 
 /**
- * Returns a function that lists a command and its descendants.
+ * Returns a function that lists a command and its descendants. With `isQuick`, it does not read the processes again that were
+ * unrelated the last time. It then misses a descendant that has got the id of one of them since.
  *
  * An orphan gets another parent, so three kinds of process count, each with its children: those that were listed before,
  * those in the command's own process group, and those in our group that have the command's variables. For example, Ctrl-C
@@ -26,10 +27,11 @@ export function trackDescendants(
   root: () => number | undefined,
   group: number | undefined,
   variables: Readonly<Record<string, string>>,
-): () => readonly RunningProcess[] {
+): (isQuick?: boolean) => readonly RunningProcess[] {
   let known = new Map<number, string>();
-  return () => {
-    const all = listProcesses();
+  let unrelated = new Set<number>();
+  return (isQuick = false) => {
+    const { all, ids } = listProcesses(isQuick ? unrelated : new Set());
     const ownGroup = all.find(({ pid }) => pid === process.pid)?.group;
     const belongs = (one: RunningProcess): boolean => {
       if (one.pid === root() || known.get(one.pid) === one.start) return true;
@@ -41,28 +43,36 @@ export function trackDescendants(
     // The set grows while it is read.
     for (const { pid } of found) for (const one of all) if (one.parent === pid) found.add(one);
     known = new Map([...found].map(({ pid, start }) => [pid, start]));
+    unrelated = new Set(ids.filter((pid) => pid !== process.pid && !known.has(pid)));
     return [...found];
   };
 }
 
-/** Leaves out zombies, because the first process of a container may never collect them. */
-function listProcesses(): readonly RunningProcess[] {
-  const rows = hasProc ? rowsOfProc() : ps('-A', '-o', 'pid=,stat=,ppid=,pgid=,lstart=').split('\n');
-  return rows.flatMap((row) => {
-    const [pid, state = 'X', parent, group, ...start] = row.trim().split(/\s+/);
+/** `ids` also has the skipped processes. `all` leaves out zombies, because the first process of a container may never collect them. */
+function listProcesses(skipped: ReadonlySet<number>): {
+  readonly all: readonly RunningProcess[];
+  readonly ids: readonly number[];
+} {
+  const lines = hasProc
+    ? orEmpty(() => readdirSync('/proc').join('\n'))
+    : ps('-A', '-o', 'pid=,stat=,ppid=,pgid=,lstart=');
+  const rows = lines.split('\n').filter((line) => /^\s*\d/.test(line));
+  const all = rows.flatMap((row) => {
+    if (skipped.has(idOf(row))) return [];
+    const [pid, state = 'X', parent, group, ...start] = (hasProc ? rowOfProc(row) : row).trim().split(/\s+/);
     if (/^[ZXx]/.test(state)) return [];
     return { pid: Number(pid), parent: Number(parent), group: Number(group), start: start.join(' ') };
   });
+  return { all, ids: rows.map(idOf) };
 }
 
-/** The same rows as `ps` prints, which many containers lack. See proc(5). */
-function rowsOfProc(): readonly string[] {
-  const ids = orEmpty(() => readdirSync('/proc').join('\n')).match(/^\d+$/gm) ?? [];
-  return ids.map((pid) => {
-    const line = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'latin1'));
-    const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-    return [pid, ...fields.slice(0, 3), fields[19]].join(' ');
-  });
+const idOf = (row: string): number => Number.parseInt(row, 10);
+
+/** The same row as `ps` prints, which many containers lack. See proc(5). */
+function rowOfProc(pid: string): string {
+  const line = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'latin1'));
+  const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
+  return [pid, ...fields.slice(0, 3), fields[19]].join(' ');
 }
 
 function hasVariables(pid: number, variables: Readonly<Record<string, string>>): boolean {

@@ -27,6 +27,7 @@ shift; exec 3>&-; exec "$@"`;
 /** How long the last output of a command may take after its end. */
 const outputMs = 1_000;
 const pollMs = 100;
+const surveyMs = 1_000;
 /** A process of another user, or one that waits for a disk, can outlast SIGKILL. */
 const killedMs = 1_000;
 
@@ -41,7 +42,10 @@ interface GuardedOptions {
    * this group is stopped.
    */
   readonly keepsTerminal: boolean;
-  /** Called once if the command has ended after `stop`, and these descendants still run. */
+  /**
+   * Called once if the command has ended after `stop`, and these descendants still run. With this option, the descendants
+   * are surveyed each second. So a worker stays known after it has lost its parent, in any process group and with any title.
+   */
   readonly onLeftBehind?: (pids: readonly number[]) => void;
 }
 
@@ -57,6 +61,11 @@ export interface GuardedCommand {
   readonly stop: (signal: NodeJS.Signals, graceMs?: number) => void;
   /** The exit code, or at least 128 if a signal has ended the command. @throws GrpError CLI_USAGE if it cannot start */
   readonly exitCode: Promise<number>;
+}
+
+/** For the help of a command. @param variable has the fencing token */
+export function scanLimitText(variable: string): string {
+  return `grp scans for the processes of COMMAND each second, but no scan finds every process. The fencing token in ${variable} protects against the rest, if the resource refuses older tokens.`;
 }
 
 export function startGuarded([command = '', ...args]: readonly string[], options: GuardedOptions): GuardedCommand {
@@ -102,12 +111,13 @@ function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
     const others = found.filter((one) => one.group !== group).map(({ pid }) => pid);
     return [...new Set([group === undefined ? root() : -group, ...others])].filter((one) => one !== undefined);
   };
-  const survey = (): readonly RunningProcess[] => {
-    const found = descendants();
+  const survey = (isQuick = false): readonly RunningProcess[] => {
+    const found = descendants(isQuick);
     watch.write(`${targetsOf(found).join(' ')}\n`);
     return found;
   };
   watch.write(`${targetsOf([]).join(' ')}\n`);
+  const surveys = options.onLeftBehind && setInterval(survey, surveyMs, true).unref();
 
   const kill = (signal: NodeJS.Signals): void => {
     // A program that gives its children other groups, as PostgreSQL does, passes signals on in its own way.
@@ -131,6 +141,7 @@ function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
   };
 
   const untilEnded = async (): Promise<void> => {
+    clearInterval(surveys);
     if (options.keepsTerminal) await pendingSignals();
     for (let polls = 0; performance.now() < giveUpAt; polls++) {
       if (stopping === undefined) break;

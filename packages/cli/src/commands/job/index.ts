@@ -6,6 +6,7 @@ import { CommandFailure, jobFlags, jobOptions, runJobCommand } from './command-j
 import { OwnStreams } from './command-streams.ts';
 import { Hook, hookProblem } from './hook.ts';
 import { argument, duration, toggle } from '../../frame/flags.ts';
+import { scanLimitText } from '../../frame/guarded-command.ts';
 import { KvCommand, kvFlags } from '../kv/index.ts';
 import { entryText, document, localTime, table } from '../../frame/output.ts';
 
@@ -70,7 +71,9 @@ export const jobCommands = {
 
 COMMAND reads the input and writes the output of this command, byte for byte. The shell of cron runs what follows && or | on every host, so put such a line into sh -c '…'. A COMMAND that is stopped has not done its run: if it ends with 0 after --time-limit, the exit code is 124.
 
-If this host loses the run, COMMAND and all that it has started get SIGTERM and then SIGKILL. COMMAND finds GRP_JOB_NAME, GRP_JOB_AT (the scheduled time), GRP_JOB_ATTEMPT and GRP_JOB_TOKEN (greater for each attempt) in its environment.`,
+If this host loses the run, COMMAND and all that it has started get SIGTERM and then SIGKILL. COMMAND finds GRP_JOB_NAME, GRP_JOB_AT (the scheduled time), GRP_JOB_ATTEMPT and GRP_JOB_TOKEN (greater for each attempt) in its environment.
+
+${scanLimitText('GRP_JOB_TOKEN')}`,
     examples: {
       'In the crontab, behind the same five fields': `grp job once report --cron '0 2 * * *' -- /srv/report.sh`,
       'Try it: the second command does nothing': `grp job once report --cron '0 2 * * *' -- echo 'the report is made'`,

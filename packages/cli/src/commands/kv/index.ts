@@ -24,7 +24,7 @@ import {
 import { isPlainFile, openTokenFile } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
-import { startGuarded } from '../../frame/guarded-command.ts';
+import { scanLimitText, startGuarded } from '../../frame/guarded-command.ts';
 import { entryText, localTime, document } from '../../frame/output.ts';
 import { outputClosed } from '../../frame/pipes.ts';
 import { firstResponse } from '../../client/group-client.ts';
@@ -209,16 +209,22 @@ export async function runHeld(
   onStop: () => void = () => {},
 ): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
+  let isWaiting = false;
   const { kill, stop, exitCode } = startGuarded(command, {
     env,
     keepsTerminal: process.stdin.isTTY,
     stdio: ['inherit', 'inherit', 'inherit'],
-    onLeftBehind: (pids) => process.stderr.write(`grp: Waiting for the processes of the command: ${pids.join(' ')}\n`),
+    onLeftBehind(pids) {
+      isWaiting = true;
+      process.stderr.write(
+        `grp: Waiting for the processes of the command: ${pids.join(' ')}. Ctrl-C or SIGTERM kills them.\n`,
+      );
+    },
   });
   const forward = (name: NodeJS.Signals): void => {
     if (!stopping.includes(name)) return kill(name);
     onStop();
-    stop(name);
+    stop(isWaiting && name !== 'SIGQUIT' ? 'SIGKILL' : name);
   };
   for (const name of forwarded) process.on(name, forward);
   const onLost = (): void => stop('SIGTERM', ttl * 1_000 * graceShare);
@@ -542,7 +548,9 @@ export const kvCommands = {
   }),
   'kv:lock': command(HoldingCommand, {
     summary: 'Run a command under a distributed lock: on one host at a time',
-    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. After SIGINT, SIGTERM or SIGQUIT, the lock is held until all processes of COMMAND have ended. If the lock is lost, because no majority of the servers could be reached in time, they get SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. COMMAND finds the fencing token in GRP_LOCK_TOKEN. Without COMMAND the lock is held until Ctrl-C.`,
+    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. After SIGINT, SIGTERM or SIGQUIT, the lock is held until all processes of COMMAND have ended. Once grp says that it waits for them, a further Ctrl-C or SIGTERM kills them. If the lock is lost, because no majority of the servers could be reached in time, they get SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. A COMMAND that ends by itself may leave a daemon. Without COMMAND the lock is held until Ctrl-C.
+
+${scanLimitText('GRP_LOCK_TOKEN')}`,
     examples: {
       'A backup that never runs twice at a time': 'grp kv lock backup -- ./backup.sh',
       'Give up if another host holds the lock': 'grp kv lock deploy --wait 0s -- ./deploy.sh',
@@ -562,7 +570,9 @@ export const kvCommands = {
   }),
   'kv:elect': command(HoldingCommand, {
     summary: 'Join a leader election, and run a command while this host leads',
-    description: `As "kv lock", for a service that runs on one host all the time: when its host fails or COMMAND ends, the next candidate leads. Others see who leads with --show.`,
+    description: `As "kv lock", for a service that runs on one host all the time: when its host fails or COMMAND ends, the next candidate leads. Others see who leads with --show.
+
+${scanLimitText('GRP_LOCK_TOKEN')}`,
     examples: {
       'A worker that runs on one of many hosts': 'grp kv elect worker -- ./worker',
       'Who leads': 'grp kv elect worker --show',
