@@ -130,6 +130,13 @@ describe('a disk', () => {
       { status: 'problem', fix: expect.stringContaining('--data-dir') },
     ]);
   });
+  test('that is not mounted, unlike at the last start, is a problem', async () => {
+    const own = mkdtempSync(join(folder, 'disk-'));
+    writeFileSync(join(own, 'grp.mounts'), '{"mounts":["raft"]}\n');
+    const [missing] = await checkDisk(own);
+    expect(missing).toMatchObject({ status: 'problem', message: expect.stringContaining(join(own, 'raft')) });
+    expect(readdirSync(own)).toEqual(['grp.mounts']);
+  });
   test('whose directory the node would make is tried where that is to be', async () => {
     const own = mkdtempSync(join(folder, 'disk-'));
     const [missing, speed] = await checkDisk(join(own, 'new', 'data'));

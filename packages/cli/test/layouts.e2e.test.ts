@@ -7,6 +7,7 @@ import { diskContents } from '@grp/host/internal';
 import { createNode, type Node, type NodeOptions } from '@grp/node';
 import { dataNames, decideMoves } from '@grp/storage/internal';
 import { isLong } from '@grp/testkit/long';
+import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { until } from '@grp/testkit/until';
 import { expect, onTestFinished, test } from 'vitest';
@@ -272,15 +273,28 @@ test.for(['mount', 'link to a mount'])('a node refuses to start while its %s has
   await expect(withNode({ dataDir }, hasKey)).rejects.toMatchObject({ code: 'DISK_NOT_MOUNTED' });
   expect(fs.readdirSync(point)).toEqual([]);
   mount(point, ['--bind', disk]);
-  await withNode({ dataDir }, hasKey);
+  const logger = recordingLogger();
+  await withNode({ dataDir, logger }, hasKey);
+  expect(logger.events()).not.toContain('node.mount-empty');
   spawnSync('cp', ['-aL', dataDir, copy]);
   await withNode({ dataDir: copy }, hasKey);
 
   // The two ways out after the loss of the disk.
   unmount();
   mount(point);
-  await withNode({ dataDir }, putKey);
+  await withNode({ dataDir, logger }, putKey);
+  expect(logger.events()).toContain('node.mount-empty');
   unmount();
   fs.rmSync(join(dataDir, 'grp.mounts'));
   await withNode({ dataDir }, putKey);
+});
+
+test('a node whose link leads to a read-only disk says what a systemd unit needs', async (context) => {
+  const top = await temporaryFolder();
+  const [dataDir, disk] = [join(top, 'data'), join(top, 'disk')];
+  if (!mount(disk, ['-t', 'tmpfs', '-o', 'ro', 'tmpfs'])) context.skip('this user may not mount');
+  fs.mkdirSync(dataDir);
+  fs.symlinkSync(disk, join(dataDir, 'raft'));
+  const refusal = { code: 'NODE_DATA_DIR_UNUSABLE', hint: expect.stringContaining('ReadWritePaths=') };
+  await expect(withNode({ dataDir }, putKey)).rejects.toMatchObject(refusal);
 });

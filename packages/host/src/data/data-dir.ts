@@ -1,7 +1,7 @@
 import { createReadStream, lstatSync, realpathSync, statSync } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { dirname, join, relative, resolve } from 'node:path';
-import { decodeText, GrpError, problemOf, shellWord, systemErrorCode, isRecord } from '@grp/core';
+import { decodeText, GrpError, problemOf, shellWord, systemErrorCode, isRecord, type Logger } from '@grp/core';
 import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import { nodeError } from '../errors.ts';
 import { readWhole } from '../http/client.ts';
@@ -89,7 +89,11 @@ export interface DataDir {
  * @throws GrpError NODE_DATA_DIR_LOCKED, NODE_DATA_DIR_UNUSABLE, NODE_DATA_FORBIDDEN, DISK_SHARED, DISK_LINK_DANGLING,
  * DISK_NOT_MOUNTED
  */
-export async function openDataDir(path: string, contentFolders: readonly string[] = []): Promise<DataDir> {
+export async function openDataDir(
+  path: string,
+  contentFolders: readonly string[] = [],
+  logger?: Logger,
+): Promise<DataDir> {
   const folder = resolve(path);
   const { lockFolder } = await import('@grp/storage/node');
   const { checkMounts, claimVolumes, finishMoves } = await import('@grp/storage/internal');
@@ -98,7 +102,7 @@ export async function openDataDir(path: string, contentFolders: readonly string[
   let unlockVolumes = async (): Promise<void> => {};
   const release = (): Promise<void> => unlockVolumes().finally(unlock);
   try {
-    await checkMounts(folder, await listVolumes(folder, contentFolders));
+    await checkMounts(folder, await listVolumes(folder, contentFolders), logger);
     const volumes = await listOwnVolumes(folder, contentFolders);
     unlockVolumes = await claimVolumes(folder, volumes);
     await finishMoves(folder);
@@ -130,6 +134,9 @@ function unusable(folder: string): (cause: unknown) => never {
 }
 
 const fullHint = 'Free some space on this disk, or enlarge it, and start again. Delete none of the files of the node.';
+
+const readOnlyHint =
+  'Mount it for writing. In a systemd unit, name the data directory and the targets of its links in ReadWritePaths=.';
 
 export function isFull(cause: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
@@ -183,11 +190,16 @@ async function readOwner(folder: string): Promise<{ readonly uid: number; readon
 
 /**
  * The error if the system has forbidden this process to use a file in its data directory, for example because root has
- * written it. Undefined: `cause` is another error.
+ * written it, or because its disk is read-only. Undefined: `cause` is another error.
  */
 export function forbiddenIn(folder: string | undefined, cause: unknown): GrpError | undefined {
   const user = process.geteuid?.();
   if (folder === undefined || user === undefined) return undefined;
+  if (isRecord(cause) && cause['code'] === 'EROFS') {
+    const { path = folder } = cause as Partial<NodeJS.ErrnoException>;
+    const context = { folder, problem: `${path} is on a read-only file system` };
+    return nodeError('NODE_DATA_DIR_UNUSABLE', { context, hint: readOnlyHint, cause });
+  }
   // Under Jest, the errors of Node.js are no instances of `Error`.
   for (let error = cause; isRecord(error); error = error['cause']) {
     const { code, path } = error as Partial<NodeJS.ErrnoException>;

@@ -67,7 +67,9 @@ async function assembleOnce(given: HostOptions, parts: HostParts): Promise<Host>
   let host: OpenHost | undefined;
   try {
     const dataDir =
-      given.dataDir === undefined ? undefined : await openDataDir(given.dataDir, contentFoldersOf(options.roles));
+      given.dataDir === undefined
+        ? undefined
+        : await openDataDir(given.dataDir, contentFoldersOf(options.roles), options.logger);
     if (dataDir !== undefined) {
       opened.push({ what: 'data directory', run: () => dataDir.release() });
       await (await import('../raft/identity.ts')).checkLabelOfFork(dataDir.folder, options.given.label);

@@ -31,6 +31,7 @@ export {
   keptName,
   keptPlace,
   logFiles,
+  refuseMissingMounts,
   volumeDraftName,
 } from './volumes.ts';
 export { isDiskFull, translated } from './folder-lock.ts';

@@ -4,7 +4,7 @@
 // files aside, they move to `dfs/grp.set-aside`, and the data directory gets a link to them.
 import { lstat, readdir, readFile, readlink, realpath, stat, symlink } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
-import { defineErrors, parseRecord, systemErrorCode, unlessMissing } from '@grp/core';
+import { defineErrors, parseRecord, systemErrorCode, unlessMissing, type Logger } from '@grp/core';
 import { isDiskFull } from './folder-lock.ts';
 import { lockByKernel } from './kernel-lock.ts';
 import { makeFolder, syncFolder } from './open-files.ts';
@@ -157,23 +157,38 @@ async function readOwner(volume: string): Promise<string> {
  * Compares the mounts of a locked data directory with those of its last start, and records them.
  *
  * Invariant: no server begins an empty log where a disk is only missing. Example: `raft` was a mount point, and is now an
- * empty directory. Writes would be acknowledged there, and the mount would hide them later. A mounted empty disk is a
- * replacement, and a directory with data is a copy, so both open.
+ * empty directory. Writes would be acknowledged there, and the mount would hide them later. A directory with data is a copy,
+ * so it opens. So does an empty mount: it may be a new disk, or the volume of a container whose host lacks the disk.
  * @throws GrpError DISK_NOT_MOUNTED
  */
-export async function checkMounts(dataDir: string, volumes: readonly string[]): Promise<void> {
+export async function checkMounts(dataDir: string, volumes: readonly string[], logger?: Logger): Promise<void> {
+  await refuseMissingMounts(dataDir);
   const file = join(dataDir, mountsName);
   const recorded = await readMounts(file);
   const mounts: string[] = [];
-  const missing: string[] = [];
   for (const name of new Set([...recorded, ...volumes.map((volume) => relative(dataDir, volume))])) {
     const path = join(dataDir, name);
-    if (await isMounted(path)) mounts.push(name);
-    else if (recorded.includes(name) && !(await hasData(path))) missing.push(path);
+    if (!(await isMounted(path))) continue;
+
+    mounts.push(name);
+    // A directory that this user may not read belongs to another program.
+    if (recorded.includes(name) && !(await hasData(path).catch(() => true))) {
+      const message = `The mount at ${path} was in use at the last start, and is empty now. Unless this is a new disk, stop the server and check the disk behind the mount. When that disk returns, it hides all writes from now on.`;
+      logger?.log('warn', 'node.mount-empty', { path, message });
+    }
+  }
+  if (mounts.join('\n') !== recorded.join('\n')) await replaceUnlessFull(file, `${JSON.stringify({ mounts })}\n`);
+}
+
+/** The part of `checkMounts` that needs no lock, and changes nothing. @throws GrpError DISK_NOT_MOUNTED, DISK_LINK_DANGLING */
+export async function refuseMissingMounts(dataDir: string): Promise<void> {
+  const file = join(dataDir, mountsName);
+  const missing: string[] = [];
+  for (const name of await readMounts(file)) {
+    const path = join(dataDir, name);
+    if (!(await isMounted(path)) && !(await hasData(path))) missing.push(path);
   }
   if (missing.length > 0) throw volumeError('DISK_NOT_MOUNTED', { context: { paths: missing.join(', '), file } });
-
-  if (mounts.join('\n') !== recorded.join('\n')) await replaceUnlessFull(file, `${JSON.stringify({ mounts })}\n`);
 }
 
 async function readMounts(file: string): Promise<readonly string[]> {

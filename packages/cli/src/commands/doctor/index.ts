@@ -83,7 +83,7 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
       folder === wanted
         ? []
         : [ok('data-dir', `${wanted} does not exist yet: a node that is started with it makes it.`)];
-    return [...missing, speed, await freeSpace(folder)];
+    return [...missing, ...(await missingMounts(wanted)), speed, await freeSpace(folder)];
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     // Not every node stores data, and no directory was named.
@@ -100,6 +100,17 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
     ];
   } finally {
     await rm(file, { force: true }).catch(() => {});
+  }
+}
+
+/** A node would not start without the disks that its data directory had at the last start. */
+async function missingMounts(dataDir: string): Promise<readonly Finding[]> {
+  try {
+    await (await import('@grp/storage/internal')).refuseMissingMounts(dataDir);
+    return [];
+  } catch (cause) {
+    // Other errors say that this user may not read the node's files.
+    return cause instanceof GrpError ? [problem('data-dir', cause.message, cause.hint ?? 'Mount the disk.')] : [];
   }
 }
 
