@@ -1,9 +1,10 @@
 import { readFile, truncate, writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import type { Address } from '@grp/core';
+import { firstIdentity } from '@grp/raft/internal';
 import { expect, test } from 'vitest';
 import type { ResolvedOptions } from '../src/options/options.ts';
-import { firstIdentity } from '../src/raft/founder.ts';
+import { founderOptions } from '../src/raft/founder.ts';
 import { groupFolder } from '../src/raft/identity.ts';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 
@@ -13,7 +14,7 @@ const alone = { cluster: [], seeds: [], given: {} } as unknown as ResolvedOption
 /** What a server does with its directory at the start. */
 async function loadIdentity(folder: string, name: string) {
   const files = await groupFolder(folder, 'kv', folder);
-  const identity = (await files.readIdentity()) ?? firstIdentity({ name, address }, alone);
+  const identity = (await files.readIdentity()) ?? firstIdentity(founderOptions({ name, address }, alone), files);
   await files.writeIdentity(identity);
   return identity;
 }

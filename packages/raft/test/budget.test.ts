@@ -45,12 +45,12 @@ test('a state above the budget can shrink and change its servers, and grows agai
   const { group, leader } = await open();
   for (let count = 0; count < 5; count++) await group.propose(note);
   group.budgets.set('a', 2 * noteBytes);
-  await group.world.run(1_000);
+  await group.world.run(3_000);
   expect(await group.propose({})).toBe(4);
   expect(await group.propose(note)).toMatchObject(full);
   expect(await group.outcome(leader.change([{ type: 'demote', id: 'b' }]))).toBeUndefined();
   group.budgets.clear();
-  await group.world.run(1_000);
+  await group.world.run(3_000);
   expect(await group.propose(note)).toBe(5);
 });
 

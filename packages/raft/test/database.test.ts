@@ -464,7 +464,7 @@ test('a state that a crash has left between two migrations of one entry is not k
 
 test('a half restored state is restored again, although it cannot tell its index', async () => {
   const { group, world, of } = await counted();
-  group.unfinished.add('a');
+  await group.outcome(world.node('a').folder.unfinished.write(true));
   group.deploy('a', (host) => ({
     ...machineOn(of('a'), host),
     appliedIndex: () => {

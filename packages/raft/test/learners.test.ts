@@ -73,7 +73,11 @@ describe('a rollback of five hosts', () => {
   });
 
   test('takes back a server that the leader has forgotten, and does not tell it that it was removed', async () => {
-    const operator = await group(5);
+    const operator = new Operator(1);
+    operator.add({ cluster: 'main', formatLevelMax: 1 }); // a preview reads no other level
+    while (operator.nodes.length < 5) operator.add();
+    await operator.until('five voters', () => operator.voters.length === 5);
+    await operator.world.run(2_000);
     const id = operator.platform.host('n4').status()?.id;
     await operator.platform.stop('n4');
     await operator.until('n4 forgotten', () => operator.configuration?.addresses[id ?? ''] === undefined);

@@ -1,6 +1,6 @@
 import { describe, expect, test } from 'vitest';
 import { lineageToAdopt, wireGroup } from '../src/managed/lineage.ts';
-import { randomDigits } from '../src/nodejs/server-folder.ts';
+import { randomDigits } from '../src/nodejs/server-system.ts';
 
 const empty = { group: 'chat', lineage: undefined, isEmpty: true };
 

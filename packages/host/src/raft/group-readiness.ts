@@ -1,8 +1,7 @@
 // Whether the server of a hosted Raft group is ready, and what the operator is told if it is not.
 import type { Address, Millis } from '@grp/core';
-import type { ManagedServer } from '@grp/raft/internal';
+import type { Founder, ManagedServer } from '@grp/raft/internal';
 import type { Unready } from '../health/codes.ts';
-import type { GroupFounder } from './founder.ts';
 import type { GroupParts } from './group-options.ts';
 import {
   addCommand,
@@ -20,12 +19,12 @@ import {
 export interface Readiness {
   readonly parts: GroupParts;
   readonly server: ManagedServer;
+  readonly founder: Founder;
   /** The address for other servers. */
   readonly address: Address;
   readonly watchMajority: ReturnType<typeof majorityWatch>;
   readonly watchSilence: ReturnType<typeof silenceWatch>;
   readonly watchForeignServers: ReturnType<typeof foreignServerWatch>;
-  founder?: GroupFounder;
   /** When the log was opened as that of a new server; undefined: it was not. */
   newSince?: Millis | undefined;
   /** `refusal` of the server with its command, as of the last poll. */
@@ -38,11 +37,12 @@ export interface Readiness {
 const addedMs: Millis = 3_000;
 
 /** The state before the server starts. */
-export function newReadiness(parts: GroupParts, server: ManagedServer, address: Address): Readiness {
+export function newReadiness(parts: GroupParts, server: ManagedServer, founder: Founder, address: Address): Readiness {
   const { dataDir, logger } = parts;
   return {
     parts,
     server,
+    founder,
     address,
     watchMajority: majorityWatch(server.group, dataDir.folder, logger),
     watchSilence: silenceWatch(server.group, logger),
@@ -57,7 +57,7 @@ export function notReady(state: Readiness): Unready | undefined {
   if (state.refusal !== undefined) return state.refusal;
 
   const { group } = server;
-  const waitsFor = server.status() === undefined ? state.founder?.waitsFor() : undefined;
+  const waitsFor = server.status() === undefined ? state.founder.waitsFor : undefined;
   if (waitsFor !== undefined) return { code: 'unfounded', reason: waitsFor };
 
   const found = server.notReady();
@@ -81,7 +81,7 @@ export function notReady(state: Readiness): Unready | undefined {
 /** Whether it serves, or only waits for other nodes or for an operator. */
 export function hasStarted(state: Readiness): boolean {
   const { parts, server } = state;
-  if (server.current === undefined) return state.founder?.waitsFor() !== undefined;
+  if (server.current === undefined) return state.founder.waitsFor !== undefined;
   if (state.refusal !== undefined) return state.refusal.code !== 'starting';
   // The leader of a server that has responded adds new servers by itself.
   const isBeingAdded = notReady(state) !== undefined && server.manager.invitedMembers().length > 0;

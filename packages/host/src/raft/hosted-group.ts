@@ -4,14 +4,15 @@ import type { NodeName } from '@grp/core/judgement';
 import { withResolvers } from '@grp/core/compat';
 import { settlesWithin } from '@grp/core/edge';
 import type { RaftEvent, RaftNetwork, StateMachine } from '@grp/raft';
-import { finishSwap, ManagedServer, ServerFolder } from '@grp/raft/internal';
+import { finishSwap, Founder, ManagedServer, ServerFolder } from '@grp/raft/internal';
 import type { FoundingQuestion, PeerQuestion } from '@grp/raft/protocol';
 import { makeFolder } from '@grp/storage/node';
 import { clockDoubt } from '../health/clock-vote.ts';
 import { nodeError } from '../errors.ts';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
-import { firstIdentity, openFounder } from './founder.ts';
+import { addressesOfRole } from '../roles/membership.ts';
+import { founderOptions, promiseFile } from './founder.ts';
 import { fewestVoters, serverOptions, type GroupParts } from './group-options.ts';
 import {
   hasStarted,
@@ -47,7 +48,6 @@ export class HostedGroup extends ServerShortcuts {
   readonly #directory: ServerDirectory;
   readonly #state: Readiness;
   readonly #running = withResolvers<void>();
-  #isStopped = false;
   #isUnsealedPreview = false;
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   /** The addresses of the other servers that its directory named at the start. */
@@ -65,7 +65,7 @@ export class HostedGroup extends ServerShortcuts {
     this.#folder = new ServerFolder({ path, group: name, format, clock, logger });
     this.#address = options.cluster.find(({ id }) => id === parts.name)?.peer ?? parts.network.self;
     this.server = this.#newServer(stateMachine);
-    this.#state = newReadiness(parts, this.server, this.#address);
+    this.#state = newReadiness(parts, this.server, this.#newFounder(), this.#address);
     this.#directory = new ServerDirectory({
       group: () => this.wireName,
       clientRole,
@@ -206,53 +206,28 @@ export class HostedGroup extends ServerShortcuts {
    * @throws GrpError if the disk has an error
    */
   async start(): Promise<void> {
-    const { dataDir, options, name, begin, logger, contacts } = this.#parts;
-    const { name: group, server, manager } = this;
-    const { path: folder } = this.#folder;
-    await makeFolder(folder);
+    const { dataDir, options, logger, noteReady } = this.#parts;
+    const { server } = this;
+    await makeFolder(this.#folder.path);
     await finishSwap(this.#folder);
     this.#isUnsealedPreview = await sealUnlessPreview(this.#folder, {
       keyring: options.keyring,
       folder: dataDir.folder,
       logger,
     });
-    const founder = await openFounder(this.#parts, { group, folder, requests: this.#network.requests, manager });
-    this.#state.founder = founder;
-    // A server that was started without `expect` by mistake looks for the group at the next start with it.
-    if (founder.isNeeded && !founder.hasLooked) await this.#folder.forgetUnused();
-    await contacts.poll();
-    if (await server.resume()) {
-      const { id, configuration } = server.status() ?? {};
-      const others = Object.entries(configuration?.addresses ?? {}).filter(([other]) => other !== id);
-      if (!server.isEmpty) this.remembered = others.map(([, address]) => address);
-      return;
-    }
-    for (const draft of restoreDrafts(dataDir.folder, group).filter((path) => existsSync(path))) {
-      const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
-      logger.log('warn', 'raft.restore-interrupted', { group, draft, hint });
-    }
-    // Only a server that waits to be added needs no late seed: the others may create a group.
-    if (founder.isNeeded || founder.isUnderWay() || options.cluster.length > 0) await contacts.lookedUp();
-    const self = { name, address: this.#address };
-    const given = await begin?.(self);
-    if (this.#isStopped) return;
-    if (given !== undefined || !(founder.isNeeded || founder.isUnderWay()))
-      return server.begin(given ?? firstIdentity(self, options));
-    manager.look();
-    founder
-      .found(self)
-      .then((identity) => server.begin(identity, { isAgreed: true }))
-      .catch((cause: unknown) => {
-        if (!this.#isStopped) this.#parts.fail(cause);
-      });
-    this.#parts.noteReady();
+
+    const result = await this.#state.founder.start();
+    if (result === 'founding') noteReady();
+    if (result !== 'resumed' || server.isEmpty) return;
+    const { id, configuration } = server.status() ?? {};
+    const others = Object.entries(configuration?.addresses ?? {}).filter(([other]) => other !== id);
+    this.remembered = others.map(([, address]) => address);
   }
 
   /** Hands over the leadership if there is time, then closes the log. */
   async stop({ leave, timeoutMs, signal }: RoleStop): Promise<void> {
     const { clock, logger } = this.#parts;
-    this.#isStopped = true;
-    this.#state.founder?.stop();
+    this.#state.founder.stop();
     this.#running.reject(nodeError('NODE_STOPPED'));
     await this.server.stop(async () => {
       if (leave && !(await settlesWithin(clock, this.handOver(), { ms: timeoutMs, signal })))
@@ -261,10 +236,8 @@ export class HostedGroup extends ServerShortcuts {
   }
 
   /** Hands over the leadership to another voter, if this server leads. */
-  async handOver(): Promise<void> {
-    if (!this.serving) return;
-    const { role, configuration } = this.raft.status();
-    if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer(undefined, { isLasting: false });
+  handOver(): Promise<void> {
+    return this.server.handOver();
   }
 
   /** Sends a request to the node at `to`. @throws GrpError RAFT_PEER_SILENT */
@@ -280,7 +253,37 @@ export class HostedGroup extends ServerShortcuts {
 
   /** Responds to nodes that look for this group. */
   founding(request: FoundingQuestion) {
-    return this.#state.founder?.respond(request, this.server.status());
+    return this.#state.founder.respond(request);
+  }
+
+  #newFounder(): Founder {
+    const { name, options, clock, random, logger, membership, contacts, begin, fail } = this.#parts;
+    const self = { name, address: this.#address };
+    return new Founder(
+      {
+        clock,
+        random,
+        logger,
+        server: this.server,
+        folder: this.#folder,
+        promises: promiseFile(this.#folder.path),
+        nodes: () => addressesOfRole(membership, 'raft'),
+        ask: (to, question, timeoutMs) => this.ask(to, { ask: 'founding', group: this.name, question }, timeoutMs),
+        contacts,
+        onEmpty: () => this.#reportDrafts(),
+        begin: () => begin?.(self),
+        onFatal: fail,
+      },
+      founderOptions(self, options),
+    );
+  }
+
+  #reportDrafts(): void {
+    const { dataDir, logger } = this.#parts;
+    for (const draft of restoreDrafts(dataDir.folder, this.name).filter((path) => existsSync(path))) {
+      const hint = `A restore was interrupted, so this node starts without the data of the backup. To get it, stop all nodes, run "grp node set-aside" on each, and restore the backup again.`;
+      logger.log('warn', 'raft.restore-interrupted', { group: this.name, draft, hint });
+    }
   }
 
   #newServer(stateMachine: StateMachine): ManagedServer {

@@ -148,12 +148,10 @@ export class RaftHost {
   }
 
   /** Undefined: this node has no group with the name and lineage that the request needs. */
-  #groupFor(request: NodeRequest): HostedGroup | undefined {
+  #groupFor(request: Exclude<NodeRequest, { ask: 'forget' }>): HostedGroup | undefined {
     const group = this.#groups.get(groupOfWire(request.group));
-    // A node that looks for its group does not know its lineage yet. One that sends its facts compares lineages itself.
-    const isForAnyLineage = request.ask === 'founding' || (request.ask === 'server' && request.from !== undefined);
-    // A server without a log can join a group with any lineage.
-    return isForAnyLineage || group?.wireName === request.group || group?.isEmpty === true ? group : undefined;
+    // A node that looks for its group does not know its lineage yet.
+    return request.ask === 'founding' || group?.server.accepts(request) === true ? group : undefined;
   }
 
   #factsWithoutGroup({ group, id }: Extract<NodeRequest, { ask: 'server' }>): ServerFacts {

@@ -2,6 +2,7 @@ import { defined, formatAddress, tryParseAddress, type Clock, type HostPort, typ
 import type { NodeName, ServerId } from '@grp/core/judgement';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import type { RaftNetwork, RaftStatus } from '@grp/raft';
+import { allServers } from '@grp/raft/internal';
 import type { PeerFacts } from '@grp/raft/protocol';
 import { isLoopback } from '../http/sockets.ts';
 import { addressesOfRole, type Membership } from '../roles/membership.ts';
@@ -225,6 +226,5 @@ export class ServerDirectory {
 }
 
 function idsOf(configuration: RaftStatus['configuration'] | undefined): readonly string[] {
-  if (configuration === undefined) return [];
-  return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
+  return configuration === undefined ? [] : allServers(configuration);
 }

@@ -11,10 +11,12 @@ export { encodeJson, isGroupResponse, isGroupRequest } from '../managed/rpc.ts';
 export type { GroupResponses, GroupRequest } from '../managed/rpc.ts';
 export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.ts';
 export { isListOf, isOptional, isText } from '../managed/shapes.ts';
+export { allServers } from '../protocol/configurations.ts';
 export { indexAfterLoss } from '../server/offline.ts';
 export { isOutOfMemory } from '../state/callbacks.ts';
 export { formatVersion as sessionsVersion } from '../state/sessions.ts';
 export { dialRequests } from './connect-raft.ts';
+export { firstIdentity, Founder, type FounderOptions, type PromiseFile } from './founder.ts';
 export { finishSwap } from './log-swap.ts';
 export { ManagedServer } from './managed-server.ts';
 export {
@@ -26,4 +28,5 @@ export {
   restoreInto,
   type Remains,
 } from './new-group.ts';
-export { newcomer, randomDigits, ServerFolder, type FolderFormat, type Identity } from './server-folder.ts';
+export { newcomer, ServerFolder, type FolderFormat, type Identity } from './server-folder.ts';
+export { randomDigits, type OpenDisk, type ServerSystem } from './server-system.ts';

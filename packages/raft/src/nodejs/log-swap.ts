@@ -8,23 +8,9 @@
 // files, and moves the new log into place.
 //
 // A log that is a link or a mount cannot be renamed. Its files move one by one, and the journal of `decideMoves` decides.
-import { createReadStream } from 'node:fs';
-import { readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { causeText, defineErrors, systemErrorCode, unlessMissing } from '@grp/core';
-import {
-  decideMoves,
-  exists,
-  finishMoves,
-  isReservedName,
-  isVolume,
-  keptPlace,
-  logFiles,
-  movesOf,
-  replaceFile,
-  volumeDraftName,
-} from '@grp/storage/internal';
-import { makeFolder, renameFile, syncFolder } from '@grp/storage/node';
+import { decideMoves, movesOf, volumeDraftName } from '@grp/storage/internal';
 import { groupFiles, identityFiles, type Identity, type ServerFolder } from './server-folder.ts';
 
 /** The new log and identity of a server. */
@@ -45,6 +31,7 @@ function pathsOf({ path }: ServerFolder) {
 
 /** @throws GrpError RAFT_RECOVERY_UNFINISHED. After any other error, the server has its old log and identity */
 export async function swapLog(folder: ServerFolder, swap: Swap): Promise<void> {
+  const { makeFolder, isVolume } = folder.system;
   const { log, old } = pathsOf(folder);
   await finishSwap(folder);
 
@@ -60,6 +47,7 @@ export async function swapLog(folder: ServerFolder, swap: Swap): Promise<void> {
 }
 
 async function decideByRename(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
+  const { makeFolder, copyFiles, replaceFile, renameFile } = folder.system;
   const { log, oldLog, draft, old, keepInFile } = pathsOf(folder);
   await write(folder.at(draft));
   await folder.at(draft).writeIdentity(identity);
@@ -72,8 +60,9 @@ async function decideByRename(folder: ServerFolder, { identity, write, keepIn }:
 }
 
 async function decideByJournal(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
+  const { removeFolder, makeFolder, copyFiles, keptPlace, logFiles } = folder.system;
   const { log, draft, old, volumeDraft } = pathsOf(folder);
-  await rm(volumeDraft, { recursive: true, force: true }); // an interrupted restore may have left it
+  await removeFolder(volumeDraft); // an interrupted restore may have left it
   await write(folder.at(volumeDraft));
   await folder.at(draft).writeIdentity(identity);
 
@@ -100,6 +89,7 @@ const keptFiles = new Set([...identityFiles, 'group.json', 'first-limits.json'])
  * @throws GrpError RAFT_RECOVERY_UNFINISHED
  */
 export async function finishSwap(folder: ServerFolder): Promise<void> {
+  const { exists, finishMoves, syncFolder, removeFolder } = folder.system;
   const { newLog, oldLog, draft, volumeDraft } = pathsOf(folder);
   try {
     if (!(await exists(draft))) return;
@@ -109,13 +99,14 @@ export async function finishSwap(folder: ServerFolder): Promise<void> {
       await syncFolder(folder.path);
       await keepOld(folder);
     }
-    for (const path of [volumeDraft, draft]) await rm(path, { recursive: true, force: true });
+    for (const path of [volumeDraft, draft]) await removeFolder(path);
   } catch (cause) {
     throw unfinished(folder, cause);
   }
 }
 
 async function installDraft(folder: ServerFolder): Promise<void> {
+  const { syncFolder, renameFile } = folder.system;
   const { log, newLog, draft, old } = pathsOf(folder);
   for (const path of [old, folder.path]) await syncFolder(path);
 
@@ -128,8 +119,9 @@ async function installDraft(folder: ServerFolder): Promise<void> {
 }
 
 async function keepOld(folder: ServerFolder): Promise<void> {
+  const { readText, keptPlace, renameFile, copyFiles, syncFolder } = folder.system;
   const { old, oldLog, keepInFile } = pathsOf(folder);
-  const path = await readFile(keepInFile, 'utf8').catch(unlessMissing);
+  const path = await readText(keepInFile);
   if (path === undefined) return;
 
   const keepIn = await keptPlace(folder.path, join(folder.path, path));
@@ -139,19 +131,6 @@ async function keepOld(folder: ServerFolder): Promise<void> {
     await copyFiles(oldLog, join(keepIn, 'log'));
   });
   await syncFolder(dirname(keepIn));
-}
-
-/** Copies and syncs the files of a directory, without its subdirectories. */
-export async function copyFiles(from: string, to: string, isWanted = (_name: string) => true): Promise<void> {
-  await makeFolder(to);
-  for (const entry of await readdir(from, { withFileTypes: true }))
-    if (entry.isFile() && !isReservedName(entry.name) && isWanted(entry.name))
-      await replaceFile(join(to, entry.name), readChunks(join(from, entry.name)));
-}
-
-/** Opens the file only when somebody reads it, and so gets its errors. */
-async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
-  yield* createReadStream(file);
 }
 
 function unfinished({ path }: ServerFolder, cause: unknown): Error {

@@ -4,7 +4,6 @@ import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/ed
 import { firstNodeOf } from '@grp/core/judgement';
 import { Histogram } from '@grp/core/metrics';
 import { newestLevel, openLog, type Log, type LogConfig, type SnapshotReader } from '@grp/storage';
-import { levelMark, nodeDisk, type NodeDisk } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { Budget } from '../managed/budget.ts';
 import { changeHere, transferHere } from '../managed/changes.ts';
@@ -17,6 +16,7 @@ import type { GroupOptions, Surroundings } from '../managed/group/state.ts';
 import { lineageToAdopt, wireGroup } from '../managed/lineage.ts';
 import type { AskServer, GroupResponses, GroupRequest } from '../managed/rpc.ts';
 import { notReadyBy, notReadyByConflict, roleNews, type NotReady } from '../managed/readiness.ts';
+import { statusOf } from '../managed/status.ts';
 import type { RaftNetwork } from '../network/network.ts';
 import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
@@ -26,6 +26,7 @@ import { createRaft } from '../server/node.ts';
 import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
+import type { OpenDisk } from './server-system.ts';
 
 /** What a server gets from the node or program that runs it. */
 export interface ServerPorts {
@@ -35,6 +36,8 @@ export interface ServerPorts {
   readonly network: RaftNetwork;
   readonly folder: ServerFolder;
   readonly ask: AskServer;
+  /** Calls a function in the next turn of the event loop (default: that of this process). */
+  readonly defer?: (callback: () => void) => void;
   /** The default of `members` is where the network reaches the servers of the configuration. */
   readonly surroundings: () => Pick<Surroundings, 'contacts'> & Partial<Surroundings>;
   /** Another server of the group has reported its address. */
@@ -77,7 +80,7 @@ export interface ServerOptions extends GroupOptions {
 interface OpenServer {
   readonly raft: Raft;
   readonly log: Log;
-  readonly disk: NodeDisk;
+  readonly disk: OpenDisk;
 }
 
 const responseTimeoutMs: Millis = 1_000;
@@ -204,11 +207,7 @@ export class ManagedServer {
 
   /** Undefined: the log is not open, or the server has stopped. */
   status(): RaftStatus | undefined {
-    try {
-      return this.#open?.raft.status();
-    } catch {
-      return undefined;
-    }
+    return statusOf(() => this.current);
   }
 
   /** Why the server cannot serve now; undefined: it can. */
@@ -276,6 +275,13 @@ export class ManagedServer {
     return this.#openLog(wanted, 'founded', signal);
   }
 
+  /** Hands over the leadership to another voter, if this server leads. */
+  async handOver(): Promise<void> {
+    if (!this.isServing) return;
+    const { role, configuration } = this.raft.status();
+    if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer(undefined, { isLasting: false });
+  }
+
   /** Stops the server, and closes its log. @param last runs while the server still works, if it was started */
   async stop(last?: () => Promise<void>): Promise<void> {
     this.#isStopped = true;
@@ -284,6 +290,12 @@ export class ManagedServer {
     const open = this.#open;
     if (open !== undefined) await last?.();
     await this.#close(open);
+  }
+
+  /** Whether this server responds to a request that names its group, perhaps with another lineage. */
+  accepts(request: GroupRequest): boolean {
+    // A server that sends its facts compares lineages itself. One without a log can join a group with any lineage.
+    return (request.ask === 'server' && request.from !== undefined) || request.group === this.wireName || this.isEmpty;
   }
 
   /** Responds to the request of another server. */
@@ -387,7 +399,7 @@ export class ManagedServer {
         isFirstLevel: (level) => !this.status()?.lastIndex || level <= this.manager.offeredLevel(this.#founders),
         levelMax: this.#levelMax,
         isDatabase: this.#options.state.onDisk !== undefined,
-        mark: levelMark(folder.path),
+        mark: folder.system.levelMark(folder.path),
         ask: async (id, request, timeoutMs) => {
           const address = network.addressOf(request.group, id);
           return address === undefined ? undefined : ask(address, request, timeoutMs);
@@ -441,7 +453,7 @@ export class ManagedServer {
   #newIdentity(): Identity {
     const { name, voters } = this.#options;
     const keepsName = voters === undefined && !this.manager.isCountedAsVoter();
-    return keepsName ? { id: name, bootstrap: undefined } : newcomer(name);
+    return keepsName ? { id: name, bootstrap: undefined } : newcomer(name, this.#ports.folder.system);
   }
 
   async #openLog(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
@@ -466,7 +478,7 @@ export class ManagedServer {
     await this.manager.identify(identity, origin, origin === 'stored' ? await folder.readMemory() : {}, this.#levelMax);
     this.consistency.check.resume(await folder.readAlarm());
     if (this.#isStopped) return;
-    const disk = timedDisk(nodeDisk(folder.path), clock, this.syncs);
+    const disk = timedDisk(folder.system.openDisk(folder.path), clock, this.syncs);
     let [log, raft]: [Log?, Raft?] = [];
     try {
       log = await this.#readLog(identity, disk);
@@ -490,7 +502,7 @@ export class ManagedServer {
     this.manager.notice();
   }
 
-  #readLog({ id, bootstrap }: Identity, disk: NodeDisk): Promise<Log> {
+  #readLog({ id, bootstrap }: Identity, disk: OpenDisk): Promise<Log> {
     const { clock, logger, folder, surroundings, onError } = this.#ports;
     const { hasSeeds, recoverCommand, log: config = {} } = this.#options;
     const hasPeers = hasSeeds || surroundings().contacts.length > 0;
@@ -500,10 +512,10 @@ export class ManagedServer {
   }
 
   #newRaft({ id, bootstrap, forkedAt }: Identity, log: Log): Raft {
-    const { clock, random, logger, network, onError } = this.#ports;
+    const { clock, random, logger, network, onError, defer = nextTurn } = this.#ports;
     const { group, address } = this.#options;
     const raft = createRaft(
-      { log, network, clock, random: random.fork(`raft-${group}`), logger, defer: nextTurn },
+      { log, network, clock, random: random.fork(`raft-${group}`), logger, defer },
       {
         ...this.#options.raft,
         ...(bootstrap && { bootstrap }),
@@ -600,7 +612,7 @@ export class ManagedServer {
 }
 
 /** Wraps a disk, and records the latency of each sync in seconds. */
-function timedDisk(disk: NodeDisk, clock: Clock, syncs: Histogram): NodeDisk {
+function timedDisk(disk: OpenDisk, clock: Clock, syncs: Histogram): OpenDisk {
   const timed =
     <Args extends readonly unknown[]>(action: (...args: Args) => Promise<void>) =>
     async (...args: Args): Promise<void> => {

@@ -1,10 +1,7 @@
 // Makes the directory of a stopped server the beginning of a new group: from a backup, or from what this server has.
-import { rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { systemClock, type Millis } from '@grp/core';
+import type { Millis } from '@grp/core';
 import { inspectLog, newestLevel, type Log, type LogInspection } from '@grp/storage';
-import { isVolume, readOnlyDisk } from '@grp/storage/internal';
-import { levelMark, makeFolder, renameFile, syncFolder } from '@grp/storage/node';
 import { raftError } from '../errors.ts';
 import { firstLevel, levelInEntry } from '../managed/level/rules.ts';
 import { groupKey } from '../managed/group/identity.ts';
@@ -22,8 +19,8 @@ import {
   type Survivor,
 } from '../server/offline.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import { copyFiles, swapLog } from './log-swap.ts';
-import { randomDigits, type Identity, type ServerFolder } from './server-folder.ts';
+import { swapLog } from './log-swap.ts';
+import type { Identity, ServerFolder } from './server-folder.ts';
 
 /** The log that a restore is writing. */
 export const draftName = 'log.restoring';
@@ -39,7 +36,7 @@ const smallSegments = { firstSegmentBytes: 16_384, batchBytesMax: 1_024, entryBy
  */
 export async function restoreInto(folder: ServerFolder, beginning: SnapshotBeginning): Promise<string> {
   const [draft, log] = [join(folder.path, draftName), join(folder.path, 'log')];
-  const remove = (path: string): Promise<void> => rm(path, { recursive: true, force: true });
+  const { randomDigits, isVolume, makeFolder, removeFolder, renameFile, syncFolder } = folder.system;
   const lineage = randomDigits();
   const identity = { id: beginning.id, bootstrap: undefined, lineage };
   const memory = { firstLevel }; // only an offer, because the server may start with a held level
@@ -53,9 +50,9 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
       return lineage;
     }
 
-    await remove(draft);
+    await removeFolder(draft);
     await folder.withLog(begin, draftName);
-    await remove(log);
+    await removeFolder(log);
     await folder.forgetGroup();
     await folder.writeIdentity(identity);
     await folder.saveMemory(memory);
@@ -63,7 +60,7 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
     await syncFolder(folder.path);
     return lineage;
   } finally {
-    await remove(draft);
+    await removeFolder(draft);
   }
 }
 
@@ -128,7 +125,7 @@ async function withInspection<Value>(
   folder: ServerFolder,
   use: (log: LogInspection) => Promise<Value>,
 ): Promise<Value> {
-  const disk = readOnlyDisk(folder.path);
+  const disk = folder.system.readOnlyDisk(folder.path);
   try {
     return await use(await inspectLog({ disk }));
   } finally {
@@ -170,6 +167,7 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
     ...given
   } = continuation;
   const { id } = identity;
+  const { levelMark, copyFiles } = folder.system;
   const survivor = { ...given, id, stateMachine: withLevels(given.stateMachine, raiseLevel) };
   const describe = (found: Survival): [Remains, readonly string[]] => {
     const { remains, addresses } = findingOf(folder, identity, found);
@@ -182,7 +180,7 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
   const [remains] = describe(survival);
 
   async function writeSnapshot(draft: ServerFolder): Promise<void> {
-    const index = replacesGroup ? indexAfterLoss(position.index, systemClock().wallMs()) : position.index;
+    const index = replacesGroup ? indexAfterLoss(position.index, folder.clock.wallMs()) : position.index;
     const beginning = { id, address: given.address, position: { ...position, index } };
     await draft.withLog((log) => beginFromSnapshot(log, { ...beginning, content: snapshot() }), 'log', smallSegments);
     const level = levelMark(folder.path).read();

@@ -25,7 +25,8 @@ import { finishSwap } from './log-swap.ts';
 import { continueAlone, inspectRemains, pollOldGroup, refuseLeader, restoreInto, type Remains } from './new-group.ts';
 import { fileFailure, firstVoter, ownRecord, programAsk, programFormat } from './program-formats.ts';
 import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './program-options.ts';
-import { randomDigits, ServerFolder } from './server-folder.ts';
+import { ServerFolder } from './server-folder.ts';
+import { randomDigits } from './server-system.ts';
 
 /** What a backup contains. */
 export type RaftBackup = Omit<RaftBackupFacts, 'kind'>;

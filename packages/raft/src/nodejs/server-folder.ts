@@ -1,13 +1,10 @@
 // The directory of one server: its log, and the small files beside it. Nodes and programs have the same files and guards,
 // and only their encoding differs.
-import { randomBytes } from 'node:crypto';
-import { readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
 import {
   GrpError,
   silentLogger,
   systemClock,
-  unlessMissing,
   type Cancel,
   type Clock,
   type Disk,
@@ -15,12 +12,12 @@ import {
   type Millis,
 } from '@grp/core';
 import { inspectLog, openLog, type Log, type LogConfig } from '@grp/storage';
-import { isDiskFull, logFiles, replaceFile, translated } from '@grp/storage/internal';
-import { nodeDisk, syncFolder } from '@grp/storage/node';
+import { isDiskFull, translated } from '@grp/storage/internal';
 import { isAlarm, type Alarm } from '../managed/check/rules.ts';
 import { isGroupMemory, type GroupMemory } from '../managed/group/facts.ts';
 import type { RaftOptions } from '../server/api.ts';
 import type { UnfinishedMark } from '../state/disk-state.ts';
+import { nodeSystem, type ServerSystem } from './server-system.ts';
 
 /**
  * The identity of a server in its group. It is stored next to the log, so that both are lost together: a server that has
@@ -42,13 +39,8 @@ export interface Identity {
   readonly forkedAt?: number | undefined;
 }
 
-/** Eight random hexadecimal digits, for a new lineage or the id of a new server. */
-export function randomDigits(): string {
-  return randomBytes(4).toString('hex');
-}
-
 /** The identity of a new server that waits to be added. Its id was never used before. */
-export function newcomer(name: string): Identity {
+export function newcomer(name: string, { randomDigits }: Pick<ServerSystem, 'randomDigits'> = nodeSystem): Identity {
   return { id: `${name}.${randomDigits()}`, bootstrap: undefined };
 }
 
@@ -70,6 +62,7 @@ interface FolderParts {
   readonly format: FolderFormat;
   readonly clock?: Clock;
   readonly logger?: Logger;
+  readonly system?: ServerSystem;
 }
 
 /** Two equal files. If one is corrupt, it is restored from the other. */
@@ -91,8 +84,9 @@ const suspectMs: Millis = 86_400_000;
 export class ServerFolder {
   readonly path: string;
   readonly group: string;
+  readonly system: ServerSystem;
+  readonly clock: Clock;
   readonly #format: FolderFormat;
-  readonly #clock: Clock;
   readonly #logger: Logger;
   #memory: GroupMemory = {};
   #unsavedAlarm: Alarm | undefined;
@@ -101,23 +95,24 @@ export class ServerFolder {
   #writing: Promise<unknown> = Promise.resolve();
   #cancelRepair: Cancel = () => {};
 
-  constructor({ path, group, format, clock = systemClock(), logger = silentLogger }: FolderParts) {
+  constructor({ path, group, format, clock = systemClock(), logger = silentLogger, system = nodeSystem }: FolderParts) {
     this.path = path;
     this.group = group;
+    this.system = system;
     this.#format = format;
-    this.#clock = clock;
+    this.clock = clock;
     this.#logger = logger;
   }
 
   /** The files of the same server in another directory. */
   at(path: string): ServerFolder {
-    return new ServerFolder({ path, group: this.group, format: this.#format, clock: this.#clock });
+    return new ServerFolder({ path, group: this.group, format: this.#format, clock: this.clock, system: this.system });
   }
 
   /** The corruption that was found within the last day. */
   get damage(): string | undefined {
     const found = this.#found;
-    return found !== undefined && this.#clock.now() < found.at + suspectMs ? found.problem : undefined;
+    return found !== undefined && this.clock.now() < found.at + suspectMs ? found.problem : undefined;
   }
 
   /** The content of `server.json`; undefined: there is none. @throws GrpError if both copies are corrupt */
@@ -185,9 +180,10 @@ export class ServerFolder {
 
   /** For a state machine that keeps its state on disk. */
   get unfinished(): UnfinishedMark {
+    const { replaceFile, removeFile, syncFolder } = this.system;
     const file = join(this.path, unfinishedFile);
     const write = (isSet: boolean): Promise<void> =>
-      isSet ? replaceFile(file, '') : rm(file, { force: true }).then(() => syncFolder(this.path));
+      isSet ? replaceFile(file, '') : removeFile(file).then(() => syncFolder(this.path));
     return {
       read: async () => (await this.#read(unfinishedFile)) !== undefined,
       write: (isSet) => this.#inTurn(() => write(isSet)),
@@ -196,7 +192,7 @@ export class ServerFolder {
 
   /** For a server that begins a new group, which gets its own id. */
   async forgetGroup(): Promise<void> {
-    await Promise.all(groupFiles.map((file) => rm(join(this.path, file), { force: true })));
+    await Promise.all(groupFiles.map((file) => this.system.removeFile(join(this.path, file))));
   }
 
   /**
@@ -211,7 +207,7 @@ export class ServerFolder {
   /** The last entry that the log or its snapshot has, or has had; 0: the log is empty. */
   async lastIndex(): Promise<number> {
     if (!(await this.#hasLog())) return 0;
-    const disk = nodeDisk(this.path);
+    const disk = this.system.openDisk(this.path);
     const { recovered } = await inspectLog({ disk }).finally(() => disk.close());
     return Math.max(recovered.lastIndex, recovered.snapshot?.index ?? 0, recovered.commitHint);
   }
@@ -234,7 +230,7 @@ export class ServerFolder {
     await this.requireLog();
     const { hardState, lastIndex, snapshot, damage } = await this.withLog(async (log) => log.recovered);
     if ((hardState ?? snapshot ?? damage) === undefined && lastIndex === 0)
-      await Promise.all(identityFiles.map((file) => rm(join(this.path, file), { force: true })));
+      await Promise.all(identityFiles.map((file) => this.system.removeFile(join(this.path, file))));
   }
 
   /** Opens the log of a stopped server while `use` runs. @param name of the log's directory */
@@ -243,9 +239,9 @@ export class ServerFolder {
     name = 'log',
     config: Partial<LogConfig> = {},
   ): Promise<Result> {
-    const disk = nodeDisk(this.path);
+    const disk = this.system.openDisk(this.path);
     try {
-      const log = await openLog({ disk, clock: this.#clock, folder: name, config, exclusive: false });
+      const log = await openLog({ disk, clock: this.clock, folder: name, config, exclusive: false });
       return await use(log).finally(() => log.close());
     } finally {
       disk.close();
@@ -254,7 +250,7 @@ export class ServerFolder {
 
   /** Until `stop`, writes the files again that are removed or corrupted. @param disk that of the open log */
   watch(identity: Identity, disk: Disk): void {
-    this.#cancelRepair = this.#clock.wakeAt(this.#clock.now() + repairMs, () => {
+    this.#cancelRepair = this.clock.wakeAt(this.clock.now() + repairMs, () => {
       this.watch(identity, disk);
       this.#inTurn(() => this.#repair(identity, disk)).catch(() => {}); // the scrubber of the log reports it
     });
@@ -282,19 +278,20 @@ export class ServerFolder {
   }
 
   #report(problem: string, hint: string): void {
-    this.#found = { problem, at: this.#clock.now() };
+    this.#found = { problem, at: this.clock.now() };
     this.#logger.log('error', 'raft.damage', { group: this.group, problem, hint });
   }
 
   async #hasLog(): Promise<boolean> {
-    return (await logFiles(join(this.path, 'log'))).length > 0;
+    return (await this.system.logFiles(join(this.path, 'log'))).length > 0;
   }
 
   /** Undefined: there is no such file. One that is too long is corrupt, and reads as empty. */
   async #read(name: string): Promise<string | undefined> {
     const file = join(this.path, name);
-    const found = await stat(file).catch(unlessMissing);
-    return found && (found.size > fileBytesMax ? '' : await readFile(file, 'utf8'));
+    const size = await this.system.sizeOf(file);
+    if (size === undefined) return undefined;
+    return size > fileBytesMax ? '' : this.system.readText(file);
   }
 
   /** Replaces the files that have another content, each atomically, and returns their names. */
@@ -302,7 +299,7 @@ export class ServerFolder {
     const written: string[] = [];
     for (const name of names) {
       if ((await this.#read(name)) === text) continue;
-      await replaceFile(join(this.path, name), text);
+      await this.system.replaceFile(join(this.path, name), text);
       written.push(name);
     }
     return written;

@@ -129,7 +129,7 @@ export async function powerFailures(seed: number, steps = 40) {
     const fault = world.node(name).fault as Error | undefined;
     if (fault !== undefined) violations.push(`${name} has stopped: ${fault.message}`);
     const kind = draw(4) === 0 ? 'process' : 'host';
-    counts.halfRestores += Number(group.unfinished.has(name));
+    counts.halfRestores += Number(group.isUnfinished(name));
     world.crash(name, kind);
     if (kind === 'host') of(name).losePower(draw);
   }
@@ -137,7 +137,7 @@ export async function powerFailures(seed: number, steps = 40) {
   await world.run(2_000);
   const working = Promise.all([0, 1, 2].map(work));
   for (let step = 0; step < steps; step++) {
-    const restoring = names.filter((name) => group.unfinished.has(name));
+    const restoring = names.filter((name) => group.isUnfinished(name));
     const victims = restoring.length > 0 ? restoring : draw(3) === 0 ? names : [names[draw(3)] as string];
     for (const name of victims) crash(name);
     await world.run(draw(4) === 0 ? draw(1_500) : draw(50));

@@ -1,9 +1,8 @@
 // Simulated servers that run a program's state machine as `openRaft` does, and whose code a test can replace.
-import { jsonCodec, sleep, type GrpError } from '@grp/core';
+import { jsonCodec, type GrpError } from '@grp/core';
 import { createWorld, type Host, type World } from '@grp/sim';
-import { openLog } from '@grp/storage';
+import { simulatedServer, type SimulatedServer } from '@grp/testkit/simulated-raft';
 import {
-  createRaft,
   RaftClient,
   type DatabaseMembers,
   type Raft,
@@ -11,15 +10,13 @@ import {
   type StateMemory,
   type VersionedStateMachine,
 } from '../../src/index.ts';
-import type { Alarm } from '../../src/managed/check/rules.ts';
-import { RaftNetwork } from '../../src/network/network.ts';
+import type { ServerFolder } from '../../src/nodejs/server-folder.ts';
 import {
-  Budget,
   budgetOf,
-  ReplicaConsistency,
   sizedValues,
   valueMachine,
   type ConsistentState,
+  type ReplicaConsistency,
 } from '../../src/protocol.ts';
 
 const port = 7_950;
@@ -38,8 +35,8 @@ interface Server {
   /** Only of `Code`. */
   readonly machine: ReturnType<Code>;
   readonly overseer: ReplicaConsistency;
-  readonly budget: Budget | undefined;
-  raft?: Raft;
+  readonly folder: ServerFolder;
+  readonly raft: Raft | undefined;
   fault?: unknown;
 }
 
@@ -53,11 +50,8 @@ export class Deployment {
   readonly old = new Set<string>();
   /** The memory of servers, for code that reports its size. */
   readonly budgets = new Map<string, number>();
-  /** Servers whose state on disk is being restored. */
-  readonly unfinished = new Set<string>();
   readonly #code = new Map<string, Code | StoreCode>();
-  readonly #marks = new Map<string, number>();
-  readonly #alarms = new Map<string, Alarm>();
+  readonly #marks = new Map(names.map((name) => [name, new Map<string, number>()]));
 
   constructor(seed: number, code: Code | StoreCode) {
     const world = createWorld<Server>({ seed, nodes: [], start: (host) => this.#start(host) });
@@ -97,73 +91,66 @@ export class Deployment {
     return names.map((name) => read(this.world.node(name)));
   }
 
-  #budget({ name, clock, logger }: Host, memory: StateMemory<never> | undefined, report: (error: GrpError) => void) {
-    if (memory === undefined) return undefined;
-    const ownBytes = () => budgetOf({ heapBytes: 0, memoryBytes: 0 }, this.budgets.get(name) ?? 2 ** 30);
-    const ports = { group: 'raft', name, clock, logger, ownBytes };
-    const budget = new Budget(ports, sizedValues(memory, { decode: (bytes) => jsonCodec.decode(bytes), report }));
-    const peer = (id: string) => ({
-      facts: this.old.has(id) ? {} : this.world.node(id).budget?.facts,
-      reach: 'answers',
-      heardAt: 0,
-    });
-    const check = (): void =>
-      void clock.wakeAt(clock.now() + 1_000, () => {
-        budget.look({ servers: () => names, peer });
-        check();
-      });
-    check();
-    return budget;
+  /** Whether the state on a server's disk is being restored. */
+  isUnfinished(name: string): boolean {
+    return this.world.disk(name).files().includes('state-unfinished');
   }
 
   #start(host: Host): Server {
-    const { name: id, clock, random, logger, disk } = host;
+    const { name: id } = host;
     const made = (this.#code.get(id) as Code | StoreCode)(host);
-    const onError = (error: GrpError): void => void this.errors.push(error);
-    const levels = () => overseer.level;
-    const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report: onError, levels });
-    const network = new RaftNetwork({ streams: host.streams(port), clock, logger });
-    const ports: ConstructorParameters<typeof ReplicaConsistency>[0] = {
-      group: () => ({ name: 'raft', wireName: 'raft', raft: server.raft as Raft }),
-      mark: { read: () => this.#marks.get(id) ?? 1, write: (to) => this.#marks.set(id, to), remove() {} },
-      ask: async (peer, request, ms) =>
-        jsonCodec.decode(
-          await network.requests.ask(this.world.address(peer, port), jsonCodec.encode(request), ms),
-        ) as never,
-      saveAlarm: async (alarm) => void this.#alarms.set(id, alarm),
-      clock,
-      logger,
-      onError,
-    };
-    const overseer: ReplicaConsistency = new ReplicaConsistency(ports, values);
-    overseer.check.resume(this.#alarms.get(id));
-    values.onDisk?.useMark({
-      read: async () => this.unfinished.has(id),
-      write: (isSet) => sleep(clock, 2).then(() => void (isSet ? this.unfinished.add(id) : this.unfinished.delete(id))),
-    });
     const machine = made as Server['machine'];
-    const budget = this.#budget(host, machine.memory, onError);
-    const server: Server = { machine, overseer, budget };
-    network.requests.answer = (bytes) => {
-      const facts = this.old.has(id) ? { formatLevel: 3 } : overseer.answer(jsonCodec.decode(bytes) as {});
-      return jsonCodec.encode({ id: facts === undefined ? null : id, ...facts });
+    const report = (error: GrpError): void => void this.errors.push(error);
+    const levels = () => server.consistency.level;
+    const values = 'stateMachine' in made ? made : valueMachine(made, { codec: jsonCodec, report, levels });
+    const addresses = () => Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
+    const onFatal = (cause: unknown): void => void (app.fault ??= cause);
+    const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
+    const simulated: SimulatedServer = simulatedServer(host, {
+      streams: host.streams(port),
+      marks: this.#marks.get(id) as Map<string, number>,
+      ports: {
+        surroundings: () => ({
+          contacts: names.flatMap((name) => (name === id ? [] : this.world.address(name, port))),
+        }),
+        ownBytes: () => budgetOf({ heapBytes: 0, memoryBytes: 0 }, this.budgets.get(id) ?? 2 ** 30),
+        onError: report,
+        onFatal,
+      },
+      server: {
+        group: 'raft',
+        voters: undefined,
+        stateMachine: values.stateMachine,
+        state: values,
+        sized: machine.memory && sizedValues(machine.memory, { decode: (bytes) => jsonCodec.decode(bytes), report }),
+        raft: { config, clients: true },
+        log: small,
+      },
+    });
+    const { server, folder, network } = simulated;
+    const app: Server = {
+      machine,
+      overseer: server.consistency,
+      folder,
+      get raft() {
+        return server.current;
+      },
     };
-    const open = async (): Promise<void> => {
-      await sleep(clock, 1);
-      const log = await openLog({ disk, clock, config: small, exclusive: false });
-      const addresses = Object.fromEntries(names.map((name) => [name, this.world.address(name, port)]));
-      const config = { snapshotEntries: 10 + 7 * names.indexOf(id), trailingEntries: 2, chunkBytes: 20_000 };
-      const stateMachine = overseer.watch(values.stateMachine);
-      const options = { id, stateMachine, overseer, budget, onDisk: values.onDisk, config, clients: true, onError };
-      server.raft = createRaft(
-        { log, network, clock, random },
-        { ...options, bootstrap: { voters: names, addresses } },
-      );
-      server.raft.on('fault', ({ error }) => (server.fault = error));
-      await server.raft.start();
+
+    const { answer } = network.requests;
+    const oldFacts = { node: id, id, peer: this.world.address(id, port), wantsIn: false, formatLevel: 3 };
+    network.requests.answer = (bytes) => (this.old.has(id) ? jsonCodec.encode(oldFacts) : answer!(bytes));
+
+    // The directory is that of a release whose groups begin at format level 1, so that the level has to rise.
+    const start = async (): Promise<void> => {
+      if ((await folder.readIdentity()) === undefined) {
+        const identity = { id, bootstrap: { voters: names, addresses: addresses() } };
+        await folder.withLog(() => folder.writeIdentity(identity), 'log', small);
+      }
+      await simulated.start();
     };
-    open().catch((cause: unknown) => (server.fault = cause));
-    return server;
+    start().catch(onFatal);
+    return app;
   }
 }
 

@@ -1,20 +1,18 @@
-// Simulated hosts that run one group as nodes do: the real log, network, founding and keeper on the simulator's ports.
-import { sleep } from '@grp/core';
+// Simulated hosts that run one group with the server, the directory and the founder of a node. Older releases are stubs.
+import { createHash } from 'node:crypto';
+import { defined, sleep } from '@grp/core';
 import type { NodeAdvice, ServerReport } from '@grp/core/judgement';
 import { createWorld, type Host, type World } from '@grp/sim';
 import { openLog } from '@grp/storage';
-import { createRaft, RaftNetwork, type Raft, type RaftOptions, type RaftStatus } from '../../src/index.ts';
-import {
-  answerAsMember,
-  beginFromSnapshot,
-  forkedMemory,
-  Founding,
-  goOnAlone,
-  GroupManager,
-  SessionedStateMachine,
-  votersMax,
-  votersMin,
-} from '../../src/protocol.ts';
+import { simulatedFolder, simulatedServer, type SimulatedServer } from '@grp/testkit/simulated-raft';
+import type { LevelMarks } from '@grp/testkit/simulated-system';
+import { createRaft, type Raft, type RaftStatus, type StateMachine } from '../../src/index.ts';
+import { statusOf } from '../../src/managed/status.ts';
+import { firstIdentity, type FounderOptions } from '../../src/nodejs/founder.ts';
+import type { ManagedServer } from '../../src/nodejs/managed-server.ts';
+import { continueAlone, restoreInto } from '../../src/nodejs/new-group.ts';
+import type { Identity, ServerFolder } from '../../src/nodejs/server-folder.ts';
+import { forkedMemory, SessionedStateMachine, votersMax, votersMin, type GroupManager } from '../../src/protocol.ts';
 
 const port = 7_950;
 const group = 'g';
@@ -39,11 +37,13 @@ export interface Flags {
   /** Its log has so little room in reserve that it soon notices a full disk. */
   hasSmallLog?: boolean;
   quorumTimeoutMs?: number;
+  formatLevelMax?: number;
+  /** Its state machine needs this long to restore a snapshot. */
+  loadMs?: number;
 }
 
 /** Mistakes that a test plants in the hosts. */
 export interface Mistakes {
-  admitsAll?: boolean;
   ignoresRival?: boolean;
   /** A copy of a directory continues beside its original. */
   ignoresOriginal?: boolean;
@@ -56,13 +56,14 @@ export interface Mistakes {
 }
 
 export interface GroupHost {
+  readonly server: ManagedServer;
   readonly keeper: GroupManager;
   readonly disk: Host['disk'];
   /** The applied commands. */
   commands: string[];
   /** Whether this process has been in recovery, and has ended it. */
   hasRecovered: boolean;
-  raft: Raft | undefined;
+  readonly raft: Raft | undefined;
   status(): RaftStatus | undefined;
   isReady(): boolean;
   /** Ends as on SIGTERM. */
@@ -72,37 +73,40 @@ export interface GroupHost {
 const encode = (value: unknown): Uint8Array => new TextEncoder().encode(JSON.stringify(value ?? null));
 const decode = (bytes: Uint8Array): never => JSON.parse(new TextDecoder().decode(bytes)) as never;
 
-async function save({ disk }: Host, file: string, value: unknown): Promise<void> {
-  const [draft, bytes] = [`${file}.part`, encode(value)];
-  await disk.write(draft, 0, bytes);
-  await disk.truncate(draft, bytes.length);
-  await disk.sync(draft);
-  await disk.rename(draft, file);
-  await disk.syncDirectory('');
+/** The content of a disk. */
+export interface Image {
+  readonly files: ReadonlyMap<string, Uint8Array>;
+  readonly marks: LevelMarks;
 }
 
-async function load({ disk }: Host, file: string): Promise<undefined> {
-  if (!(await disk.list('')).includes(file)) return undefined;
-  return decode(await disk.read(file, 0, await disk.size(file))) ?? undefined;
-}
-
-interface Kept {
-  readonly id: string;
-  readonly bootstrap?: RaftOptions['bootstrap'];
-  readonly lineage?: string;
-  readonly former?: readonly string[];
-  readonly formerLineage?: string | undefined;
-}
-
-/** The files of a disk. */
-export type Image = ReadonlyMap<string, Uint8Array>;
-
-function machineOf(app: { commands: string[] }) {
+/** A list of commands. If `isOdd` says so, its response is wrong. */
+function machineOf(app: { commands: string[] }, isOdd = (): boolean => false): StateMachine {
   return {
-    apply: (command: Uint8Array) => (app.commands.push(decode(command)), new Uint8Array(0)),
+    apply(command) {
+      // The entries that raise the format level are no JSON.
+      if (command[0] !== 0xff) app.commands.push(decode(command));
+      return new Uint8Array(Number(isOdd()));
+    },
     snapshot: () => encode(app.commands),
-    restore: (bytes: Uint8Array) => void (app.commands = decode(bytes)),
+    restore: (bytes) => void (app.commands = decode(bytes)),
   };
+}
+
+/** Runs a server of a release that has no group ids and no levels. */
+async function startOldRelease(
+  host: Host,
+  { folder, network }: SimulatedServer,
+  first: () => Identity,
+  machine: StateMachine,
+) {
+  const { disk, clock, random } = host;
+  const { id, bootstrap } = (await folder.readIdentity()) ?? first();
+  const log = await openLog({ disk, clock, exclusive: false });
+  await folder.writeIdentity({ id, bootstrap });
+  const options = { id, ...(bootstrap && { bootstrap }), group, clients: true, stateMachine: machine };
+  const raft = createRaft({ log, network, clock, random }, options);
+  await raft.start();
+  return raft;
 }
 
 /** A platform that starts and stops nodes. */
@@ -114,9 +118,9 @@ export class Platform {
   readonly mistakes: Mistakes;
   readonly #hosts = new Map<string, GroupHost>();
   readonly #fullDisks = new Set<string>();
-  /** The hosts whose state differs from that of the majority. */
+  /** The hosts whose state machines give wrong responses. */
   readonly differing = new Set<string>();
-  #lineageCount = 0;
+  readonly #marks = new Map<string, LevelMarks>();
 
   /** What the next process does instead of running a node. */
   #task: ((host: Host) => unknown) | undefined;
@@ -128,6 +132,16 @@ export class Platform {
       nodes: [],
       start: (host) => (this.#task ?? ((own) => this.#start(own)))(host) as GroupHost,
     });
+  }
+
+  #marksOf(name: string): LevelMarks {
+    const marks = this.#marks.get(name) ?? new Map();
+    this.#marks.set(name, marks);
+    return marks;
+  }
+
+  #folderOf(host: Host): ServerFolder {
+    return simulatedFolder(host, group, this.#marksOf(host.name));
   }
 
   /** Kills the node, and works on its disk. The node stays down. */
@@ -148,14 +162,15 @@ export class Platform {
     return this.#offline(name, async ({ disk }) => {
       const files = new Map<string, Uint8Array>();
       for (const file of await disk.list('')) files.set(file, await disk.read(file, 0, await disk.size(file)));
-      return files;
+      return { files, marks: new Map(this.#marksOf(name)) };
     });
   }
 
   /** Replaces the disk of a host, which may be new. */
   install(name: string, image: Image): Promise<void> {
     const write = async ({ disk }: Host): Promise<void> => {
-      for (const [file, bytes] of image) {
+      this.#marks.set(name, new Map(image.marks));
+      for (const [file, bytes] of image.files) {
         await disk.write(file, 0, bytes);
         await disk.sync(file);
         await disk.syncDirectory(file.slice(0, file.lastIndexOf('/') + 1));
@@ -164,51 +179,51 @@ export class Platform {
     return this.#offline(name, write, 'empty');
   }
 
-  /** The real commands draw a random one, so no two restores or recoveries share it, not even on one node. */
-  #newLineage(): string {
-    return (++this.#lineageCount).toString(16).padStart(8, '0');
-  }
-
   /** As `grp raft restore`. */
-  restore(name: string, commands: readonly string[]): Promise<void> {
-    const begin = async (host: Host): Promise<void> => {
-      const { disk, clock, random } = host;
-      await save(host, 'server.json', { id: name, lineage: this.#newLineage() });
-      const log = await openLog({ disk, clock, exclusive: false });
-      const content = new SessionedStateMachine(machineOf({ commands: [...commands] })).snapshot();
-      await beginFromSnapshot(log, { id: name, position: { index: commands.length + 1, term: 1 }, content, random });
-      await log.close();
-    };
-    return this.#offline(name, begin, 'empty');
+  async restore(name: string, commands: readonly string[]): Promise<void> {
+    const content = new SessionedStateMachine(machineOf({ commands: [...commands] })).snapshot();
+    const beginning = { id: name, position: { index: commands.length + 1, term: 1 }, content };
+    await this.#offline(
+      name,
+      (host) => restoreInto(this.#folderOf(host), { ...beginning, random: host.random }),
+      'empty',
+    );
   }
 
   /** As `grp raft recover`. */
   recover(name: string): Promise<void> {
     return this.#offline(name, async (host) => {
-      const { disk, clock, random } = host;
-      const { id, lineage, bootstrap } = (await load(host, 'server.json')) as unknown as Kept;
-      const log = await openLog({ disk, clock, exclusive: false });
-      const { configuration } = await goOnAlone(log, { id, stateMachine: machineOf({ commands: [] }), random });
-      const former = Object.keys((configuration ?? bootstrap)?.addresses ?? {}).filter((other) => other !== id);
-      await save(host, 'server.json', { id, lineage: this.#newLineage(), former, formerLineage: lineage });
-      await save(host, 'group.json', {});
-      await log.close();
+      const folder = this.#folderOf(host);
+      const lineage = folder.system.randomDigits();
+      await continueAlone(folder, {
+        identity: (await folder.readIdentity()) as Identity,
+        lineage,
+        stateMachine: machineOf({ commands: [] }),
+        replacesGroup: true,
+        keepIn: `/set-aside/${lineage}`,
+        prepare: async () => [],
+      });
     });
   }
 
   /** As `grp raft fork`. */
   fork(name: string): Promise<void> {
     return this.#offline(name, async (host) => {
-      const kept = (await load(host, 'server.json')) as unknown as Kept;
-      const memory = (await load(host, 'group.json')) ?? {};
-      await save(host, 'group.json', forkedMemory(memory, host.random, host.clock.wallMs()));
-      await save(host, 'server.json', { ...kept, lineage: this.flags.get(name)?.label });
+      const folder = this.#folderOf(host);
+      const { id, bootstrap } = (await folder.readIdentity()) as Identity;
+      const lineage = createHash('sha256')
+        .update(this.flags.get(name)?.label ?? '')
+        .digest('hex')
+        .slice(0, 8);
+      await folder.saveMemory(forkedMemory(await folder.readMemory(), host.random, host.clock.wallMs()));
+      await folder.writeIdentity({ id, bootstrap, lineage });
     });
   }
 
   /** Starts a node, on a new host or again on its old one. */
   start(name: string, flags?: Flags, restart: { disk?: 'empty'; address?: 'new' } = {}): void {
     if (flags !== undefined) this.flags.set(name, flags);
+    if (restart.disk === 'empty') this.#marks.delete(name);
     if (this.world.names.includes(name)) this.world.restart(name, restart);
     else this.world.addNode(name);
   }
@@ -249,193 +264,118 @@ export class Platform {
     return this.#hosts.get(name) as GroupHost;
   }
 
-  #start(host: Host): GroupHost {
-    const { name, clock, random, logger } = host;
-    const { world, mistakes } = this;
-    const flags = { ...(this.flags.get(name) as Flags) };
-    flags.isOld ||= flags.isPreview === true;
-    const streams = host.streams(port);
-    const address = streams.self;
-    const network = new RaftNetwork({ streams, clock, logger });
-    const fail = (cause: unknown): void => void this.faults.push(`${name}: ${String(cause)}`);
-    const ask = async (to: string, request: object) =>
-      decode(await network.requests.ask(to, encode(request), 1_000, 'configurationIndex' in request));
-    const others = (): readonly string[] =>
-      (flags.listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === flags.cluster)).filter(
-        (other) => other !== name && world.names.includes(other),
-      );
-    const newcomer = (): Kept => ({ id: `${name}.${random.nextU32().toString(16).padStart(8, '0')}` });
-    const firstVoters = (names: readonly string[]): Kept => {
-      const addresses = Object.fromEntries(names.map((one) => [one, world.address(one, port)]));
-      return { id: name, bootstrap: { voters: names, addresses } };
-    };
-    let closeLog = async (): Promise<void> => {};
-    let wireName = group;
-    const reported = new Map<string, string>();
-    const reopen = (kept: Kept, origin: 'stored' | 'new'): void => {
-      const { raft } = app;
-      app.raft = undefined;
-      raft
-        ?.stop()
-        .then(closeLog)
-        .then(() => open(kept, origin))
-        .catch(fail);
-    };
-    const open = async (kept: Kept, origin: 'founded' | 'stored' | 'new'): Promise<void> => {
-      wireName = kept.lineage === undefined ? group : `${group}+${kept.lineage}`;
-      if (flags.isOld !== true) await keeper.identify(kept, origin, await load(host, 'group.json'));
-      await save(host, 'server.json', kept);
-      const config = flags.hasSmallLog === true ? smallLog : {};
-      const log = await openLog({ disk: host.disk, clock, exclusive: false, config });
-      closeLog = () => log.close();
-      const stateMachine = machineOf(app);
-      const groupId = flags.isOld === true || mistakes.admitsAll === true ? {} : { groupId: keeper.groupId };
-      const raft = createRaft(
-        { log, network, clock, random },
-        {
-          id: kept.id,
-          ...(kept.bootstrap && { bootstrap: kept.bootstrap }),
-          ...groupId,
-          ...(flags.quorumTimeoutMs !== undefined && { config: { quorumTimeoutMs: flags.quorumTimeoutMs } }),
-          group: wireName,
-          clients: true,
-          stateMachine,
-        },
-      );
-      raft.on((event) => {
-        if (event.type === 'fault') fail(event.error);
-        if (event.type === 'recovered') app.hasRecovered = true;
-        if (event.type === 'called' && kept.lineage === undefined && app.status()?.term === 0 && !kept.bootstrap)
-          reopen({ id: kept.id, lineage: event.group.slice(group.length + 1) }, 'stored');
-        if (event.type === 'role' || event.type === 'configuration') keeper.notice();
-      });
-      await raft.start();
-      app.raft = raft;
-      keeper.notice();
-    };
-    const keeper: GroupManager = new GroupManager(
-      {
-        clock,
-        random: random.fork('keeper'),
-        logger,
-        raft: () => app.raft,
-        surroundings: () => ({
-          contacts: others().map((other) => world.address(other, port)),
-          members: Object.keys(app.status()?.configuration.addresses ?? {}).flatMap(
-            (id) => network.addressOf(wireName, id) ?? [],
-          ),
-          announced: [],
-          isDiskFull: this.#fullDisks.has(name),
-          isAside: this.differing.has(name),
-        }),
-        ask,
-        save: (memory) => save(host, 'group.json', memory),
-        // As a node does, it passes on only news, because each call makes the network begin again at its first address.
-        learn: (id, learned) => {
-          if (reported.get(`${wireName} ${id}`) !== learned) network.learn(wireName, id, [learned]);
-          reported.set(`${wireName} ${id}`, learned);
-        },
-        startOver: () => reopen(newcomer(), 'new'),
-        onPoll: () => {
-          if (mistakes.ignoresOriginal !== true && keeper.conflict()?.isFinal === true) app.raft?.stop().catch(fail);
-        },
-        onFatal: fail,
-      },
-      {
-        group,
-        name,
-        address,
-        label: flags.label ?? '',
-        hasSeeds: flags.join === true,
-        neverVotes: flags.neverVotes,
-        voters: {
-          min: Math.max(votersMin, flags.expect ?? 0, flags.listed?.length ?? 0),
-          max: mistakes.votersMax ?? votersMax,
-        },
-      },
-    );
-    const app: GroupHost = {
-      keeper,
-      disk: host.disk,
-      commands: [],
-      hasRecovered: false,
-      raft: undefined,
-      status() {
-        try {
-          return app.raft?.status();
-        } catch {
-          return undefined;
-        }
-      },
-      isReady() {
-        const status = app.status();
-        if (status?.isCaughtUp !== true || keeper.isRemoved) return false;
-        if (flags.isOld === true || mistakes.ignoresRival === true || mistakes.ignoresOriginal === true) return true;
-        return !keeper.isChecking && keeper.conflict() === undefined;
-      },
-      async stop() {
-        if (mistakes.stopsAtOnce !== true) await Promise.race([keeper.leave(), sleep(clock, 3_000)]);
-        await keeper.stop();
-        await app.raft?.stop();
-      },
-    };
-    this.#hosts.set(name, app);
-    if (flags.lacksRole === true) {
-      network.requests.answer = () => encode({ node: name, id: null, peer: address, wantsIn: false });
-      return app;
-    }
+  /** The other nodes that the cluster file or the membership names, with their addresses. */
+  #nodesAround(name: string, { listed, cluster }: Flags): readonly (readonly [string, string])[] {
+    const { world } = this;
+    const names = listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === cluster);
+    return names
+      .filter((other) => other !== name && world.names.includes(other))
+      .map((other) => [other, world.address(other, port)]);
+  }
 
-    let founding: Founding | undefined;
-    let pledge: Parameters<typeof answerAsMember>[1];
-    if (!flags.isOld)
-      network.requests.answer = async (bytes) => {
-        const request: { founding?: Parameters<Founding['answer']>[0] } = decode(bytes);
-        if (request.founding === undefined) return encode(keeper.answer(request as never));
-        const status = app.status();
-        if (status === undefined) return encode(await founding?.answer(request.founding));
-        const knowsGroup = status.configuration.voters.length > 0 || keeper.finalId !== undefined;
-        return encode(knowsGroup ? answerAsMember(request.founding, pledge) : { kind: 'none' });
-      };
-    if (flags.isPreview === true)
-      network.requests.answer = () =>
-        encode({ node: name, id: app.status()?.id ?? null, peer: address, wantsIn: false, hasRemovedYou: false });
-    const found = async (expect: number): Promise<Kept> => {
-      founding = new Founding(
-        {
-          clock,
-          peers: () => others().map((other) => ({ name: other, address: world.address(other, port) })),
-          save: (memory) => save(host, 'founding.json', memory).then(() => void (pledge = memory)),
-          ask: (to, request) =>
-            ask(to.address, { founding: request }).then(
-              (response) => response ?? undefined,
-              () => undefined,
-            ),
+  #founderOptions(name: string, { listed = [], join, expect, neverVotes }: Flags): FounderOptions {
+    const addressOf = (id: string): string => this.world.address(id, port);
+    return {
+      self: { name, address: addressOf(name) },
+      // The test may add a listed host only after this one.
+      cluster: listed.map((id) => ({
+        id,
+        get peer() {
+          return addressOf(id);
         },
-        { self: { name, address }, expect, random: random.fork('founding'), memory: pledge },
-      );
-      keeper.look();
-      founding.start();
-      const result = await founding.result;
-      return result.type === 'founded' ? firstVoters(result.round.members.map((member) => member.name)) : newcomer();
+      })),
+      hasSeeds: join === true,
+      expect,
+      neverVote: neverVotes,
     };
-    const begin = async (): Promise<Kept> => {
-      const { listed, expect, join, isOld } = flags;
-      if (isOld === true && join === true && listed === undefined) return { id: name };
-      if (flags.neverVotes === true) return newcomer();
-      if (listed === undefined)
-        return expect !== undefined ? found(expect) : join === true ? newcomer() : firstVoters([name]);
-      const isFirst =
-        isOld === true || mistakes.alwaysFirstVoter === true || (await keeper.mayBeFirstVoter(listed.length));
-      return isFirst ? firstVoters(listed) : newcomer();
+  }
+
+  #newServer(host: Host, flags: Flags, stateMachine: StateMachine, onRecovered: () => void): SimulatedServer {
+    const { name } = host;
+    const { expect = 0, listed = [], quorumTimeoutMs, formatLevelMax } = flags;
+    const nodes = () => this.#nodesAround(name, flags);
+    return simulatedServer(host, {
+      streams: host.streams(port),
+      marks: this.#marksOf(name),
+      nodes,
+      founder: this.#founderOptions(name, flags),
+      ports: {
+        surroundings: () => ({
+          contacts: nodes().map(([, address]) => address),
+          isDiskFull: this.#fullDisks.has(name),
+        }),
+        onEvent: (event) => void (event.type === 'recovered' && onRecovered()),
+        onFatal: (cause) => this.#fail(name, cause),
+      },
+      server: {
+        group,
+        label: flags.label ?? '',
+        voters: { min: Math.max(votersMin, expect, listed.length), max: this.mistakes.votersMax ?? votersMax },
+        stateMachine,
+        state: { checked: { isStrict: true } },
+        raft: { clients: true, config: defined({ quorumTimeoutMs, formatLevelMax }) },
+        log: flags.hasSmallLog === true ? smallLog : {},
+        recoverCommand: 'grp raft recover',
+      },
+    });
+  }
+
+  #fail(name: string, cause: unknown): void {
+    this.faults.push(`${name}: ${String(cause)}`);
+  }
+
+  #start(host: Host): GroupHost {
+    const { name, clock } = host;
+    const { mistakes } = this;
+    const flags = this.flags.get(name) as Flags;
+    const isOld = flags.isOld === true || flags.isPreview === true;
+    const state = { commands: [], hasRecovered: false };
+    const machine = machineOf(state, () => this.differing.has(name));
+    const restore: StateMachine['restore'] = (...piece) =>
+      sleep(clock, flags.loadMs ?? 0).then(() => machine.restore(...piece));
+    const loading = flags.loadMs === undefined ? machine : { ...machine, restore };
+    const simulated = this.#newServer(host, flags, loading, () => (state.hasRecovered = true));
+    const { server, folder, network } = simulated;
+    const { manager } = server;
+    let oldRaft: Raft | undefined;
+
+    const app: GroupHost = Object.defineProperty(
+      Object.assign(state, {
+        server,
+        keeper: manager,
+        disk: host.disk,
+        raft: undefined,
+        status: () => (isOld ? statusOf(() => oldRaft) : server.status()),
+        isReady: () => (isOld ? app.status()?.isCaughtUp === true : server.notReady() === undefined),
+        async stop() {
+          if (mistakes.stopsAtOnce !== true) await Promise.race([manager.leave(), sleep(clock, 3_000)]);
+          await simulated.stop();
+          await oldRaft?.stop();
+        },
+      }),
+      'raft',
+      { get: () => oldRaft ?? server.current },
+    );
+    this.#hosts.set(name, app);
+
+    if (mistakes.ignoresRival === true || mistakes.ignoresOriginal === true) manager.conflict = () => undefined;
+    const options = this.#founderOptions(name, flags);
+    const facts = () => ({ node: name, id: app.status()?.id ?? null, peer: options.self.address, wantsIn: false });
+    const answersLittle = flags.lacksRole === true || flags.isPreview === true;
+    if (answersLittle) network.requests.answer = () => encode({ ...facts(), hasRemovedYou: false });
+    else if (isOld) network.requests.answer = undefined;
+
+    const start = async (): Promise<void> => {
+      const first = (): Identity => firstIdentity(options, folder);
+      if (isOld) oldRaft = await startOldRelease(host, simulated, () => ({ ...first(), id: name }), machine);
+      else {
+        if (mistakes.alwaysFirstVoter === true && (await folder.readIdentity()) === undefined) {
+          await folder.withLog(() => folder.writeIdentity(first()));
+        }
+        await simulated.start();
+      }
     };
-    (async () => {
-      pledge = await load(host, 'founding.json');
-      const stored = await load(host, 'server.json');
-      if (stored !== undefined) return open(stored, 'stored');
-      const kept = await begin();
-      if (mistakes.alwaysFirstVoter === true) return open(kept, 'stored');
-      return open(kept, kept.bootstrap === undefined ? 'new' : 'founded');
-    })().catch(fail);
+    if (flags.lacksRole !== true) start().catch((cause: unknown) => this.#fail(name, cause));
     return app;
   }
 }

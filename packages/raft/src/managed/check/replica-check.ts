@@ -10,6 +10,7 @@ import { allServers } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
+import { statusOf } from '../status.ts';
 import { Outcomes, type Span } from './outcomes.ts';
 import {
   checkScheme,
@@ -438,10 +439,6 @@ export class ReplicaCheck {
   }
 
   #status(): RaftStatus | undefined {
-    try {
-      return this.#ports.raft().status();
-    } catch {
-      return undefined; // the server is starting or stopping
-    }
+    return statusOf(this.#ports.raft);
   }
 }

@@ -11,6 +11,7 @@ import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { firstLevel, levelReadBy, type LevelFacts } from '../level/rules.ts';
 import { abilitiesOf } from '../older-releases.ts';
+import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
 import {
@@ -537,11 +538,7 @@ export class GroupManager {
   }
 
   #status(): RaftStatus | undefined {
-    try {
-      return this.#ports.raft()?.status();
-    } catch {
-      return undefined; // it has stopped
-    }
+    return statusOf(this.#ports.raft);
   }
 
   #observe(): void {

@@ -4,8 +4,10 @@ import type { RaftNetwork } from '../../network/network.ts';
 import type { Raft } from '../../server/api.ts';
 import { isFromMuteServer } from '../../network/peer-requests.ts';
 import type { StateMachine } from '../../state/state-machine.ts';
+import { allServers } from '../../protocol/configurations.ts';
 import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { statusOf } from '../status.ts';
 import { LevelGate } from './gate.ts';
 import {
   levelEntry,
@@ -165,11 +167,7 @@ export class GroupLevel {
   }
 
   get #snapshotIndex(): number {
-    try {
-      return this.#ports.group().raft.status().snapshotIndex;
-    } catch {
-      return 0; // the server is starting or stopping
-    }
+    return statusOf(() => this.#ports.group().raft)?.snapshotIndex ?? 0;
   }
 
   /** Acts on the request of a peer. False: as `follow`. */
@@ -299,7 +297,7 @@ export class GroupLevel {
     const { formatLevel, isLevelHeld: isHeld = false } = this.facts;
     if (isHeld && formatLevel < level) return refusalToRise(group, level, [{ id: self, reads: formatLevel, isHeld }]);
 
-    const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
+    const ids = new Set(allServers(configuration));
     ids.delete(self);
     const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, responseTimeoutMs)));
 

@@ -4,6 +4,7 @@ import { extendedLevel } from '@grp/core/wire';
 import { responseTimeoutMs, type WaitOptions } from '../../checks.ts';
 import { raftError } from '../../errors.ts';
 import type { Raft } from '../../server/api.ts';
+import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import type { GroupLevel } from './group-level.ts';
 import { refusalToRise, versionEntry, versionInEntry, type LevelFacts, type LevelQuestion } from './rules.ts';
@@ -164,7 +165,7 @@ export class GroupVersion implements Versions {
   async #obstacle(version: number): Promise<string | undefined> {
     const { raft, ask, state, group } = this.#ports;
     const { id: self, configuration } = raft().status();
-    const ids = new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners]);
+    const ids = new Set(allServers(configuration));
     if (ids.size === 0) return `${self} is in no group yet`;
     const responseOf = async (id: ServerId) => {
       const facts = id === self ? { machineVersion: state.known } : await ask(id, {});

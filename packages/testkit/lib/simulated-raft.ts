@@ -1,0 +1,165 @@
+// The real `ManagedServer`, `ServerFolder` and `Founder` on a simulated host. Only their encodings are the test's own.
+import { GrpError, parseRecord, type Clock, type Disk, type Logger, type Random, type Streams } from '@grp/core';
+import { RaftNetwork } from '@grp/raft';
+import {
+  encodeJson,
+  finishSwap,
+  Founder,
+  ManagedServer,
+  ServerFolder,
+  type FolderFormat,
+  type FounderOptions,
+  type GroupRequest,
+  type Identity,
+  type PromiseFile,
+} from '@grp/raft/internal';
+import type { FoundingMemory, FoundingQuestion } from '@grp/raft/protocol';
+import { simulatedSystem, type LevelMarks } from './simulated-system.ts';
+
+type ServerPorts = ConstructorParameters<typeof ManagedServer>[0];
+type ServerOptions = ConstructorParameters<typeof ManagedServer>[1];
+type Request = GroupRequest | { readonly ask: 'founding'; readonly question: FoundingQuestion };
+
+/** The part of a `Host` of `@grp/sim` that a server needs. */
+interface SimulatedHost {
+  readonly name: string;
+  readonly clock: Clock;
+  readonly random: Random;
+  readonly logger: Logger;
+  readonly disk: Disk;
+}
+
+/** What a test decides about a server. */
+interface SimulatedOptions {
+  readonly streams: Streams;
+  readonly marks: LevelMarks;
+  /** Its directory on the host's disk (default `/`). */
+  readonly path?: string;
+  readonly ports: Pick<ServerPorts, 'surroundings' | 'onFatal'> & Partial<ServerPorts>;
+  readonly server: Pick<ServerOptions, 'group' | 'stateMachine' | 'voters'> & Partial<ServerOptions>;
+  /** Default: the node has no seeds, so it creates a group alone. */
+  readonly founder?: Partial<FounderOptions>;
+  /** The names and addresses that the membership knows (default none). */
+  readonly nodes?: () => Iterable<readonly [name: string, address: string]>;
+}
+
+/** One server on a simulated host. It responds to requests at once, and reads its directory in `start`. */
+export interface SimulatedServer {
+  readonly server: ManagedServer;
+  readonly folder: ServerFolder;
+  readonly network: RaftNetwork;
+  start(): Promise<void>;
+  /** Hands over the leadership, and closes the log. */
+  stop(): Promise<void>;
+}
+
+const format: FolderFormat = {
+  encode: (value) => JSON.stringify(value),
+  decode: parseRecord,
+  recordOf: (identity) => identity,
+  identityIn: (record) => record as unknown as Identity,
+  unusable: (message) => new GrpError({ code: 'STORAGE_DAMAGED', kind: 'failure', message }),
+};
+
+/** The directory of a server on the host's disk. */
+export function simulatedFolder(host: SimulatedHost, group: string, marks: LevelMarks, path = '/'): ServerFolder {
+  const { clock, logger } = host;
+  return new ServerFolder({ path, group, format, clock, logger, system: simulatedSystem(host, marks) });
+}
+
+function promiseFile({ path, system }: ServerFolder): PromiseFile {
+  const file = `${path}/founding.json`;
+  return {
+    async read() {
+      const text = await system.readText(file);
+      return { exists: text !== undefined, memory: parseRecord(text ?? '')?.['memory'] as FoundingMemory | undefined };
+    },
+    write: (memory) => system.replaceFile(file, JSON.stringify({ memory })),
+  };
+}
+
+/** Constructs a server as a node does. */
+export function simulatedServer(host: SimulatedHost, options: SimulatedOptions): SimulatedServer {
+  const { name, clock, random, logger } = host;
+  const { streams, marks, ports, nodes = () => [] } = options;
+  const { self: address } = streams;
+  const founding: FounderOptions = { self: { name, address }, cluster: [], hasSeeds: false, ...options.founder };
+  const folder = simulatedFolder(host, options.server.group, marks, options.path);
+  const network = new RaftNetwork({ streams, clock, logger });
+  const ask = async (to: string, request: Request, timeoutMs: number): Promise<never> =>
+    parseRecord(await network.requests.ask(to, encodeJson(request), timeoutMs, 'from' in request)) as never;
+  const learned = new Map<string, string>();
+
+  const server: ManagedServer = new ManagedServer(
+    {
+      clock,
+      random,
+      logger,
+      network,
+      folder,
+      ask,
+      defer: (callback) => void clock.wakeAt(clock.now(), callback),
+      // It passes on only news, because each call makes the network begin again at its first address.
+      learn(id, found) {
+        const key = `${server.wireName} ${id}`;
+        if (learned.get(key) !== found) network.learn(server.wireName, id, [found]);
+        learned.set(key, found);
+      },
+      ownBytes: () => ({ heapBytes: 2 ** 30, memoryBytes: 2 ** 30 }),
+      onOpen() {},
+      onPoll() {},
+      onEvent() {},
+      onError() {},
+      ...ports,
+    },
+    {
+      name,
+      address,
+      label: '',
+      hasSeeds: founding.hasSeeds,
+      neverVotes: founding.neverVote,
+      state: {},
+      sized: undefined,
+      isUnread: false,
+      raft: { clients: true },
+      dataDir: folder.path,
+      ...options.server,
+    },
+  );
+  const founder = new Founder(
+    {
+      clock,
+      random,
+      logger,
+      server,
+      folder,
+      promises: promiseFile(folder),
+      nodes,
+      ask: (to, question, timeoutMs) => ask(to, { ask: 'founding', question }, timeoutMs),
+      contacts: { poll: async () => {}, lookedUp: async () => {} },
+      onFatal: ports.onFatal,
+    },
+    founding,
+  );
+
+  network.requests.answer = async (bytes) => {
+    const request = parseRecord(bytes) as unknown as Request;
+    if (request.ask === 'founding') return encodeJson((await founder.respond(request.question)) ?? { kind: 'none' });
+    const absent = { node: name, peer: address, id: null, wantsIn: false, hasRemovedYou: false };
+    return encodeJson(server.accepts(request) ? await server.answer(request) : absent);
+  };
+
+  return {
+    server,
+    folder,
+    network,
+    async start() {
+      await finishSwap(folder);
+      await founder.start();
+    },
+    stop() {
+      founder.stop();
+      return server.stop(() => server.handOver());
+    },
+  };
+}
