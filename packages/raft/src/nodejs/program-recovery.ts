@@ -187,7 +187,7 @@ export async function lockedFolder(
   const release = (): Promise<void> => unlockLog().finally(unlock);
   try {
     const log = join(path, 'log');
-    await checkMounts(path, [log]);
+    await checkMounts(path, [log], logger);
     if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
     await finishSwap(folder);
   } catch (cause) {
