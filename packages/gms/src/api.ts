@@ -173,10 +173,14 @@ export interface Group<Message = Uint8Array> {
   /**
    * Sends a message to all members, including this one. Resolves when it is delivered here.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
-   * GMS_OUTCOME_UNKNOWN (this member lost the majority, was excluded or was closed before it knew)
+   * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
+   * the majority, was excluded or was closed before it knew)
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
-  /** Like `multicast`, but without a promise, for many messages. False: the queue is full. */
+  /**
+   * Like `multicast`, but without a promise, for many messages. False: the queue is full. If the message has waited in
+   * vain for the members of a new group, `onError` gets GMS_TOO_FEW.
+   */
   post(payload: Message): boolean;
   on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<Message>[Name]) => void): Cancel;
   /**
@@ -266,7 +270,7 @@ export interface GroupOptions {
 
 /** The same, for a group whose messages are values. All members need the same codec. */
 export interface TypedGroupOptions extends GroupOptions {
-  /** Turns messages into bytes and back: `jsonCodec` of `@grp/core`, or one of your own. */
+  /** Turns messages into bytes and back: `jsonCodec`, or one of your own. */
   readonly codec: Codec;
 }
 

@@ -12,6 +12,8 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import type { GroupPorts, JoinOptions, TypedGroupOptions } from './api.ts';
+import { gmsError } from './errors.ts';
+import type { GroupMachine } from './machine.ts';
 import { hashText } from './order-hash.ts';
 
 /** Other members drop messages with an id or a name of more than 512 characters. */
@@ -83,4 +85,17 @@ export function payloadOf(message: unknown, codec: Codec | undefined): Uint8Arra
   if (codec === undefined) checkValue('group.multicast', 'the message', payload, bytesCheck);
   else checkValue('group.multicast', 'the result of codec.encode', payload, is.bytes);
   return payload as Uint8Array;
+}
+
+/**
+ * Checks that the member is in a group that accepts messages.
+ * @param mayWait whether the call can wait for the other nodes of a new group
+ * @throws GrpError GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_TOO_FEW
+ */
+export function checkMembership(machine: GroupMachine, mayWait: boolean): void {
+  const { status, shortage } = machine;
+  if (status === 'joining' || status === 'excluded') throw gmsError('GMS_NOT_JOINED', { context: { status } });
+  if (machine.isMinority) throw gmsError('GMS_NO_QUORUM', { hint: `Nothing was sent. ${machine.minorityAdvice}` });
+  if (shortage === undefined || (mayWait && machine.isAwaitingFounders)) return;
+  throw gmsError('GMS_TOO_FEW', { context: shortage });
 }

@@ -27,6 +27,8 @@ const silentRetriesMax = 5;
 const groupSilenceMs = 3_000;
 /** A member that was in the group until now waits longer, because the group probably still exists. */
 const returnTimeoutMs = 10_000;
+/** How long the messages of a new group wait for the nodes that were counted at its creation. */
+const foundersMs = 10_000;
 
 const contactsMax = 1_024;
 /** Former members that may have crashed or be cut off. One that runs is enough to find the other side of a partition. */
@@ -327,6 +329,28 @@ export function resetOpening(group: GroupState): void {
   group.deadlines.delete('open');
 }
 
+/**
+ * Call it before the first view of a group that is created now. Its nodes have counted each other, so the missing ones
+ * are about to join, and messages wait for them instead of being refused.
+ *
+ * Invariant: while the deadline is set, this member has never sent a message, so it can still discard all of them.
+ */
+export function awaitFounders(group: GroupState): void {
+  if (group.lastEpoch === 0) group.deadlines.set('founders', group.now + foundersMs);
+}
+
+export function isAwaitingFounders({ deadlines }: GroupState): boolean {
+  return deadlines.get('founders') !== undefined;
+}
+
+/** The counted nodes have not come. */
+export function onFoundersDeadline(group: GroupState): void {
+  const { own, table } = group;
+  if (own.isDrained) return;
+  own.discardAll();
+  emit(group, { type: 'discarded', members: table?.size ?? 1, needed: neededMembers(group) });
+}
+
 /** The donor of the state says whether the group accepts messages. */
 export function learnOpening(group: GroupState, isOpen: boolean): void {
   if (isOpen && group.table !== undefined) {
@@ -339,6 +363,7 @@ export function learnOpening(group: GroupState, isOpen: boolean): void {
 export function updateOpening(group: GroupState, table: ViewTable, joinedCount: number): void {
   const { deadlines, now, config, founding, opening } = group;
   opening.largest = Math.max(opening.largest, table.size);
+  if (missingMembers(group) === 0) deadlines.delete('founders');
   if (founding === undefined || founding.expect === 1) return openGroup(group);
   if (missingMembers(group) > 0) {
     deadlines.delete('open');
@@ -360,6 +385,7 @@ function openGroup(group: GroupState): void {
   opening.isOpen = true;
   opening.hasOpened = true;
   group.deadlines.delete('open');
+  group.deadlines.delete('founders');
   reportOpening(group);
 }
 

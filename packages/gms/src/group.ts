@@ -51,12 +51,20 @@ import type {
   View,
 } from './api.ts';
 import { Captures, incompleteState, isRestoreAtomic, Restores } from './application-state.ts';
-import { addressesCheck, joinChecks, newMemberId, optionChecks, payloadOf, portChecks } from './checks.ts';
+import {
+  addressesCheck,
+  checkMembership,
+  joinChecks,
+  newMemberId,
+  optionChecks,
+  payloadOf,
+  portChecks,
+} from './checks.ts';
 import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
-import type { JoinDelay } from './status.ts';
+import type { JoinDelay, Shortage } from './status.ts';
 import { gmsError } from './errors.ts';
 import { Lines } from './lines.ts';
 import { Listeners } from './listeners.ts';
@@ -69,6 +77,7 @@ import { failureOf, Joining, type SeedLookup } from './joining.ts';
 import { Receipts } from './receipts.ts';
 import type { Batch } from './log.ts';
 import { OrderHash } from './order-hash.ts';
+import { mustHold, type Welcome } from './welcome.ts';
 
 /**
  * Creates a member of a group. It does nothing before `join()`.
@@ -122,21 +131,6 @@ const countCheck = is.number({ min: -Infinity, max: Infinity });
 const logLevels: Readonly<Record<string, 'debug' | 'warn'>> = { 'gms.orders': 'debug', 'gms.slow-member': 'warn' };
 
 const leftOut = 'it was left out of the group meanwhile';
-
-/** The effects that the program does not see. */
-const unseen: ReadonlySet<Effect['type']> = new Set(['send', 'fan-out', 'hint', 'watch', 'track', 'forget', 'log']);
-
-/**
- * Holds deliveries back during the turn in which `join()` resolves, because the program may add its listeners only
- * then.
- */
-interface Welcome {
-  /** The position of the received state. */
-  readonly mark: DeliveredMark;
-  /** The first delivery, and all later effects that the program sees. */
-  readonly held: Effect[];
-  readonly cancel: Cancel;
-}
 
 class GroupNode implements LocalGroup<unknown> {
   readonly self: GroupMember;
@@ -349,7 +343,7 @@ class GroupNode implements LocalGroup<unknown> {
   verify(given?: MulticastOptions): Promise<GroupVerification> {
     return namingCaller(given, () => {
       const options = checkOptions('group.verify', given, waitChecks);
-      this.#checkSend(new Uint8Array(0));
+      this.#checkSend(new Uint8Array(0), false);
       return this.#comparisons.verify(this.#machine.view as View, options);
     });
   }
@@ -441,24 +435,20 @@ class GroupNode implements LocalGroup<unknown> {
     );
   }
 
-  /** @throws GrpError GMS_CLOSED, GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM */
-  #checkSend(payload: Uint8Array): void {
+  /** @throws GrpError GMS_CLOSED, GMS_PAYLOAD_TOO_LARGE, and as `checkMembership` */
+  #checkSend(payload: Uint8Array, mayWait: boolean): void {
     const { payloadBytesMax: max } = this.#config;
     const { status } = this;
     if (status === 'closed' || status === 'left') throw gmsError('GMS_CLOSED');
     if (payload.length > max) throw gmsError('GMS_PAYLOAD_TOO_LARGE', { context: { bytes: payload.length, max } });
-    if (status === 'joining' || status === 'excluded') throw gmsError('GMS_NOT_JOINED', { context: { status } });
-    if (this.#machine.isMinority)
-      throw gmsError('GMS_NO_QUORUM', { hint: `Nothing was sent. ${this.#machine.minorityAdvice}` });
-    const { shortage } = this.#machine;
-    if (shortage !== undefined) throw gmsError('GMS_TOO_FEW', { context: shortage });
+    checkMembership(this.#machine, mayWait);
     if (this.#joining.isLeaving) throw gmsError('GMS_CLOSED');
   }
 
   /** @throws GrpError as `#checkSend`, and what the codec throws */
   #append(message: unknown): number | undefined {
     const payload = payloadOf(message, this.#codec);
-    this.#checkSend(payload);
+    this.#checkSend(payload, true);
     return this.#machine.post(payload);
   }
 
@@ -473,10 +463,9 @@ class GroupNode implements LocalGroup<unknown> {
   }
 
   #take(effect: Effect): void {
-    const held = this.#welcome?.held;
-    const isHeld = held !== undefined && (held.length > 0 ? !unseen.has(effect.type) : effect.type === 'deliver');
-    if (!isHeld) return this.#perform(effect);
-    held.push(effect);
+    const welcome = this.#welcome;
+    if (welcome === undefined || !mustHold(welcome, effect)) return this.#perform(effect);
+    welcome.held.push(effect);
     this.#joining.onJoined();
   }
 
@@ -559,6 +548,8 @@ class GroupNode implements LocalGroup<unknown> {
         this.#whyOut = leftOut;
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
       }
+      case 'discarded':
+        return this.#onDiscarded(effect);
       case 'state':
         this.#received.bytesMax = -1;
         return this.#beginWelcome(effect);
@@ -621,6 +612,14 @@ class GroupNode implements LocalGroup<unknown> {
     if (received.bytes <= received.bytesMax) return;
     received.bytesMax = received.bytes;
     this.#stalls.progress();
+  }
+
+  #onDiscarded({ members, needed }: Shortage): void {
+    const error = gmsError('GMS_TOO_FEW', { context: { members, needed } });
+    const hasPosted = this.#lastPosted > 0;
+    this.#lastPosted = 0;
+    this.#receipts.rejectAll(error);
+    if (hasPosted) this.#report(error);
   }
 
   #onJoinFailed(failure: JoinFailure): void {

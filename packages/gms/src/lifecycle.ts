@@ -40,6 +40,7 @@
 //    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
 import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import {
+  awaitFounders,
   announceDead,
   beginSearch,
   forgetMember,
@@ -96,7 +97,9 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   group.phase = 'member';
   resetOpening(group);
   group.deadlines.delete('join');
-  enterView(group, new ViewTable(proposal, lineage, group.self), undefined);
+  const table = new ViewTable(proposal, lineage, group.self);
+  if (group.search.candidates.has(table.leader.address)) awaitFounders(group);
+  enterView(group, table, undefined);
   beginTransfer(group);
 }
 
@@ -170,6 +173,7 @@ export function foundGroup(group: GroupState): void {
   group.wasExcluded = false;
   group.deadlines.delete('join');
   resetOpening(group);
+  awaitFounders(group);
   enterView(group, ownTable(group, group.lastEpoch + 1), undefined);
   emit(group, { type: 'joined' });
   if (group.wasBlocked && group.opening.isOpen) emit(group, { type: 'unblocked' });
@@ -559,7 +563,7 @@ export function checkDeparture(group: GroupState): void {
 function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';
-  for (const key of ['leave', 'backlog', 'last-vote', 'join'] as const) group.deadlines.delete(key);
+  for (const key of ['leave', 'backlog', 'last-vote', 'join', 'founders'] as const) group.deadlines.delete(key);
   if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
   const { firstKept, nextNumber } = group.own;
   const isDropped = firstKept < (group.log.counts.next(group.self.id) ?? 1) && group.hasDroppedBacklog;

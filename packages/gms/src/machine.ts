@@ -5,9 +5,11 @@ import {
   askForGroup,
   askToJoin,
   forgetMember,
+  isAwaitingFounders,
   learnContacts,
   learnSeeds,
   onCandidate,
+  onFoundersDeadline,
   onOpenDeadline,
   onRefusal,
   watchOutsiders,
@@ -192,6 +194,11 @@ export class GroupMachine implements Machine<Input, Effect> {
   /** Set if the group has too few members to accept messages. */
   get shortage(): Shortage | undefined {
     return shortageOf(this.#group);
+  }
+
+  /** Whether messages wait despite a `shortage`, because the group is new and its other nodes are about to join. */
+  get isAwaitingFounders(): boolean {
+    return isAwaitingFounders(this.#group);
   }
 
   /** Why this member accepts no messages now. Undefined if it does. */
@@ -552,6 +559,8 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
       return askForGroup(group) ? foundGroup(group) : undefined;
     case 'open':
       return onOpenDeadline(group);
+    case 'founders':
+      return onFoundersDeadline(group);
     case 'meet':
       return onMeetDeadline(group);
     case 'overtake':

@@ -165,6 +165,14 @@ export class SendQueue {
     this.rewind(next);
   }
 
+  /** Drops all messages, none of which was ever sent. Later messages get their numbers, so the leader sees no gap. */
+  discardAll(): void {
+    const first = this.firstKept;
+    this.#closeBatch();
+    this.forget(Infinity);
+    this.nextNumber = first;
+  }
+
   #openBatch(needed: number): void {
     const room = headerBytes + Math.max(this.#capacity, needed) + lengthBytesMax;
     // Many frames share a long piece of memory, because a typed array for each would cost more than the message.

@@ -172,6 +172,7 @@ export type DeadlineKey =
   | 'donor'
   | 'outdated'
   | 'open'
+  | 'founders'
   | 'meet'
   | 'recover'
   | 'overtake'
@@ -590,6 +591,8 @@ export type Effect =
   | { readonly type: 'leave-unconfirmed' }
   /** The others may lack the `unsentCount` own requests from `firstUnsent` on. `isDropped`: also delivered ones. */
   | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number; readonly isDropped: boolean }
+  /** All own requests were discarded unsent, because the new group still has too few members. */
+  | { readonly type: 'discarded'; readonly members: number; readonly needed: number }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }
   /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */

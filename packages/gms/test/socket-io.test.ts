@@ -112,6 +112,28 @@ test('after a partition, the servers of both sides find each other again', async
   for (const adapter of adapters) void adapter.close();
 });
 
+test('a message of a new group waits for a missing member, however late that comes', async () => {
+  const world = groupWorld(['ann', 'bob']);
+  const errors: Error[] = [];
+  const adapter = gmsAdapter(world.node('ann'), { onError: (error) => void errors.push(error) })(namespace());
+  const addresses = world.names.map((name) => addressOf(world, name));
+  const heard: string[] = [];
+  world.node('ann').on('message', ({ payload }) => void heard.push(Buffer.from(payload).toString('latin1')));
+  for (const name of world.names) void world.node(name).join(addresses, { expect: 2 });
+  await world.runUntil(() => world.node('ann').view !== undefined);
+  world.crash('bob');
+
+  adapter.serverSideEmit(['early news']);
+  await world.run(30_000);
+  world.restart('bob');
+  void world.node('bob').join(addresses, { expect: 2 });
+  await world.run(20_000);
+
+  expect(heard.join()).toContain('early news');
+  expect(errors).toEqual([]);
+  void adapter.close();
+});
+
 test('messages wait for the group up to a limit, and then the sender gets an error', () => {
   const world = groupWorld(['ann']);
   const errors: Error[] = [];

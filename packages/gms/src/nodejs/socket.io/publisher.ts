@@ -34,6 +34,7 @@ export class Publisher {
   /** Own messages that were delivered here, but are not stable. The group's `unstableBytesMax` limits them. */
   readonly #unstable: { readonly sequence: number; readonly count: number }[] = [];
   #hasDropped = false;
+  #wasJoined = false;
   readonly #drains = new Set<() => void>();
 
   constructor(group: Group, report: (cause: unknown) => void) {
@@ -115,6 +116,10 @@ export class Publisher {
 
   /** False: the part must wait. */
   #post(part: Uint8Array): boolean {
+    const { status } = this.#group;
+    this.#wasJoined ||= status === 'joined';
+    if (status === 'blocked' && !this.#wasJoined) return false; // a new group discards its queue if members stay away
+
     try {
       return this.#group.post(part);
     } catch (cause) {
