@@ -76,4 +76,17 @@ describe.skipIf(!hasNamespaces)('the first steps (need unshare, ip and curl)', {
     const problem = await follow(page, [...steps, ...afterwards]);
     expect(problem).toBe('');
   });
+
+  test("the tutorial's service has given up its leadership when it has stopped", async () => {
+    const service = 'NAME=bob ADDRESS=127.0.0.1:7956 HOSTS=127.0.0.1:7946 node service.mjs';
+    const problem = await follow('docs/tutorials/developer.md', [
+      { ...step('grp node start --role kv --bind 127.0.0.1:7946 --data-dir node'), isBackground: true },
+      step('grp kv put greeting hello --json', 'revision'),
+      { ...step(service, 'bob reads the queue'), isBackground: true },
+      step('grp kv get queue/ --prefix', 'bob'),
+      step('kill %2; wait %2'),
+      step('grp kv get queue/ --prefix > leaders; test "$(grep -c bob leaders)" = 0'),
+    ]);
+    expect(problem).toBe('');
+  });
 });

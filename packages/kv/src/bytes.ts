@@ -57,7 +57,8 @@ export function utf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
   const isList = Array.isArray(text) || ArrayBuffer.isView(text);
   if (isList && Array.from<unknown>(text).every(isByte)) return new Uint8Array(text);
   const problem = `text or bytes are needed, not ${isList ? 'a list of other values' : typeof text}`;
-  throw kvError('KV_REQUEST_INVALID', { context: { problem } });
+  const hint = 'Nothing was done. To store another value, use JSON.stringify.';
+  throw kvError('KV_REQUEST_INVALID', { context: { problem }, hint });
 }
 
 function isByte(value: unknown): boolean {

@@ -130,6 +130,11 @@ const texts = {
     message: 'The $what could not be released: $problem',
     hint: 'The client repeats its releases until it is closed. After that, others wait for the time to live.',
   },
+  KV_LEADER_RETURNED: {
+    kind: 'usage',
+    message: 'The function of the leader of $name has returned at once, $count times in a row.',
+    hint: 'A leader resigns by returning, and is then elected again. To keep leading, return only when the signal aborts.',
+  },
   KV_BARRIER_TIMEOUT: {
     kind: 'conflict',
     message: 'Only $waiting of $count processes have reached the barrier $name in time.',

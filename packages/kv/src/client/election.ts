@@ -1,8 +1,9 @@
 import { sleep } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
-import { callbackError, checkOptions, checkValue, is, waitChecks } from '@grp/core/edge';
+import { callbackError, checkOptions, checkValue, is, waitChecks, warn } from '@grp/core/edge';
 import type { ReadOptions, WatchOptions } from '../backend.ts';
 import { valueBytes } from '../bytes.ts';
+import { kvError } from '../errors.ts';
 import { failIteration } from './calls.ts';
 import { againMs, codeOf, observed, untilReturn, type OrReturn } from './following.ts';
 import type { Client } from './lease.ts';
@@ -11,6 +12,11 @@ import { campaignChecks, signalChecks, type LockOptions } from './options.ts';
 import { entryOf, type KvEntry } from './transactions.ts';
 
 const { timeoutMs: _timeoutMs, waitMs: _waitMs, ...leadChecks } = campaignChecks;
+
+/** Work that returns within this time has probably only started a timer or added a listener. */
+const immediateMs = 100;
+/** So many immediate returns in a row give a warning. */
+const immediateReturnsMax = 10;
 
 /** What the work of a leader gets. */
 export interface LeaderContext {
@@ -44,7 +50,8 @@ export class KvElection {
 
   /**
    * Calls `work` each time this process becomes the leader, until `signal` aborts or the store is closed. While no
-   * majority of the servers runs, it tries again. When `work` returns, the next process leads, and this one waits again.
+   * majority of the servers runs, it tries again. To return from `work` is to resign: the next process leads, and this
+   * one waits again. Ten immediate returns in a row give the process warning KV_LEADER_RETURNED.
    * @throws GrpError if the store refuses it; the error of `work` if this process still leads. A later
    *   one goes to `onError`.
    */
@@ -62,6 +69,8 @@ export class KvElection {
     const own = { signal, ttl, ttlMs, wait, value: value === undefined ? '' : valueBytes(value) };
     const { calls, clock } = this.#client;
     const isOver = (): boolean => signal?.aborted === true;
+    let immediateReturns = 0;
+    let hasWarned = false;
     while (!isOver()) {
       let term: KvLock;
       try {
@@ -75,16 +84,24 @@ export class KvElection {
         await sleep(clock, againMs, signal);
         continue;
       }
-      await this.#runTerm(term, work, signal);
+
+      const isImmediate = await this.#runTerm(term, work, signal);
+      immediateReturns = isImmediate ? immediateReturns + 1 : 0;
+      if (immediateReturns === immediateReturnsMax && !hasWarned) {
+        hasWarned = true;
+        const warning = kvError('KV_LEADER_RETURNED', { context: { name: this.name, count: immediateReturns } });
+        warn(warning, warning.hint);
+      }
     }
   }
 
+  /** Returns whether `work` has returned at once, although its signal has not aborted. */
   async #runTerm(
     term: KvLock,
     work: (context: LeaderContext) => Promise<unknown>,
     signal?: AbortSignal,
-  ): Promise<void> {
-    const { calls, report } = this.#client;
+  ): Promise<boolean> {
+    const { calls, clock, report } = this.#client;
     const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
     const released = withResolvers<void>();
     // After `stop.abort(); await kv.close()`, the work is about to return. The next leader need not wait for the lease.
@@ -93,12 +110,15 @@ export class KvElection {
     });
 
     try {
+      const begunAt = clock.now();
       await work({ signal: over, term });
+      return !over.aborted && clock.now() - begunAt < immediateMs;
     } catch (cause) {
       // While the store closes, it refuses the calls of `work` before it ends the term.
       const isClosed = calls.isClosing && codeOf(cause) === 'KV_CLOSED';
       if (!over.aborted && !isClosed) throw cause;
       if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
+      return false;
     } finally {
       cancelWait();
       await term.close();
