@@ -1,7 +1,7 @@
 import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
-import { isVouchedFor, type OfflineState } from '@grp/host/internal';
+import { isVouchedFor, ownStoreOf, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
@@ -71,7 +71,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
   const { port } = await server.start();
   return {
     ...lifecycleOf(group),
-    local: server.local,
+    local: { ...server.local, ownStore: ownStoreOf(group.server).expected },
     port,
     async start() {
       closed.watch();

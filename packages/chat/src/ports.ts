@@ -85,6 +85,8 @@ export interface LocalChat {
   converse(call: StreamCall): CallHandlers;
   /** What a client on the network would get for this error. */
   statusOf(cause: unknown): GrpcStatus;
+  /** The store id that all other servers of the client must have. Undefined: the given addresses decide. */
+  readonly ownStore?: () => string | undefined;
 }
 
 /** The person for whom a front end, such as the web page, sends a request. */

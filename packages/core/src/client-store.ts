@@ -28,6 +28,8 @@ export interface ClientStorePorts {
   readonly nameAt: (server: string, signal: AbortSignal) => Promise<StoreName | undefined>;
   /** The store was replaced by that of this server. */
   readonly onChange: (server: string) => void;
+  /** For a client of a node: `OwnStore.expected`. While it returns an id, given addresses count for nothing. */
+  readonly ownStore?: (() => string | undefined) | undefined;
 }
 
 /** A `StoreIdentity` that asks for itself. It has a timer only during a probe, so an idle client costs nothing. */
@@ -48,8 +50,21 @@ export class ClientStore extends StoreIdentity {
     this.#ports = ports;
   }
 
+  /** Whether the node of this client decides its store. */
+  get isOfNode(): boolean {
+    return this.#ports.ownStore?.() !== undefined;
+  }
+
+  override get id(): string | undefined {
+    return this.#ports.ownStore?.() ?? super.id;
+  }
+
+  override expectedAt(server: string): string | undefined {
+    return this.#ports.ownStore?.() ?? super.expectedAt(server);
+  }
+
   override record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
-    if (name === undefined) return;
+    if (name === undefined || this.isOfNode) return;
     const { id: former = '', generation } = this;
     this.#probedAt ??= this.#ports.clock.now();
 
@@ -84,6 +99,7 @@ export class ClientStore extends StoreIdentity {
 
   #probeAfter(pauseMs: Millis, wasRefused: boolean): void {
     const { clock } = this.#ports;
+    if (this.isOfNode) return;
     if (this.#isProbing || this.#isClosed || clock.now() - (this.#probedAt ?? -Infinity) < pauseMs) return;
 
     this.#isProbing = true;

@@ -10,13 +10,14 @@ export {
   isExpectedStore,
   isFinalName,
   isStoreName,
+  noStore,
   otherStoreProblem,
   StoreIdentity,
   storeName,
   successorMark,
 } from './store-identity.ts';
 export { ClientStore, type ClientStorePorts } from './client-store.ts';
-export type { KnownStore, StoreName } from './store-identity.ts';
+export type { KnownStore, OwnStore, StoreName } from './store-identity.ts';
 export { Advances, Arrival, GrpcReads, patienceAfter, stillMoving } from './progress.ts';
 export { asPassed } from './edge/guard.ts';
 export { diskFullText } from './values.ts';

@@ -51,6 +51,22 @@ function isSuccessor(id: string, formerStore: string): boolean {
   return id.includes(`${successorMark(formerStore)}+`);
 }
 
+/** An id that no server has. The clients of a fenced node expect it. */
+export const noStore = 'fenced';
+
+/**
+ * The store of a node's own server.
+ *
+ * Invariant: a request of the node's own clients has no effect in another store. They learn all their addresses, so none of
+ * these can define the store. For example, a server of staging gets the address of a lost server of production.
+ */
+export interface OwnStore {
+  /** Unlike the name for clients, it stays final while the server must not serve. Empty: the server has no log. */
+  readonly name: () => StoreName;
+  /** The id that the node's own clients demand of every server. Undefined: it is not final yet. */
+  readonly expected: () => string | undefined;
+}
+
 /** What a probe has found at an address. */
 interface Found {
   readonly server: string;

@@ -28,7 +28,7 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   replicated: {
     group: filesGroup,
     contentFolder: 'dfs',
-    contentNames: /^(?:\d{12}-[\da-f]{8}\.log|doubtful-.+|large|wiping)$/,
+    contentNames: /^(?:\d{12}-[\da-f]{8}\.log|doubtful-.+|large|wiping|grp-store\.json)$/,
     offline: async () => (await import('./role.ts')).offlineMetadata(),
   },
   needs: [swim],

@@ -5,6 +5,7 @@ import { defined, formatAddress, parseAddress, sleep, type Address, type Streams
 import { sharedAbortController } from '@grp/core/compat';
 import { filesGroup } from '@grp/core/judgement';
 import { nextTurn } from '@grp/core/edge';
+import { isFinalName, type OwnStore } from '@grp/core/internal';
 import {
   clientConfig,
   createMetaService,
@@ -17,7 +18,7 @@ import {
   type MetaService,
   type RepairStatus,
 } from '@grp/dfs/portable';
-import { Registration, withGate, type ClusterName } from '@grp/dfs/internal';
+import { NodeGate, Registration, UnnamedContent, withGate, type ClusterName } from '@grp/dfs/internal';
 import {
   createFileServer,
   DfsClient,
@@ -38,7 +39,14 @@ import {
   quotaLevel,
 } from '@grp/dfs/protocol';
 import type { RoleContext, RoleStop, Unready } from '@grp/host';
-import { encrypted, isLoopback, listenError, type Endpoints, type ResolvedOptions } from '@grp/host/internal';
+import {
+  encrypted,
+  isLoopback,
+  listenError,
+  ownStoreOf,
+  type Endpoints,
+  type ResolvedOptions,
+} from '@grp/host/internal';
 import {
   AgreedLimits,
   LeaderPort,
@@ -53,7 +61,6 @@ import { Access, S3Server, type ObjectStore } from '@grp/s3';
 import type { Swim } from '@grp/swim';
 import type { Network } from '@grp/transport-udp';
 import type { DfsSource } from './asked.ts';
-import { NodeGate } from './cluster-gate.ts';
 import type { DfsServerConfig } from './config.ts';
 import { CorruptReplicas } from './corrupt-replicas.ts';
 import { forgetReplaced } from './departure.ts';
@@ -67,8 +74,8 @@ import { tapOrders } from './record.ts';
 import type { S3Summary } from './s3-routes.ts';
 import { createScrubber } from './scrubber.ts';
 import { SlowServer } from './slow-server.ts';
+import { smallFile } from './small-file.ts';
 import { checkedMeta, limitedMeta } from './state.ts';
-import { UnnamedContent } from './unnamed-content.ts';
 
 /** The context of the role, with its port and its own options. */
 export interface DfsContext extends Omit<RoleContext, 'network'> {
@@ -108,6 +115,7 @@ export class DfsPart {
   /** Accepts the names of all objects. */
   readonly objects: DfsSource;
   readonly replicas: OwnReplicas;
+  readonly #ownStore: OwnStore;
   readonly #inline: InlineWriter;
   readonly #newDisk: NewDisk;
   readonly #context: DfsContext;
@@ -127,12 +135,11 @@ export class DfsPart {
     context: DfsContext,
     swim: Swim,
     store: BlobStore,
-    marks: Readonly<Record<'newDisk' | 'unnamed' | 'corrupt', string>>,
+    marks: Readonly<Record<'newDisk' | 'unnamed' | 'record' | 'corrupt', string>>,
   ) {
     const { name, clock, random, logger, own, recorder, report: onError } = context;
     this.#context = context;
-    const storeName = (): string => this.group.manager.storeName;
-    this.gate = new NodeGate(() => this.#clusterName(), storeName, logger);
+    this.gate = this.#openGate(() => this.#ownStore.expected());
     const streams = withGate(encrypted(context, context.network.streams), this.gate);
     this.#streams = streams;
     this.store = store;
@@ -140,6 +147,7 @@ export class DfsPart {
     this.transfers = new Peers({ streams, config: transferConfig.resolve(own.transfer), node: name });
     this.limits = this.#openGroup();
     this.group = this.limits.group;
+    this.#ownStore = ownStoreOf(this.group.server);
     const orders = fileServerOrders(this.transfers);
     const { reads, s3Domains: domains } = own;
     const levels = context.raft().levelOf(filesGroup);
@@ -183,7 +191,7 @@ export class DfsPart {
     // The S3 server at once knows the changes that are made here.
     this.access = this.s3?.access ?? new Access(objects, clock);
     this.#local = { client: this.#openLocalClient(), group: this.group };
-    this.unnamed = new UnnamedContent({ file: marks.unnamed, store, meta: this.meta, logger });
+    this.unnamed = this.#openUnnamed(marks);
     const corrupt = new CorruptReplicas({ file: marks.corrupt, store, logger });
     this.registration = this.#openRegistration(corrupt);
     this.leaderPort = this.#openLeaderPort();
@@ -231,6 +239,11 @@ export class DfsPart {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
     if (this.#openS3 === undefined) return this.limits.notReady() ?? this.#newDisk.notReady();
     return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
+  }
+
+  #openGate(ownStore: () => string | undefined): NodeGate {
+    const storeName = (): string => this.group.manager.storeName;
+    return new NodeGate({ nameFor: () => this.#clusterName(), storeName, ownStore }, this.#context.logger);
   }
 
   #clusterName(): ClusterName {
@@ -352,7 +365,10 @@ export class DfsPart {
 
   #openLocalClient(): DfsClient {
     const local = async (request: MetaRequest) => answerLocally(this.meta.state, request, this.#reached());
-    return this.#openClient({ servers: [], local, config: { ...this.#context.own.client, getTimeoutMs } });
+    // It only reads, so it also works on a fenced node.
+    const gate = this.#openGate(() => [this.#ownStore.name()].find(isFinalName));
+    const streams = withGate(this.#streams, gate);
+    return this.#openClient({ servers: [], local, streams, config: { ...this.#context.own.client, getTimeoutMs } });
   }
 
   /** The running file servers, this one first. */
@@ -402,6 +418,18 @@ export class DfsPart {
     });
   }
 
+  #openUnnamed(files: Readonly<Record<'record' | 'unnamed', string>>): UnnamedContent {
+    return new UnnamedContent({
+      record: smallFile(files.record),
+      mark: smallFile(files.unnamed),
+      storeName: this.#ownStore.name,
+      serverId: () => this.group.server.identity?.id,
+      store: this.store,
+      meta: this.meta,
+      logger: this.#context.logger,
+    });
+  }
+
   #openRegistration(corrupt: CorruptReplicas): Registration {
     const { name, network, clock, random, logger, membership } = this.#context;
     return new Registration({
@@ -410,7 +438,7 @@ export class DfsPart {
       zone: membership?.self.tags['zone'] ?? '',
       store: this.store,
       sha256Of: (blob) => this.meta.state.blobs.sha256Of(blob),
-      // The master of another store would have this server delete its content.
+      // The master of another store would have this server delete its content, and those up to 0.4.0 compare no store ids.
       ask: async (request) =>
         this.group.mayBeStranger ? undefined : this.client.request(request, this.#stopping.signal),
       clock,
@@ -477,7 +505,7 @@ export class DfsPart {
     const { store, registration } = this;
     const isComplete = (): boolean => {
       const missing = missingCopies(this.meta.state, this.#context.name, registration.incarnation);
-      return missing?.versions === 0 && missing.lost === 0;
+      return missing?.versions === 0 && missing.lost === 0 && !this.unnamed.isKeeping;
     };
     return createScrubber({ store, registration, isComplete, intervalMs, bytesPerSecond, clock, logger });
   }

@@ -4,7 +4,7 @@ import { declareAllDown, dfsError, DfsMeta, serviceConfig, type RepairStatus } f
 import { openBlobStore, type DfsClient } from '@grp/dfs/node';
 import { serve, type Registry, type RoleContext, type Router, type RunningRole } from '@grp/host';
 import { byLabel, httpError, nodeError } from '@grp/host/api';
-import type { OfflineState } from '@grp/host/internal';
+import { storeRecordName, type OfflineState } from '@grp/host/internal';
 import { LimitedState } from '@grp/host/raft';
 import { hasRight, type Access } from '@grp/s3';
 import { swim } from '@grp/swim-server';
@@ -47,6 +47,7 @@ export async function openDfsRole(host: RoleContext, own: DfsRoleOptions): Promi
     newDisk: newDiskFile,
     corrupt: dataDir.file('dfs-corrupt'),
     unnamed: dataDir.file('dfs-names-lost'),
+    record: join(dataDir.file(folder), storeRecordName),
   });
   const s3 = await part.checkS3();
   return {

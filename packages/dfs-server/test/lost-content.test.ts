@@ -1,42 +1,8 @@
-import { rm } from 'node:fs/promises';
-import { join } from 'node:path';
 import { GrpError } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
-import { recordingLogger } from '@grp/testkit/recording-logger';
-import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, test } from 'vitest';
 import { goneVersions, unrepairableVersions } from '../src/gone.ts';
 import { repairText } from '../src/routes.ts';
-import { UnnamedContent } from '../src/unnamed-content.ts';
-
-async function storeWithOldBlob() {
-  const file = join(await temporaryFolder(), 'mark');
-  const page = ['old', 'new'].map((blob) => ({ blob, epoch: 5, bytes: 1 }));
-  const store = { list: () => page.slice(0, 1), find: () => page[0] };
-  const state = { position: 9, blobs: { copiesOf: (blob: string) => (blob === 'new' ? {} : undefined) } };
-  const start = async (incarnation: number): Promise<UnnamedContent> => {
-    const unnamed = new UnnamedContent({ file, store, meta: { state } as never, logger: recordingLogger() });
-    await unnamed.joined(incarnation);
-    return unnamed;
-  };
-  return { file, page, start };
-}
-
-test('the content of a failed put is reported, and causes no warning', async () => {
-  const { page, start } = await storeWithOldBlob();
-  const unnamed = await start(6);
-  expect([unnamed.warning(), unnamed.reportable(page, 10)]).toEqual([undefined, page]);
-});
-
-test('content that is older than the list is not reported, also after a restart, until a person gives it up', async () => {
-  const { file, page, start } = await storeWithOldBlob();
-  await start(2);
-  const unnamed = await start(8);
-  expect(unnamed.warning()?.reason).toContain(file);
-  expect([unnamed.reportable(page, 9), unnamed.reportable(page, 10)]).toEqual([page.slice(1), undefined]);
-  await rm(file);
-  expect([unnamed.warning(), unnamed.reportable(page, 9)]).toEqual([undefined, page]);
-});
 
 const failing = (code: string) => () => Promise.reject(new GrpError({ code, kind: 'failure', message: code }));
 

@@ -56,3 +56,5 @@ export { sharePort } from './network/shared-port.ts';
 export { createMetrics } from './health/host-metrics.ts';
 // Programs of 0.3.0 import it from here.
 export { settlesWithin } from '@grp/core/edge';
+export { ownStoreOf } from './raft/own-store.ts';
+export { storeRecordName } from './data/layout.ts';

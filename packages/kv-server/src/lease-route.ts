@@ -9,6 +9,8 @@ export interface LeaseTarget {
   readonly servers: readonly string[];
   readonly group: string;
   readonly label?: string;
+  /** The id that these servers must have. Undefined: it is not final yet. */
+  readonly storeId?: string | undefined;
   readonly keys: readonly Uint8Array[] | undefined;
   readonly oldHandshake: 'accept' | 'refuse';
 }
@@ -19,13 +21,23 @@ export interface LeaseTarget {
  */
 export const route = { module: import.meta.url, connect };
 
-function connect({ servers, group, label, keys, oldHandshake }: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
+function connect({
+  servers,
+  group,
+  label,
+  storeId,
+  keys,
+  oldHandshake,
+}: LeaseTarget): Pick<KvBackend, 'execute' | 'close'> {
   const clock = systemClock();
   const random = systemRandom();
   const plain = dialStreams();
   const keyring = keys && new Keyring({ aead: nodeAead(), random, keys });
   const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, oldHandshake });
-  const client = new RaftClient({ streams, clock, random }, { servers, group, label, logger: silentLogger });
+  const client = new RaftClient(
+    { streams, clock, random, ownStore: () => storeId },
+    { servers, group, label, logger: silentLogger },
+  );
   // A server without a replica, which passes all commands on.
   const service = new KvService({
     machine: new KvMachine(),

@@ -2,7 +2,7 @@ import { sleep, type Millis } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { Registry, RoleContext, RoleStop, RunningRole } from '@grp/host';
 import { nodeError } from '@grp/host/api';
-import { encrypted, type OfflineState } from '@grp/host/internal';
+import { encrypted, ownStoreOf, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, type HostedGroup } from '@grp/host/raft';
 import { Kv, kvConfig, KvMachine, KvService, skipLostRevisions, type LeaseRoute } from '@grp/kv';
 import { etcdServer } from './etcd.ts';
@@ -38,6 +38,7 @@ function leaseTarget(
     servers: others.map(({ peer }) => peer),
     group: group.wireName,
     label: group.label,
+    storeId: ownStoreOf(group.server).expected(),
     keys: keyring?.keys(),
     oldHandshake,
   };

@@ -3,7 +3,7 @@ import { readdir, readFile, rename, rm, stat, writeFile } from 'node:fs/promises
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import type { Node } from '../src/node.ts';
-import { goOnFromSurvivor, setAside } from '../src/recovery.ts';
+import { forkGroups, goOnFromSurvivor, setAside } from '../src/recovery.ts';
 import { DamagedCluster } from './support/damage-sweep.ts';
 import { ask } from './support/damaged-roles.ts';
 
@@ -188,4 +188,17 @@ test('recover keeps the content of the files that it forgets, without copying it
   const large = content.filter((file) => file.endsWith('.blob')).toSorted();
   const kept = await readFile(join(lost?.contentKeptIn ?? '', (large.at(-1) as string).slice('dfs/'.length)));
   expect(kept.includes('value-11-')).toBe(true);
+});
+
+test.each([
+  ['a recovery', (dataDir: string) => goOnFromSurvivor({ dataDir, confirm: async () => {} })],
+  ['a fork', (dataDir: string) => forkGroups({ dataDir, label: 'staging' })],
+  ['set-aside with the files in place', (dataDir: string) => setAside({ dataDir, keepFiles: true })],
+])('%s lets the next store write its own record', async (_, command) => {
+  await using cluster = await DamagedCluster.open('dfs', 1);
+  await cluster.stop();
+  const record = () => readFile(join(cluster.folder, 'dfs/grp-store.json'), 'utf8');
+  expect(JSON.parse(await record())).toEqual({ store: expect.stringMatching(/^\w+\+$/) });
+  await command(cluster.folder);
+  expect(await record()).toBe('');
 });

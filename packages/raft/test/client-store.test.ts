@@ -7,7 +7,7 @@ import { PayloadCodec } from '../src/protocol/payload.ts';
 const port = 7_950;
 
 /** The server gives each session the id 2, and responds to no command that is 0. */
-function setUp() {
+function setUp(ownStore?: string) {
   const world = createWorld({ seed: 1, nodes: [], start: () => ({}) });
   world.addNode('server');
   world.addNode('client');
@@ -30,7 +30,7 @@ function setUp() {
       },
     });
 
-  const ports = { streams: host.streams(port), clock: host.clock, random: host.random };
+  const ports = { streams: host.streams(port), clock: host.clock, random: host.random, ownStore: () => ownStore };
   const client = new RaftClient(ports, { servers: [world.address('server', port)] });
   const propose = (command: number): Promise<unknown> =>
     client.propose(Uint8Array.of(command)).catch(({ code }: { readonly code: string }) => code);
@@ -54,4 +54,16 @@ test.each([
   await world.run(6_000);
   expect(received).toEqual(expected);
   expect([await inFlight, await later]).toEqual(['RAFT_OUTCOME_UNKNOWN', Uint8Array.of(7)]);
+});
+
+test.each([
+  ['uses a given address that has its store', 'a+', ['a+ register', 'a+ 1']],
+  ['sends nothing to a given address that has another store', 'b+', []],
+  ['uses any given address while its own id is not final', undefined, ['a+ register', 'a+ 1']],
+])('the client of a server %s', async (_, ownStore, expected) => {
+  const { world, received, startGroup, propose } = setUp(ownStore);
+  startGroup('a+');
+  const response = propose(1);
+  await world.run(6_000);
+  expect([received, await response]).toEqual([expected, expected.length > 0 ? Uint8Array.of(7) : 'RAFT_NO_LEADER']);
 });

@@ -52,3 +52,33 @@ test('the page follows a recovery on a server that came later, and ends the stre
   expect(await chat.as(session).whoAmI({ timeoutMs: 5_000 })).toBe('ann');
   expect((await ended).done).toBe(true);
 });
+
+test('the page of a node with a chat server sends nothing to another chat, and follows its own server', async () => {
+  const [bind = ''] = (await freePorts(1)).map((port) => `127.0.0.1:${port}`);
+  const [machine, clock] = [new ChatMachine(), systemClock()];
+  const log = {
+    serving: true,
+    propose: async (command: Uint8Array) => machine.apply(command, machine.view.appliedIndex + 1),
+    readBarrier: async () => {},
+    leader: () => undefined,
+    storeName: () => 'b+',
+  };
+  const other = createChatServer({ bind: bind as Address, machine, log, clock });
+  onTestFinished(() => other.close(0));
+  await other.start();
+  let ownStore = 'a+';
+  const local = { ...other.local, isReady: () => false, ownStore: () => ownStore };
+  const chat = createChatAccess({
+    servers: () => [bind],
+    local: () => local,
+    tls: () => undefined,
+    vouch: () => '',
+    clock,
+  });
+  onTestFinished(() => chat.close());
+
+  const refused = chat.as(undefined).register('ann', password, { timeoutMs: 1_000 });
+  await expect(refused).rejects.toThrow(/another|does not belong/);
+  ownStore = 'b+';
+  await chat.as(undefined).register('ann', password);
+});

@@ -68,6 +68,7 @@ export interface Security {
 interface ChannelsOptions extends Pick<OpenOptions, 'logger'> {
   /** The addresses that the program gave. */
   readonly servers: readonly string[];
+  readonly ownStore?: (() => string | undefined) | undefined;
 }
 
 /** The connections to all servers. Each is opened when it is first used. */
@@ -87,7 +88,7 @@ export class Channels {
   constructor(
     clock: Clock,
     securityOf: (server: string) => Security,
-    { servers, logger }: ChannelsOptions = { servers: [] },
+    { servers, logger, ownStore }: ChannelsOptions = { servers: [] },
   ) {
     this.#store = new ClientStore(
       { given: servers },
@@ -95,6 +96,7 @@ export class Channels {
         clock,
         logger,
         prefix: 'chat',
+        ownStore,
         servers: () => [...this.#listed, ...this.#connections.keys()],
         nameAt: (server, signal) => this.#nameAt(server, signal),
         onChange: () => {

@@ -640,7 +640,7 @@ function sharedParts(options: ChatClientOptions) {
   const servers = withDefaultPorts(options.servers);
   const { logger, tls, credentials, local, clock = systemClock(), random = systemRandom() } = options;
   const config = clientConfig.resolve(options.config);
-  const network = new Channels(clock, securityOf(tls, credentials), { servers, logger });
+  const network = new Channels(clock, securityOf(tls, credentials), { servers, logger, ownStore: local?.ownStore });
   const ways: Ways = local === undefined ? network : localFirst(local, network);
   // A request can start the timers of a connection, which outlive it.
   const channels: Ways = {

@@ -1,11 +1,15 @@
 // Connections between clusters, and the warning of a client that waits.
-import type { Clock, Logger, Streams } from '@grp/core';
-import { createWorld } from '@grp/sim';
+import { causeText, silentLogger, sleep, type Clock, type Logger, type Streams } from '@grp/core';
+import { noStore } from '@grp/core/internal';
+import { createWorld, type Host } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { createFileServer, DfsClient, Peers, transferConfig } from '../../src/nodejs/index.ts';
+import { createMetaService, DfsMeta } from '../../src/index.ts';
+import { createFileServer, DfsClient, fileServerOrders, Peers, transferConfig } from '../../src/nodejs/index.ts';
 import { stayingInStore, withGate, type ClusterName } from '../../src/nodejs/net/cluster.ts';
 import { encodeRequest } from '../../src/protocol.ts';
+import { memoryLog } from './cluster.ts';
 import { openSimulated } from './simulated-folder.ts';
+import { startFileServer } from './simulated-server.ts';
 
 const port = 7_952;
 const production: ClusterName = { label: '', lineage: '', isFork: false };
@@ -157,4 +161,113 @@ test.each<[string, (client: DfsClient) => Promise<unknown>]>([
   expect(warnings).toEqual([expect.stringContaining(`${what} has made no progress`)]);
   for (const text of [`${up} does not lead`, `${down} did not respond`]) expect(warnings[0]).toContain(text);
   await client.close();
+});
+
+test.each<[string, string | undefined, readonly string[]]>([
+  ['only servers of its store, and those that name none', 'a+', ['own', 'fenced', 'old']],
+  ['the servers of a recovered store, once it is one of them', 'b.a-+0000abcd', ['recovered', 'old']],
+  ['all servers while its id is not final', undefined, ['own', 'fenced', 'other', 'empty', 'recovered', 'old']],
+  ['no server while it is fenced', noStore, []],
+])('a node asks %s', async (_, expected, reached) => {
+  const stores = { own: 'a+', fenced: '?a+', other: 'c+', empty: '', recovered: 'b.a-+0000abcd' };
+  const names = Object.fromEntries([...Object.keys(stores), 'old'].map((node) => [node, production]));
+  const { own, asked, ask } = await startServers(names, stores);
+  const streams = withGate(own.streams, { nameFor: () => production, onNamed() {}, ownStore: () => expected });
+  for (const node of Object.keys(names)) await ask(streams, node, 'n1');
+  expect(asked).toEqual(reached);
+});
+
+test.each([
+  ['stays open if its server has taken the same id', 'a+', 2],
+  ['carries no further request to another store', 'c+', 1],
+])('a connection from the founding of a store %s', async (_, name, askedCount) => {
+  const stores = { peer: '?first+' };
+  const { world, own, asked } = await startServers({ peer: production }, stores);
+  let expected: string | undefined;
+  const streams = withGate(own.streams, { nameFor: () => production, onNamed() {}, ownStore: () => expected });
+  const peer = new Peers({ streams, clock: own.clock, config: transferConfig.defaults }).at(
+    world.address('peer', port),
+  );
+  const first = peer.shared();
+  for (let round = 0; round < 2; round++) {
+    peer.meta(encodeRequest({ kind: 'servers' })).catch(() => {});
+    await world.run(100);
+    [expected, stores.peer] = ['a+', name];
+  }
+  expect([asked.length, first.isGone]).toEqual([askedCount, askedCount === 1]);
+});
+
+test('a fenced server stores and deletes nothing for others or for its own client, until the conflict ends', async () => {
+  const world = createWorld({ seed: 1 });
+  const meta = new DfsMeta();
+  let expected = 'a+';
+  const story = async (host: Host): Promise<unknown> => {
+    const { clock, random } = host;
+    const gate = { nameFor: () => production, onNamed() {}, storeName: () => 'a+', ownStore: () => expected };
+    const streams = withGate(host.streams(port), gate);
+    const config = transferConfig.defaults;
+    const peers = new Peers({ streams: host.streams(0), config, clock });
+    const membership = { up: () => ['n1'], onChange: () => () => {} };
+    const ports = { meta, log: memoryLog(meta), membership, orders: fileServerOrders(peers), clock, random };
+    const service = createMetaService({ ...ports, onFatal() {} });
+    const store = await openSimulated(host);
+    const { server, registration } = startFileServer(host, {
+      meta,
+      store,
+      streams,
+      answer: (one) => service.answer(one),
+    });
+    const common = {
+      servers: [streams.self],
+      clock,
+      random,
+      replicas: 1,
+      config: { putTimeoutMs: 2_000 },
+      logger: silentLogger,
+    };
+    const incarnation = (): number => registration.incarnation;
+    // The metadata of a fenced node does not serve.
+    const local: typeof server.answer = async (one) =>
+      expected === noStore ? { kind: 'not-leader' } : server.answer(one);
+    const clients = [
+      new DfsClient({ ...common, streams: host.streams(0) }),
+      new DfsClient({ ...common, streams, local, near: 'n1', store, incarnation }),
+    ];
+    const putAll = () => Promise.allSettled(clients.map((client, at) => client.put(`${at}`, Buffer.alloc(20_000))));
+    await putAll();
+
+    expected = noStore;
+    const items = store.list(10).map(({ blob }) => ({ blob, epoch: 1_000 }));
+    const removal = await peers.at(streams.self).remove({ incarnation: incarnation(), items }).catch(causeText);
+    await clients[0]?.put('other', Buffer.alloc(20_000)).catch(() => {});
+    const ownPut = await clients[1]?.put('own', Buffer.alloc(20_000)).catch(causeText);
+    const whileFenced = store.status().blobs;
+    const read = await clients[0]?.read('0');
+    expected = 'a+';
+    await sleep(clock, 6_000);
+    return {
+      removal,
+      ownPut,
+      whileFenced,
+      readBytes: read?.length,
+      later: (await putAll()).map(({ status }) => status),
+    };
+  };
+  let result: unknown;
+  world.addNode(
+    'n1',
+    (host) =>
+      void story(host).then(
+        (found) => (result = found),
+        (cause: unknown) => (result = cause),
+      ),
+  );
+  await world.runUntil(() => result !== undefined, { withinMs: 60_000 });
+  expect(result).toEqual({
+    removal: expect.stringContaining('fenced'),
+    ownPut: expect.any(String),
+    whileFenced: 2,
+    readBytes: 20_000,
+    later: ['fulfilled', 'fulfilled'],
+  });
 });

@@ -1,9 +1,10 @@
-import { copyFile, link, lstat, rm } from 'node:fs/promises';
+import { copyFile, link, lstat, open, rm } from 'node:fs/promises';
 import { join } from 'node:path';
+import { unlessMissing } from '@grp/core';
 import { diskSpace, isFolder, keptPlace, type Move } from '@grp/storage/internal';
 import { makeFolder, syncFolder } from '@grp/storage/node';
 import { recoveryError } from '../raft/backup.ts';
-import { listContent } from './layout.ts';
+import { listContent, storeRecordName } from './layout.ts';
 
 /** A copy leaves this share of the free space, for the log that is written next. */
 const spareShare = 0.1;
@@ -44,5 +45,19 @@ export async function keepContent(from: string, wanted: string, own?: RegExp): P
   } catch (cause) {
     for (const path of [wanted, place]) await rm(path, { recursive: true, force: true });
     throw cause;
+  }
+}
+
+/**
+ * Empties the record in a directory of content, which needs no space. The next store then takes the content over, and writes its
+ * own record. With the old one, it would keep all content without a name, and warn.
+ */
+export async function renewStoreRecord(folder: string): Promise<void> {
+  const file = await open(join(folder, storeRecordName), 'r+').catch(unlessMissing);
+  try {
+    await file?.truncate();
+    await file?.sync();
+  } finally {
+    await file?.close();
   }
 }

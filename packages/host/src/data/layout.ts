@@ -9,6 +9,9 @@ interface RoleWithContent {
   readonly definition: { readonly replicated?: boolean | { readonly contentFolder?: string | undefined } };
 }
 
+/** The file in a directory of content that says which store it has served. */
+export const storeRecordName = 'grp-store.json';
+
 /** The directories in which these roles keep content beside their logs. */
 export function contentFoldersOf(roles: readonly RoleWithContent[]): readonly string[] {
   return roles.flatMap(({ definition: { replicated } }) =>

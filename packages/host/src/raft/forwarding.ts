@@ -2,6 +2,7 @@ import { GrpError, silentLogger, type Address, type Clock, type Random, type Str
 import { RaftClient } from '@grp/raft/portable';
 import { withoutTracing } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
+import { ownStoreOf } from './own-store.ts';
 import { overloaded, underOneLeader } from './replicated-log.ts';
 
 interface ForwardingParts {
@@ -57,7 +58,7 @@ export class Forwarding {
     void known?.client.close();
     const leader = (): string | undefined => group.servers().find((server) => server.leader)?.peer || undefined;
     const client = new RaftClient(
-      { streams, clock, random, leader },
+      { streams, clock, random, leader, ownStore: ownStoreOf(group.server).expected },
       { servers, group: group.wireName, label: group.label, logger: silentLogger },
     );
     this.#known = { client: withoutTracing(client), group: group.wireName, servers: key };

@@ -187,6 +187,7 @@ export async function continueFromSurvivor(
         await confirm(facts);
         // Even a whole log may lack the names of files whose replicas this server has.
         await stopped.keepContent(dataDir, found.contentKeptIn);
+        await stopped.renewStoreRecord(dataDir);
         return stopped.lastCommands(found);
       },
     });
@@ -211,7 +212,7 @@ const unknownMachine = (group: string): StateMachine => ({
  * @param suffix makes the names in `set-aside` unique
  */
 async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string) {
-  const { keepContent } = await import('../data/keep-content.ts');
+  const { keepContent, renewStoreRecord } = await import('../data/keep-content.ts');
   const { readFirstLimits } = await import('./agreed-limits.ts');
   const { LimitedState } = await import('./limited-state.ts');
   const { contentFolder: content, contentNames } = replicatedFacts(roles, group) ?? {};
@@ -230,6 +231,9 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
     },
     async keepContent(dataDir: DataDir, keptIn: string | undefined): Promise<void> {
       if (content !== undefined && keptIn !== undefined) await keepContent(dataDir.file(content), keptIn, contentNames);
+    },
+    async renewStoreRecord(dataDir: DataDir): Promise<void> {
+      if (content !== undefined) await renewStoreRecord(dataDir.file(content));
     },
     lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
       // Lost entries need a snapshot.
@@ -272,6 +276,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
   if (all.length === 0) throw noServer(path, undefined, all);
   const { continueAlone, finishSwap, inspectRemains, lostEntries, randomDigits } = await import('@grp/raft/internal');
   const { forkedMemory } = await import('@grp/raft/protocol');
+  const { renewStoreRecord } = await import('../data/keep-content.ts');
   const stoppedRoles = singleCopy
     ? await Promise.all(all.map((group) => stoppedRole(roles, group, randomDigits())))
     : [];
@@ -314,6 +319,7 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
 
     await forgetPeers(dataDir.folder);
     await saveLabelOfFork(dataDir.folder, label);
+    for (const content of contentFoldersOf(roles)) await renewStoreRecord(dataDir.file(content));
     for (const { folder, identity, stopped } of servers) {
       if (stopped === undefined) await forkWithOthers(folder, identity);
       else {

@@ -27,6 +27,7 @@ import type { RaftContext } from '../options/options.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 import { differenceWarning, snapshotWarning } from './group-reports.ts';
 import type { HostedGroup } from './hosted-group.ts';
+import { ownStoreOf } from './own-store.ts';
 
 /** A state machine whose commands and responses are JSON values. Its state can also have a `Map`, `Set` or `bigint`. */
 export interface ReplicatedMachine<State, Command, Answer> extends Omit<
@@ -134,7 +135,12 @@ export function replicate<State, Command, Answer>(
   const { stateMachine, ...consistent } = valueMachine(kept, { codec: jsonCodec, report, answers, levels });
   const group = open(stateMachine, { ...consistent, sized: sizedOf(machine, kept.state, report) });
   const { versions } = group.consistency;
-  const ports = { streams: encrypted(context, network.streams), clock, random: random.fork(`client-${role}`) };
+  const ports = {
+    streams: encrypted(context, network.streams),
+    clock,
+    random: random.fork(`client-${role}`),
+    ownStore: ownStoreOf(group.server).expected,
+  };
   let isStopped = false;
   let current: { readonly client: RaftClient; readonly group: string } | undefined;
 

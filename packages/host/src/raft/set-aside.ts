@@ -15,7 +15,7 @@ import {
 } from '@grp/storage/internal';
 import { makeFolder } from '@grp/storage/node';
 import { groupsIn, openDataDirAsOwner, type DataDir } from '../data/data-dir.ts';
-import { keepContent } from '../data/keep-content.ts';
+import { keepContent, renewStoreRecord } from '../data/keep-content.ts';
 import { contentFoldersOf, listContent, listGroups } from '../data/layout.ts';
 import { recoveryError } from './backup.ts';
 import { logFolder } from './identity.ts';
@@ -55,6 +55,7 @@ export async function setAside(
 
     const folder = join(dataDir.folder, 'set-aside', new Date().toISOString().replaceAll(':', '-'));
     for (const { name, own } of kept) await keepContent(dataDir.file(name), join(folder, name), own);
+    for (const { name } of kept) await renewStoreRecord(dataDir.file(name));
     const moves: (readonly Move[])[] = [];
     for (const { from, names } of parts) {
       const to = await keptPlace(from, join(folder, relative(dataDir.folder, from)));

@@ -80,6 +80,8 @@ export interface RaftClientPorts {
   readonly ownsStreams?: boolean;
   /** For the client of a follower: the address of the leader that the follower knows now. Commands go there first. */
   readonly leader?: () => string | undefined;
+  /** For the client of a server: the store id of that server. Others must have it, too, also at the given addresses. */
+  readonly ownStore?: () => string | undefined;
 }
 
 /** Which servers a client asks, and in which group. */
@@ -137,6 +139,7 @@ const portChecks: OptionChecks<RaftClientPorts> = {
   resolve: is.function,
   ownsStreams: is.flag,
   leader: is.function,
+  ownStore: is.function,
 };
 
 export const clientChecks: OptionChecks<RaftClientOptions> = {
@@ -223,6 +226,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
         servers: () => this.#servers.all,
         nameAt: (server, signal) => storeNameAt(this.#dial, server as Address, { group, label: options.label }, signal),
         onChange: (server) => this.#leaveFormerStore(server),
+        ownStore: ports.ownStore,
       },
     );
     this.#failovers = new FailoverLog(checked.logger, ports.clock, 'raft');
@@ -441,7 +445,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #checkStore(named: ClientConnection): void {
     const store = this.#store;
     // The leader that the program names is given, too.
-    const isGiven = (address: Address): boolean => store.given.includes(address) || address === this.#ports.leader?.();
+    const isGiven = (address: Address): boolean =>
+      !store.isOfNode && (store.given.includes(address) || address === this.#ports.leader?.());
     store.record(named.address, named.storeName, isGiven(named.address));
 
     for (const connection of [this.#current, ...this.#old]) {

@@ -17,7 +17,7 @@ export const warningTexts: Readonly<Record<string, string>> = {
   'dfs.expelled': 'The file store has declared this file server down, so it joins again.',
   'dfs.files-lost': 'Files with stored content are missing in $folder: $files',
   'dfs.get-failed': 'A download has failed: $problem',
-  'dfs.mark-not-written': '$file could not be written: $problem',
+  'dfs.mark-not-written': '$file or $record could not be written: $problem',
   'dfs.names-lost': 'This node has stored content, but the file store has no names for it.',
   'dfs.other-cluster': 'The file server at $address belongs to another cluster.',
   'dfs.rot': 'The replica $blob on this disk is corrupt.',

@@ -57,7 +57,7 @@ import {
 import { assertName, assertStoredName } from '../../names.ts';
 import { guardSync, isReply, resolving } from '../../port-checks.ts';
 import { refusalOf } from '../../request-types.ts';
-import { stayingInStore } from '../net/cluster.ts';
+import { isFenced, stayingInStore } from '../net/cluster.ts';
 import { storeNameAt } from '../net/session.ts';
 import { transferConfig } from '../net/config.ts';
 import { Peers } from '../net/peer.ts';
@@ -529,7 +529,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
 
     try {
       return await retryUntil({ clock, timeoutMs, backoffMs, signal, retriesAfter }, async () => {
-        const view = await this.#views.current();
+        // With its last view, a fenced node would still write a replica to its own disk.
+        const view = isFenced(this.#gated.streams) ? undefined : await this.#views.current();
         if (view !== undefined || replicas !== undefined) return view;
         throw failureOf({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: 'no response' } }, name);
       });

@@ -1,7 +1,14 @@
 // Whose cluster a connection reaches. A copy of a cluster has the addresses of the original in its metadata, so without
 // this check its puts and deletions would go there.
 import type { Streams } from '@grp/core';
-import { ClientStore, isExpectedStore, type ClientStorePorts, type StoreName } from '@grp/core/internal';
+import {
+  ClientStore,
+  isExpectedStore,
+  isFinalName,
+  noStore,
+  type ClientStorePorts,
+  type StoreName,
+} from '@grp/core/internal';
 
 /** What a node says about its cluster when a connection begins. */
 export interface ClusterName {
@@ -19,6 +26,8 @@ export interface ClusterGate {
   onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void;
   /** For a server: what it says to clients about its store. */
   readonly storeName?: (() => StoreName) | undefined;
+  /** For the connections that a node opens: `OwnStore.expected`. */
+  readonly ownStore?: (() => string | undefined) | undefined;
   /** For the client of a program. */
   readonly store?: ClientStore | undefined;
 }
@@ -38,6 +47,8 @@ export interface ClusterCheck {
   readonly own: ClusterName | undefined;
   readonly onNamed: (theirs: ClusterName | undefined, isRefused: boolean) => void;
   readonly store: StoreCheck | undefined;
+  /** A fenced node opens no connection, and its file server only lets others read. */
+  readonly isFenced?: () => boolean;
 }
 
 const gates = new WeakMap<Streams, ClusterGate>();
@@ -59,8 +70,28 @@ export function checkOf(streams: Streams, address: string, isDialed: boolean): C
   const gate = gates.get(streams);
   if (gate === undefined) return undefined;
   const own = gate.nameFor(isDialed ? address : undefined);
-  const store = isDialed ? clientCheck(gate, address) : serverCheck(gate);
-  return { own, store, onNamed: (theirs, isRefused) => gate.onNamed(address, theirs, isRefused) };
+  const store = isDialed ? (nodeCheck(gate) ?? clientCheck(gate, address)) : serverCheck(gate);
+  return {
+    own,
+    store,
+    onNamed: (theirs, isRefused) => gate.onNamed(address, theirs, isRefused),
+    isFenced: () => isFenced(streams),
+  };
+}
+
+/** Whether these are the streams of a node that must not serve, because of a conflict with another group. */
+export function isFenced(streams: Streams): boolean {
+  return gates.get(streams)?.ownStore?.() === noStore;
+}
+
+function nodeCheck({ ownStore }: ClusterGate): StoreCheck | undefined {
+  if (ownStore === undefined) return undefined;
+  return {
+    own: ownStore,
+    record() {},
+    // A name that is not final may have changed since it was sent. The server compares its current one.
+    admits: (name) => name === undefined || !isFinalName(name) || isExpectedStore(name, ownStore()),
+  };
 }
 
 function clientCheck({ store }: ClusterGate, address: string): StoreCheck | undefined {

@@ -19,10 +19,10 @@ import {
   type WireCopy,
   type WireFrame,
 } from './frames.ts';
-import { checkOf } from './cluster.ts';
+import { checkOf, isFenced } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
 import { frameProgress, patienceOf, watchSilence, type SlowFrame } from './progress.ts';
-import { awaitHello, keepAlive, noRequest, Session } from './session.ts';
+import { awaitHello, fenced, keepAlive, noRequest, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
 export interface Heard {
@@ -413,7 +413,8 @@ export class Peer {
     this.#all.add(connection);
     const { session } = connection;
     const timeoutMs = Math.max(config.dialMs, config.stallMs); // `awaitHello` usually gives up earlier
-    session.attach(streams.dial(this.address as Address, session.handlers, { timeoutMs }));
+    if (isFenced(streams)) session.cut(fenced);
+    else session.attach(streams.dial(this.address as Address, session.handlers, { timeoutMs }));
     return connection;
   }
 

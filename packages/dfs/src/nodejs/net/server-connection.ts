@@ -28,6 +28,7 @@ export class ServerConnection implements TransferLine {
   #requests = 0;
   #isPaused = false;
   readonly #openedAt: Millis;
+  readonly #cluster: ClusterCheck | undefined;
   /** When the peer last asked for a list. A client that has nothing else to send does this twice a second. */
   #heardAt: Millis = -Infinity;
 
@@ -35,6 +36,7 @@ export class ServerConnection implements TransferLine {
     const { promise: gone, resolve: notifyGone } = withResolvers<void>();
     this.parts = parts;
     this.gone = gone;
+    this.#cluster = cluster;
     this.#openedAt = parts.clock.now();
     this.session = new Session({
       node: parts.node,
@@ -95,6 +97,7 @@ export class ServerConnection implements TransferLine {
     if (kind === kinds.metaRequest) this.session.announceStore();
     const transfer = this.transfers.get(request);
     if (transfer !== undefined) transfer.heard(frame);
+    else if (changingKinds.has(kind) && this.#cluster?.isFenced?.() === true) this.sendError(request, fencedError);
     else if (kind === kinds.put || kind === kinds.get || kind === kinds.relay) this.#begin(frame);
     else if (kind !== kinds.data && kind !== kinds.finish && kind !== kinds.credit && kind !== kinds.cancel)
       void this.#respond(frame);
@@ -210,5 +213,9 @@ export class ServerConnection implements TransferLine {
 const sourceStalls = 120;
 
 const clientBytes = 4;
+
+/** The requests that store or delete content. */
+const changingKinds: ReadonlySet<number> = new Set([kinds.put, kinds.copy, kinds.remove]);
+const fencedError = { code: 'DFS_SERVER_EXPELLED', message: 'The server is fenced, so it stores and deletes nothing.' };
 
 const busy = { code: 'DFS_BUSY', message: 'The server is busy.' };

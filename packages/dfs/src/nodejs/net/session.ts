@@ -38,6 +38,8 @@ export const noRequest = 0;
 
 /** Why a connection ends whose server is not of the client's store. */
 export const otherStore = 'other-store';
+/** Why a connection of a fenced node ends. */
+export const fenced = 'this node is fenced';
 
 export interface SessionOptions {
   /** This side's id; empty for a client. */
@@ -129,7 +131,7 @@ export class Session {
     this.#schedule();
   }
 
-  /** For a server: names its store again if that has changed, as it does while the server starts. */
+  /** Names the store again if that has changed, as it does while a node starts. */
   announceStore(): void {
     const parts = this.#storeFrame();
     if (parts.length === 0 || this.isClosed) return;
@@ -137,9 +139,15 @@ export class Session {
     this.#schedule();
   }
 
-  /** For a client: ends the connection if the client's store has changed to another than the server's. */
+  /**
+   * For a client, before it uses the connection again: ends it if the client's store has changed to another than the server's.
+   * The server gets an id that was not known before.
+   */
   checkStore(): void {
-    if (this.#options.cluster?.store?.admits(this.#theirStore) === false) this.cut(otherStore);
+    const { cluster } = this.#options;
+    if (cluster?.isFenced?.() === true) this.cut(fenced);
+    else if (cluster?.store?.admits(this.#theirStore) === false) this.cut(otherStore);
+    else this.announceStore();
   }
 
   /** Whether it is ending because of the peer. */

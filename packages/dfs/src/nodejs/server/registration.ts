@@ -3,12 +3,7 @@ import { sharedAbortController } from '@grp/core/compat';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
 import { blobIdFrom } from '../../model.ts';
 import type { BlobStore, StoredBlob } from '../store/blob-store.ts';
-
-/** A warning about the disk, for the status of a node. */
-export interface DamageWarning {
-  readonly code: 'damage';
-  readonly reason: string;
-}
+import type { DamageWarning, UnnamedContent } from './unnamed-content.ts';
 
 /** The replicas that this server has found corrupt, also before its start. */
 interface CorruptList {
@@ -16,12 +11,6 @@ interface CorruptList {
   add(blob: string): void;
   scrubbed(): void;
   refresh(): readonly string[];
-}
-
-/** Decides which blobs the master hears of. */
-interface ReportFilter {
-  joined(incarnation: number): Promise<void>;
-  reportable(page: readonly StoredBlob[], asOf: number): readonly StoredBlob[] | undefined;
 }
 
 /** What a `Registration` runs on. */
@@ -41,7 +30,7 @@ export interface RegistrationOptions {
   readonly logger: Logger;
   readonly onJoined: () => void;
   readonly corrupt?: CorruptList;
-  readonly unnamed?: ReportFilter;
+  readonly unnamed?: UnnamedContent;
 }
 
 /** What servers of older releases cannot do. */
@@ -116,6 +105,7 @@ export class Registration {
     this.#stop.abort();
     await this.#running;
     await this.#options.corrupt?.saving;
+    await this.#options.unnamed?.check();
     this.#incarnation = 0;
   }
 
@@ -266,6 +256,7 @@ export class Registration {
     while (!signal.aborted) {
       const { freeBytes } = store.status();
       const blobs = this.#options.corrupt?.refresh() ?? [];
+      void this.#options.unnamed?.check();
       const reply = await this.#ask({
         kind: 'heartbeat',
         node,

@@ -1,20 +1,22 @@
 import type { Logger } from '@grp/core';
-import type { ClusterGate, ClusterName } from '@grp/dfs/internal';
+import type { ClusterGate, ClusterName } from '../net/cluster.ts';
 
 /** So many other clusters are named in the log, each once. */
 const loggedMax = 64;
 
-/** Names the cluster of this node on the connections of the file store, and counts those that are refused. */
+/** Names the cluster and the store of this node on the connections of the file store, and counts those that are refused. */
 export class NodeGate implements ClusterGate {
   refusedCount = 0;
   readonly nameFor: () => ClusterName;
   readonly storeName: () => string;
+  readonly ownStore: () => string | undefined;
   readonly #logger: Logger;
   readonly #logged = new Set<string>();
 
-  constructor(name: () => ClusterName, storeName: () => string, logger: Logger) {
-    this.nameFor = name;
+  constructor({ nameFor, storeName, ownStore }: Pick<NodeGate, 'nameFor' | 'storeName' | 'ownStore'>, logger: Logger) {
+    this.nameFor = nameFor;
     this.storeName = storeName;
+    this.ownStore = ownStore;
     this.#logger = logger;
   }
 

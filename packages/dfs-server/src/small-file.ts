@@ -1,0 +1,14 @@
+import { readFile, rm } from 'node:fs/promises';
+import { unlessMissing } from '@grp/core';
+import type { SmallFile } from '@grp/dfs/internal';
+import { writeAtomically } from '@grp/host/internal';
+
+/** A file on a disk of this system. */
+export function smallFile(path: string): SmallFile {
+  return {
+    path,
+    read: () => readFile(path, 'utf8').catch(unlessMissing),
+    write: (text) => writeAtomically(path, text),
+    remove: () => rm(path, { force: true }),
+  };
+}
