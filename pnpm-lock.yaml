@@ -256,9 +256,15 @@ importers:
       '@grp/dfs':
         specifier: workspace:^
         version: link:../dfs
+      '@grp/dfs-server':
+        specifier: workspace:^
+        version: link:../dfs-server
       '@grp/host':
         specifier: workspace:^
         version: link:../host
+      '@grp/http-server':
+        specifier: workspace:^
+        version: link:../http-server
       '@grp/jobs':
         specifier: workspace:^
         version: link:../jobs
@@ -283,6 +289,9 @@ importers:
       '@grp/storage':
         specifier: workspace:^
         version: link:../storage
+      '@grp/swim-server':
+        specifier: workspace:^
+        version: link:../swim-server
       '@grp/tracker':
         specifier: workspace:^
         version: link:../tracker

@@ -218,8 +218,8 @@ function listFiles(folder: string, below = ''): readonly string[] {
 /** Each of these becomes one file with all that it needs. */
 const bundled = ['@fastify/ajv-compiler', '@grpc/grpc-js', 'fastify', 'pino'];
 
-/** Nothing imports these by a name that a bundler sees: oclif's plugins, and what they import. */
-const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete'];
+/** Nothing imports these by a name that a bundler sees: oclif's plugins, what they import, and cross-spawn. */
+const loadedByName = ['@oclif/core', '@oclif/plugin-help', '@oclif/plugin-autocomplete', 'cross-spawn'];
 
 /**
  * Every JavaScript file that programs can load, as a bundler finds them from the files that they begin with.

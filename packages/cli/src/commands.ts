@@ -1,24 +1,24 @@
 import type { Command } from '@oclif/core';
-import { BackUp, Restore } from './commands/backup/index.ts';
-import { Bench } from './commands/bench/index.ts';
+import { backupCommands } from './commands/backup/index.ts';
+import { benchCommands } from './commands/bench/index.ts';
 import { chatCommands } from './commands/chat/index.ts';
 import { clusterCommands } from './commands/cluster/index.ts';
 import { Completion } from './commands/completion/index.ts';
-import { Console } from './commands/console/index.ts';
-import { Demo } from './commands/demo/index.ts';
+import { consoleCommands } from './commands/console/index.ts';
+import { demoCommands } from './commands/demo/index.ts';
 import { dfsCommands } from './commands/dfs/index.ts';
-import { Doctor } from './commands/doctor/index.ts';
+import { doctorCommands } from './commands/doctor/index.ts';
 import { gmsCommands } from './commands/gms/index.ts';
 import { jobCommands } from './commands/job/index.ts';
 import { kvCommands } from './commands/kv/index.ts';
 import { labCommands } from './commands/lab/index.ts';
-import { Messenger } from './commands/messenger/index.ts';
+import { messengerCommands } from './commands/messenger/index.ts';
 import { metricsCommands } from './commands/metrics/index.ts';
 import { nodeCommands } from './commands/node/index.ts';
 import { raftCommands } from './commands/raft/index.ts';
 import { simCommands } from './commands/sim/index.ts';
 import { swimCommands } from './commands/swim/index.ts';
-import { Top } from './commands/top/index.ts';
+import { topCommands } from './commands/top/index.ts';
 import { trackerCommands } from './commands/tracker/index.ts';
 
 const commands = {
@@ -34,15 +34,14 @@ const commands = {
   ...labCommands,
   ...simCommands,
   ...metricsCommands,
-  messenger: Messenger,
+  ...messengerCommands,
   ...trackerCommands,
-  backup: BackUp,
-  restore: Restore,
-  bench: Bench,
-  console: Console,
-  doctor: Doctor,
-  top: Top,
-  demo: Demo,
+  ...backupCommands,
+  ...benchCommands,
+  ...consoleCommands,
+  ...doctorCommands,
+  ...topCommands,
+  ...demoCommands,
   completion: Completion,
 } satisfies Record<string, Command.Class>;
 

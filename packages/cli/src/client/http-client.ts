@@ -4,8 +4,7 @@ import type { Readable } from 'node:stream';
 import type { NodeStatus } from '@grp/node';
 import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
 import { checkOptions, checkValue, is, required, secret, type OptionChecks, type TokenFile } from '@grp/core/edge';
-import { createParser } from 'eventsource-parser';
-import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/node/api';
+import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/host/api';
 import { cliError, errorFromResponse } from '../frame/errors.ts';
 import { openTokenFile } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
@@ -33,6 +32,7 @@ const lineBytesMax = 1_048_576;
 
 /** The events of an open stream, until `signal` or its end. Invalid lines are ignored. */
 async function* readEvents(response: IncomingMessage, signal: AbortSignal): AsyncGenerator<NodeEvent, void, void> {
+  const { createParser } = await import('eventsource-parser');
   const ready: NodeEvent[] = [];
   const parser = createParser({
     maxBufferSize: lineBytesMax,

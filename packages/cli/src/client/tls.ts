@@ -1,6 +1,6 @@
 import { readFile } from 'node:fs/promises';
 import { connect } from 'node:tls';
-import { parseCertificates, chainFor, parsePrivateKey } from '@grp/node/api';
+import { parseCertificates, chainFor, parsePrivateKey } from '@grp/host/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
 

@@ -1,6 +1,6 @@
 import { sanitizeText, systemErrorCode, type GrpError } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
-import type { Fields, Given, Route, Terminal } from '@grp/node/api';
+import type { Fields, Given, Route, Terminal } from '@grp/host/api';
 import type { Interfaces, Config } from '@oclif/core';
 import {
   GroupClient,
@@ -26,7 +26,6 @@ import {
   refuseTypographicFlags,
 } from './values.ts';
 import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, parseSettings } from './config-file.ts';
-import { sectionFlags } from '../roles/flags.ts';
 import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
 import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failure.ts';
@@ -124,7 +123,7 @@ export abstract class GrpCommand extends Command {
     const table = { ...globalFlags, ...input.flags };
     refuseTypographicFlags(argv, table);
 
-    const file = this.#readUntyped(argv, table, { config, environment, unshared, isFirst });
+    const file = await this.#readUntyped(argv, table, { config, environment, unshared, isFirst });
 
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
       ...completeArgv(argv, table, environment, file),
@@ -144,15 +143,15 @@ export abstract class GrpCommand extends Command {
   }
 
   /** Notes where the flags that were not typed come from, and warns of unused values. Returns those of the config file. */
-  #readUntyped(
+  async #readUntyped(
     argv: readonly string[],
     table: Interfaces.FlagInput,
     { config, environment, unshared, isFirst }: Untyped,
-  ): FileValues {
+  ): Promise<FileValues> {
     const id = this.id ?? '';
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
-    const inFile = config === undefined ? {} : this.#resolveValues(config, argv, missing);
+    const inFile = config === undefined ? {} : await this.#resolveValues(config, argv, missing);
     const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
     for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
       if (flag in inFile && !given.has(flag))
@@ -185,11 +184,12 @@ export abstract class GrpCommand extends Command {
     return new Set([...this.config.commands, this.#given].flatMap(({ flags }) => Object.keys(flags)));
   }
 
-  #resolveValues(config: ConfigTable, argv: readonly string[], missing: readonly string[]): FileValues {
+  async #resolveValues(config: ConfigTable, argv: readonly string[], missing: readonly string[]): Promise<FileValues> {
     refuseClusterFile(config, Object.keys(this.ctor.flags));
     const known = this.#allFlags();
     // Other commands do not run the code of a role, so they cannot know its flags. Its node checks them.
     const hasRoleFlags = !this.#isStart && otherRolesIn([], process.env, config.table['role']).length > 0;
+    const { sectionFlags } = await import('../roles/flags.ts'); // it loads the tables of all roles
     const roles = sectionFlags(this.#given.roles);
     const entries = Object.entries(config.table).filter(([key]) => !hasRoleFlags || known.has(key) || roles.has(key));
     const { flags, sections } = parseSettings({ ...config, table: Object.fromEntries(entries) }, [...known], roles);

@@ -1,5 +1,5 @@
 import { defined } from '@grp/core';
-import type { Field } from '@grp/node/api';
+import type { Field } from '@grp/host/api';
 import type { Interfaces } from '@oclif/core';
 import { Args, Flags } from './oclif.ts';
 import {

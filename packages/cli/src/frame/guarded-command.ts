@@ -1,7 +1,8 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { execFileSync, spawn, spawnSync, type ChildProcess, type SpawnOptions } from 'node:child_process';
+import { createRequire } from 'node:module';
 import type { Socket } from 'node:net';
-import spawnOnWindows from 'cross-spawn';
+import type CrossSpawn from 'cross-spawn';
 import { cliError } from './errors.ts';
 import { exitCodeOfSignal, pendingSignals } from './exit.ts';
 import { trackDescendants, type RunningProcess } from './descendants.ts';
@@ -237,9 +238,10 @@ export const shell = (line: string): readonly string[] =>
 /** cross-spawn finds `.cmd` files, such as `npm`, and quotes their arguments for `cmd`. */
 function startOnWindows(command: string, args: readonly string[], options: SpawnOptions): ChildProcess {
   const isLine = [command, ...args.slice(0, -1)].join(' ') === cmdWords.join(' ') && /^".*"$/s.test(args.at(-1) ?? '');
-  return isLine
-    ? spawn(command, args, { ...options, windowsVerbatimArguments: true })
-    : spawnOnWindows(command, args, options);
+  if (isLine) return spawn(command, args, { ...options, windowsVerbatimArguments: true });
+  // An import would load its eleven modules for every command of kv, on every system.
+  const crossSpawn = createRequire(import.meta.url)('cross-spawn') as typeof CrossSpawn;
+  return crossSpawn(command, args, options);
 }
 
 function endOnWindows(child: ChildProcess): void {

@@ -4,7 +4,7 @@ import { stat } from 'node:fs/promises';
 import { decodeText, TextLines, type TextLine } from '@grp/core';
 import type { ClusterServer } from '@grp/core/cluster-file';
 import { TokenFile } from '@grp/core/edge';
-import { readWhole, tooOpenMode } from '@grp/node/api';
+import { readWhole, tooOpenMode } from '@grp/host/api';
 import { cliError, unreadable } from './errors.ts';
 import { pendingSignals } from './exit.ts';
 

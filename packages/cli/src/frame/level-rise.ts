@@ -1,5 +1,5 @@
 // Tells the operator when a command has raised the format level of a Raft group, because this ends a downgrade.
-import { readWhole } from '@grp/node/api';
+import { readWhole } from '@grp/host/api';
 import { sanitizeText } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import type { NodeClient } from '../client/http-client.ts';

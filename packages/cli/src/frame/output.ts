@@ -1,6 +1,6 @@
 import { setTimeout as sleep } from 'node:timers/promises';
 import { sanitizeText } from '@grp/core';
-import type { Column, Terminal } from '@grp/node/api';
+import type { Column, Terminal } from '@grp/host/api';
 import stringWidth from 'fast-string-width';
 import picocolors from 'picocolors';
 

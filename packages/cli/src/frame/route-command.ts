@@ -1,5 +1,5 @@
 // Makes a command of an entry in a table of routes.
-import type { Field, Fields, Route } from '@grp/node/api';
+import type { Field, Fields, Route } from '@grp/host/api';
 import type { Command, Interfaces } from '@oclif/core';
 import { Args } from './oclif.ts';
 import { command, GrpCommand } from './base.ts';

@@ -5,7 +5,7 @@ import { access, chmod, lstat, open, readlink, realpath, rm, stat, type FileHand
 import { dirname, isAbsolute, join, resolve } from 'node:path';
 import { pipeline } from 'node:stream/promises';
 import { GrpError, systemErrorCode, sanitizeText, unlessMissing, problemOf } from '@grp/core';
-import { bytesText, timeText } from '@grp/node/api';
+import { bytesText, timeText } from '@grp/host/api';
 import { cliError } from './errors.ts';
 import { type Progress, openProgress } from './output.ts';
 import { setOnlyPrinting } from './pipes.ts';

@@ -171,3 +171,5 @@ Exit code 1: the backup is corrupt, does not load, or lacks something.`,
     return this.show(document('grp.backup.restore/1', { ...shown(backup), dataDir, name }), () => lines.join('\n'));
   },
 });
+
+export const backupCommands = { backup: BackUp, restore: Restore };

@@ -172,3 +172,5 @@ export function buildArguments(name: string, against: string | undefined, flags:
   });
   return [...args, ...(against === undefined ? [] : (peers[against] ?? [])), ...shown];
 }
+
+export const benchCommands = { bench: Bench };

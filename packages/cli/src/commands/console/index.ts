@@ -141,3 +141,5 @@ If the nodes have a token, name its file in --token-file.`,
     return undefined;
   },
 });
+
+export const consoleCommands = { console: Console };

@@ -131,3 +131,5 @@ async function cleanUp(dir: string): Promise<void> {
   if ((await readState(dir)) !== undefined) await bringDown({ dir, timeoutMs: 3_000 });
   await rm(dir, { recursive: true, force: true, maxRetries: 3 });
 }
+
+export const demoCommands = { demo: Demo };

@@ -1,5 +1,6 @@
 import { GrpError, sanitizeText, shellWord } from '@grp/core';
-import { dfsApi, type Fields, type Given, type Route } from '@grp/node/api';
+import { dfsApi } from '@grp/dfs-server/api';
+import type { Fields, Given, Route } from '@grp/host/api';
 import { GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { invocation } from '../../frame/errors.ts';
 import { toGrpError } from '../../frame/exit.ts';

@@ -1,7 +1,7 @@
 // Copies the newest versions of files into a directory, also from a store without a majority.
 import { dirname, sep } from 'node:path';
 import { GrpError, problemOf } from '@grp/core';
-import { dfsApi, type ListDocument } from '@grp/node/api';
+import { dfsApi, type ListDocument } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';
 import { makeFolder } from '../cluster/state.ts';

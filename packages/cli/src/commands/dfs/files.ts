@@ -4,7 +4,7 @@ import { createHash, randomUUID, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
 import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
-import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from '@grp/node/api';
+import { type PutDocument, dfsApi, type RepairDocument, type StatDocument } from '@grp/dfs-server/api';
 import { withQuery, type NodeClient } from '../../client/http-client.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { waitFor, type WaitOptions } from '../../frame/wait.ts';

@@ -1,5 +1,5 @@
 // Lists that a node sends in pages.
-import { dfsApi } from '@grp/node/api';
+import { dfsApi } from '@grp/dfs-server/api';
 
 /** For each route, the field with its list, and the parameter that takes the `next` of the page before. */
 const pagings = new Map<object, readonly [list: string, place: string]>([

@@ -1,7 +1,8 @@
 // Removes all files below a directory of the store: the counterpart of `put-directory.ts`.
 import { randomUUID } from 'node:crypto';
 import { GrpError, plural, sanitizeText } from '@grp/core';
-import { bytesText, type ListDocument } from '@grp/node/api';
+import type { ListDocument } from '@grp/dfs-server/api';
+import { bytesText } from '@grp/host/api';
 import { reworded } from '../../client/failure.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { checkName, filePath, objectHeaders } from './files.ts';

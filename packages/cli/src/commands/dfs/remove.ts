@@ -1,7 +1,7 @@
 // `grp dfs rm`, for a file or a directory.
 import { createInterface } from 'node:readline';
 import { shellWord } from '@grp/core';
-import { dfsApi, fileQuery } from '@grp/node/api';
+import { dfsApi, fileQuery } from '@grp/dfs-server/api';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { command, type GlobalFlags } from '../../frame/base.ts';

@@ -2,7 +2,7 @@
 import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defined, plural } from '@grp/core';
-import { dfsApi, repairText, type RepairDocument } from '@grp/node/api';
+import { dfsApi, repairText, type RepairDocument } from '@grp/dfs-server/api';
 import { invocation } from '../../frame/errors.ts';
 import { command, type GlobalFlags } from '../../frame/base.ts';
 import { unicodeVariants } from './files.ts';

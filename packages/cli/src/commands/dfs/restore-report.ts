@@ -2,7 +2,7 @@
 import { dirname } from 'node:path';
 import { plural, sanitizeText } from '@grp/core';
 import type { Corruption, MissingVersion } from '@grp/dfs/internal';
-import { bytesText } from '@grp/node/api';
+import { bytesText } from '@grp/host/api';
 import type { GrpCommand } from '../../frame/base.ts';
 import { invocation } from '../../frame/errors.ts';
 import { document } from '../../frame/output.ts';

@@ -11,7 +11,7 @@ import {
   type SavedVersion,
   type VersionFacts,
 } from '@grp/dfs/internal';
-import { dfsApi, s3Api } from '@grp/node/api';
+import { dfsApi, s3Api } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { filePath, hashed, objectHeaders, sendFile } from './files.ts';
 

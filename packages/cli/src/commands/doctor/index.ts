@@ -339,3 +339,5 @@ function reportText(grp: GrpCommand, checks: readonly Finding[]): string {
     '\n',
   );
 }
+
+export const doctorCommands = { doctor: Doctor };

@@ -107,7 +107,7 @@ const responseTimeoutMs = 2_000;
 export abstract class KvCommand extends GrpCommand {
   /** Runs `work` with a client, and closes it. */
   async withKv<Value>(flags: KvFlagValues, work: (kv: Kv) => Promise<Value>): Promise<Value> {
-    const { connectKv, httpTransport } = await import('@grp/kv');
+    const { connectKv, httpTransport } = await import('@grp/kv/api');
     const tls = await readTls(flags);
     const urls = (await this.#clients(flags)).map(({ url }) => url);
     const isSecure = Object.keys(tls).length > 0 || urls.some((url) => url.startsWith('https:'));
@@ -166,7 +166,7 @@ async function explainFailure(
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
   if (problem !== undefined)
-    return (await import('@grp/kv')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
+    return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
   if (failures.length < urls.length) return undefined;
   // A node that runs says more than one that is down.
   const failure =
@@ -311,7 +311,7 @@ async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
   if (heldName !== name) return;
   const holders = await kv.list({ prefix: `${name}/` }, { keysOnly: true });
   if (!holders.some(({ createdRevision }) => String(createdRevision) === token)) return;
-  const { kvError } = await import('@grp/kv');
+  const { kvError } = await import('@grp/kv/api');
   throw kvError('KV_NAME_HELD', {
     context: { name },
     hint: 'Use another name here, or add --wait to give up in time.',
@@ -381,7 +381,7 @@ export const kvCommands = {
       );
       const [first] = entries;
       if (!prefix && first === undefined) {
-        const { kvError } = await import('@grp/kv');
+        const { kvError } = await import('@grp/kv/api');
         const key = JSON.stringify(args.key);
         throw kvError('KV_KEY_NOT_FOUND', { context: { key }, hint: 'See all keys with: grp kv ls' });
       }
@@ -640,7 +640,7 @@ If you ask from another host, servers whose HTTP API listens on loopback are lef
       // A node that has just started asks the other servers for their addresses once a second.
       await waitFor(knowsAll, { timeoutMs: 3_000, everyMs: 100 });
       if (endpoints.length === 0) {
-        const { kvError } = await import('@grp/kv');
+        const { kvError } = await import('@grp/kv/api');
         throw kvError('KV_UNAVAILABLE', { context: { problem: 'the node knows no server that other hosts reach' } });
       }
       return this.show(document('grp.kv.endpoints/1', { endpoints }), () => endpoints.join(','));

@@ -155,3 +155,5 @@ async function lineScreen(grp: GrpCommand, options: GrpCommand['terminal']) {
   const out = (line: string): void => void process.stdout.write(line);
   return grp.jsonEnabled() ? jsonScreen(out) : plainScreen(out, (line) => void process.stderr.write(line), options);
 }
+
+export const messengerCommands = { messenger: Messenger };

@@ -1,7 +1,7 @@
 // What the raft commands have in common: the choice of a group, and requests that only its leader executes.
 import { sanitizeText } from '@grp/core';
 import { groupOfRole } from '@grp/core/judgement';
-import { raftApi, type Fields, type Given, type Route } from '@grp/node/api';
+import { raftApi, type Fields, type Given, type Route } from '@grp/host/api';
 import { NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { text } from '../../frame/flags.ts';

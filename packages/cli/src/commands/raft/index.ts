@@ -1,7 +1,7 @@
 import { createInterface } from 'node:readline/promises';
-import { defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
+import { nodeOfServer, defined, exitCodes, shellWord, sanitizeText } from '@grp/core';
 import { filesGroup, roleOfGroup } from '@grp/core/judgement';
-import { bytesText, nodeOfServer, raftApi, raftStatusText } from '@grp/node/api';
+import { bytesText, raftApi, raftStatusText } from '@grp/host/api';
 import type { SurvivorFacts, LoggedEntry } from '@grp/node';
 import { invocation, cliError, usageError } from '../../frame/errors.ts';
 import { backupTimeoutMs } from '../backup/index.ts';

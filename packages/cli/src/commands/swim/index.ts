@@ -1,13 +1,7 @@
 import { sanitizeText } from '@grp/core';
-import {
-  swimApi,
-  type ClusterOverview,
-  type KeysDocument,
-  membersText,
-  nodeApi,
-  tagsText,
-  type MembersDocument,
-} from '@grp/node/api';
+import { hostApi } from '@grp/http-server/api';
+import type { ClusterOverview } from '@grp/node/api';
+import { swimApi, type KeysDocument, membersText, tagsText, type MembersDocument } from '@grp/swim-server/api';
 import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { usageError } from '../../frame/errors.ts';
@@ -154,7 +148,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
     },
   }),
   'swim:leave': command(GrpCommand, {
-    summary: nodeApi.leave.summary,
+    summary: hostApi.leave.summary,
     description: 'The others list it as left, not as down. Returns at once; "node stop" waits for the end.',
     examples: {
       'The fifth node of the local cluster': 'grp swim leave --node n5',
@@ -163,7 +157,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
     async run({ flags }) {
       const client = await this.client(flags);
       const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
-      await client.ask(nodeApi.leave, {});
+      await client.ask(hostApi.leave, {});
       return this.show(document('grp.swim.leave/1', { name, id, state: 'stopping' }), () => `${name} is leaving.`);
     },
   }),

@@ -601,3 +601,5 @@ async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, in
     release();
   }
 }
+
+export const topCommands = { top: Top };
