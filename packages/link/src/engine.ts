@@ -426,8 +426,12 @@ export class Engine {
    * confirms more messages. The peers probably have as many peers, so this side also expects their acks later.
    */
   #paceAcks(): void {
-    const pace = Math.min(paceMax, Math.max(1, (this.peers.size / pacePeers) ** 2));
-    this.#node.settings.ackDelayMs = this.#settings.ackDelayMs * pace;
+    this.#node.settings.ackDelayMs = this.#settings.ackDelayMs * paceOf(this.peers.size);
+  }
+
+  /** This node belongs to a group with so many others, who wait for its acks as long as if it had a session with each. */
+  expectPeers(count: number): void {
+    this.#node.settings.seriesAckDelayMs = count > pacePeers ? this.#settings.ackDelayMs * paceOf(count) : 0;
   }
 
   /** Removes the peer that was silent for longest, unless messages to or from it are in progress. Streams go last. */
@@ -440,6 +444,10 @@ export class Engine {
     this.forget(oldest.address);
     return true;
   }
+}
+
+function paceOf(peerCount: number): number {
+  return Math.min(paceMax, Math.max(1, (peerCount / pacePeers) ** 2));
 }
 
 function hostOf(address: Address): string {

@@ -317,6 +317,11 @@ export class LinkDriver implements OpenedLinks {
     return () => queue.heldBytes > 0 && queue.releasedBytes < end;
   }
 
+  /** For a member of a large group that has sessions with only a few of the others. */
+  expectPeers(count: number): void {
+    this.#engine.expectPeers(count);
+  }
+
   resetIfStalled(peer: string): void {
     checkValue('links.resetIfStalled', 'the address', peer, is.string);
     this.#streams?.of(peer as Address).sender?.resetIfStalled();

@@ -24,10 +24,19 @@ import {
   type Id,
 } from './wire.ts';
 
+interface AckDelays {
+  ackDelayMs: Millis;
+  /**
+   * Applies to a packet that follows the last one within this time. A single packet is not acknowledged so late, because
+   * the sender would take the delay for a longer round trip, and repeat a lost packet later.
+   */
+  seriesAckDelayMs?: Millis;
+}
+
 /** What all peers of one node share. */
 export interface Node {
   /** The acks of many peers wait longer. */
-  readonly settings: SendSettings & { ackDelayMs: Millis };
+  readonly settings: SendSettings & AckDelays;
   /** The longest datagram that the transport can send. */
   readonly datagramBytes: number;
   /** Sends a datagram. The bytes change after the call. */
@@ -355,7 +364,7 @@ export type Receipt = 'taken' | 'duplicate' | 'beyond-window' | 'malformed' | 'n
  * acknowledge. Rejects replays, because each packet number is accepted once, wraps included.
  */
 export class ReceiveWindow {
-  readonly #settings: LinkSettings;
+  readonly #settings: LinkSettings & AckDelays;
   readonly #reassembly: Reassembly;
   readonly #deliver: (message: Uint8Array) => void;
   /** Everything before it has been delivered. */
@@ -369,6 +378,8 @@ export class ReceiveWindow {
   #earlyBytes = 0;
   #highest = 0; // of the early ones
   #unacknowledged = 0;
+  /** When the last packet was accepted in order. */
+  #takenAt: Millis = -Infinity;
   /** The share of the ack delay that is used for this peer: less if it has sent packets again. */
   #ackDelayShare = 1;
   /** The ack should be sent at the end of this turn. */
@@ -378,7 +389,7 @@ export class ReceiveWindow {
 
   /** @param first the number of the first packet. Always 0, except in tests of the wrap of packet numbers */
   constructor(
-    settings: LinkSettings,
+    settings: LinkSettings & AckDelays,
     budget: ReassemblyBudget,
     deliver: (message: Uint8Array) => void,
     first: number = 0,
@@ -416,7 +427,8 @@ export class ReceiveWindow {
       if (drained !== 'taken') return drained;
     }
     if (asks || this.#unacknowledged >= this.#settings.ackEvery) this.ackDue = true;
-    else if (this.ackAt === Infinity) this.ackAt = now + this.#ackDelayMs();
+    else if (this.ackAt === Infinity) this.ackAt = now + this.#ackDelayMs(now);
+    this.#takenAt = now;
     return 'taken';
   }
 
@@ -450,8 +462,9 @@ export class ReceiveWindow {
     this.acknowledged();
   }
 
-  #ackDelayMs(): Millis {
-    const { ackDelayMs } = this.#settings;
+  #ackDelayMs(now: Millis): Millis {
+    const { ackDelayMs: usualMs, seriesAckDelayMs: seriesMs = 0 } = this.#settings;
+    const ackDelayMs = now - this.#takenAt < seriesMs ? Math.max(usualMs, seriesMs) : usualMs;
     return Math.max(ackDelayMs * this.#ackDelayShare, Math.min(ackDelayMs, quickAckMs));
   }
 

@@ -1,6 +1,8 @@
-// Client to client on loopback, beside ngircd: `npm run bench -- messenger [--messages N] [--clients N] [--turns 5] [--alone]`.
+// Client to client on loopback, beside ngircd and bare sockets: `npm run bench -- messenger [--messages N] [--clients N] [--turns 5] [--alone]`.
 // One client sends one message after the other to another one, and then to a whole group, all in one process.
 import { spawn } from 'node:child_process';
+import { createSocket } from 'node:dgram';
+import { once } from 'node:events';
 import { existsSync, mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { connect } from 'node:net';
 import { tmpdir } from 'node:os';
@@ -14,7 +16,7 @@ import { openNetwork } from '@grp/transport-udp';
 import { endingWithUs, freePorts, percentile } from '@grp/testkit/bench/measuring';
 import { figureOf, inTurns, medianTurn, turnOptions } from '@grp/testkit/bench/turns';
 
-/** Messengers in one of the two orders, or IRC: its name, and how to open a client. */
+/** Messengers in one of the two orders, IRC, or bare sockets: its name, and how to open a client. */
 type System = readonly [name: string, open: (nick: string) => Promise<Talker>];
 
 interface Talker {
@@ -23,6 +25,8 @@ interface Talker {
   readonly onMessage: (listener: (text: string) => void) => void;
   /** Resolves when this client is in a group of this many. */
   readonly meets: (count: number) => Promise<void>;
+  /** Resolves when it has a path to all others. Until then, their handshakes would be part of the figures. */
+  readonly reaches?: (count: number) => Promise<void>;
   readonly close: () => Promise<void>;
 }
 
@@ -61,6 +65,9 @@ async function openGrp(order: 'fifo' | 'total', tracker: string, nick: string): 
     async meets(count) {
       while (!isMet(count)) await sleep(10);
     },
+    async reaches(count) {
+      while (messenger.group(group).state.reached < count - 1) await sleep(100);
+    },
     close: () => opened.close(),
   };
 }
@@ -94,6 +101,39 @@ async function openIrc(port: number, nick: string): Promise<Talker> {
     await sleep(50); // the server has just been started
   }
   throw new Error('ngircd does not respond');
+}
+
+const barePorts = new Set<number>();
+
+/** The floor of Node.js: one datagram to each reader, and an acknowledgement from each. */
+async function openBare(): Promise<Talker> {
+  const socket = createSocket({ type: 'udp4', lookup: (host, _, done) => done(null, host, 4) });
+  const listening = once(socket, 'listening');
+  socket.bind(0, '127.0.0.1');
+  await listening;
+  const { port } = socket.address();
+  barePorts.add(port);
+  const ack = Buffer.alloc(24);
+  let listener: (text: string) => void = () => {};
+  socket.on('message', (bytes, from) => {
+    if (bytes.length === ack.length) return;
+    socket.send(ack, from.port, from.address);
+    listener(bytes.toString());
+  });
+  return {
+    send(text) {
+      const bytes = Buffer.from(text);
+      for (const to of barePorts) {
+        if (to !== port) socket.send(bytes, to, '127.0.0.1');
+      }
+    },
+    onMessage: (given) => (listener = given),
+    meets: () => Promise.resolve(),
+    async close() {
+      barePorts.delete(port);
+      await once(socket.close(), 'close');
+    },
+  };
 }
 
 // Sockets of their own for those who are sent much, and the compiler, come first.
@@ -143,6 +183,7 @@ async function measure([name, open]: System, clients: number, messages: number, 
   const formMs = Math.round(performance.now() - startedAt);
   const { user, system } = process.cpuUsage(cpu);
   const formCpuMs = Math.round((user + system) / 1_000);
+  for (const talker of talkers) await talker.reaches?.(clients);
   const figures = { formMs, formCpuMs, ...(await fanOut(name, talkers, messages)) };
   await Promise.all(talkers.map((talker) => talker.close()));
   return figures;
@@ -163,6 +204,7 @@ await tracker.start();
 const systems: System[] = [
   ['grp fifo', (nick) => openGrp('fifo', network.self, nick)],
   ['grp total', (nick) => openGrp('total', network.self, nick)],
+  ['bare sockets', openBare],
 ];
 const program = ['/usr/sbin/ngircd', '/usr/local/sbin/ngircd'].find((place) => existsSync(place));
 const [port = 0] = await freePorts(1);
@@ -180,11 +222,15 @@ await tracker.stop();
 await network.close();
 const pairs = Object.values(ofPairs).flatMap((turns) => turns.map(({ all }) => all));
 const group = Object.values(ofGroups).map((turns) => medianTurn(turns, ({ all }) => all.p50Us));
-const { 'grp fifo': fifo = [], 'grp total': total = [], ngircd = [] } = ofGroups;
+const { 'grp fifo': fifo = [], 'grp total': total = [], ngircd = [], 'bare sockets': bare = [] } = ofGroups;
 const table = [
   ...Object.entries({ FIFO: fifo, total }).map(([order, grp]) => {
     const what = `Messenger: one message reaches ${clients} clients, ${order} order`;
-    return figureOf({ what, unit: 'ms', isLessBetter: true }, { grp, ngircd }, ({ all }) => all.p50Us / 1_000);
+    return figureOf(
+      { what, unit: 'ms', isLessBetter: true },
+      { grp, ngircd, 'bare sockets': bare },
+      ({ all }) => all.p50Us / 1_000,
+    );
   }),
   figureOf(
     { what: `Messenger: ${clients} clients in one process form a group`, unit: 's', isLessBetter: true },

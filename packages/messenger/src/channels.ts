@@ -56,6 +56,8 @@ interface Acquaintance {
   isProven: boolean;
   /** The member that this side has looked for here. */
   sought?: NodeId;
+  /** Returns true until the peer has acknowledged the last hello. */
+  isHelloUnderWay?: () => boolean;
 }
 
 interface OpenChannel extends Channel {
@@ -105,21 +107,18 @@ export class Channels {
   }
 
   /**
-   * Starts the authentication with an address. `isAnew` drops messages that wait for an address without a response, so that they
-   * do not accumulate.
+   * Starts the authentication with an address, unless a hello is still under way. The link repeats a lost one. A further
+   * hello would wait behind it, and cost a busy peer another signature check.
    */
-  greet(
-    kind: ChannelKind,
-    address: Address,
-    { group, id, isAnew }: { group: string; id: NodeId; isAnew: boolean },
-  ): void {
+  greet(kind: ChannelKind, address: Address, { group, id }: { group: string; id: NodeId }): void {
     const ticket = this.#options.door(group)?.ticket;
     if (ticket === undefined) return;
     const channel = this.#channel(kind, address);
-    const isUnknown = [...channel.groups.values()].every(({ theirs }) => theirs === undefined);
-    if (isAnew && isUnknown) channel.links.forget(address);
-    acquaintance(channel, group).sought = id;
+    const known = acquaintance(channel, group);
+    known.sought = id;
+    if (known.isHelloUnderWay?.() === true) return;
     this.#hello(channel, group, { ticket, isAsking: true });
+    known.isHelloUnderWay = this.track(channel);
   }
 
   /**

@@ -38,6 +38,8 @@ export interface Shared {
   readonly defer: ((callback: () => void) => void) | undefined;
   /** Sends at once what would be sent at the end of this turn. */
   readonly flush: () => void;
+  /** Tells the links the size of the largest group, so that one ack confirms several of its messages. */
+  readonly paceAcks: () => void;
   readonly emit: (event: MessengerEvent) => void;
   readonly isIgnored: (nick: string) => boolean;
 }
@@ -379,6 +381,7 @@ export function setPeers(group: GroupState, members: readonly TrackerMember[]): 
     intake.close();
     peers.delete(id);
   }
+  group.shared.paceAcks();
   const elders = members.slice(0, eldersMax).map(({ id }) => id);
   const areAllNear = count <= pacePeers + 1 || elders.includes(self);
   group.rank = members.findIndex(({ id }) => id === self);
@@ -468,6 +471,7 @@ export function onReady(group: GroupState, id: NodeId, channel: Channel): void {
   const peer = group.peers.get(id);
   if (peer === undefined || peer.channels[channel.kind] === channel) return; // the view with it is still to come
   peer.channels[channel.kind] = channel;
+  seek(peer, group.shared.clock.now()); // a path that the other member has found is also replaced when it is lost
   peer.greeting[channel.kind] = { count: 0, at: 0 };
   peer.heardAt = peer.heardOver[channel.kind] = group.shared.clock.now();
   // A ping that waits on the direct path must keep its time, or a dead path would never be dropped.
@@ -547,11 +551,9 @@ export function checkPaths(group: GroupState): void {
   if (group.isClosed) return;
   const isAlone = tracker.state !== 'ready';
   let isSearching = isAlone;
-  // In a large group, the members take turns, from n/16 to n/8 seconds after the last one joined.
-  const turnsPast = ((now - group.joinedAt) / config.pingMs) * pacePeers - group.peers.size;
-  let turn = group.peers.size - group.rank;
+  seekInTurn(group, now);
   for (const peer of group.peers.values()) {
-    if (isAlone || turn++ % group.peers.size <= turnsPast) seek(peer, now);
+    if (isAlone) seek(peer, now);
     checkPeer(group, peer, now);
     if (peer.channels.direct === undefined && peer.since < Infinity) isSearching = true;
   }
@@ -560,6 +562,25 @@ export function checkPaths(group: GroupState): void {
   const waitMs = isSearching ? Math.min(config.helloMs, config.pingMs) : config.pingMs;
   group.checkAt = now + waitMs;
   group.cancelCheck = clock.wakeAt(group.checkAt, () => checkPaths(group));
+}
+
+/** Each handshake costs both sides two signature checks. With more at once, a hundred members in one process stall. */
+const searchesMax = 2;
+
+/**
+ * In a large group, the search for the remaining paths begins n/16 seconds after the last member joined. Each member begins
+ * with the one after itself. It starts a search only while fewer than `searchesMax` are open, so busy members slow the
+ * search down. A search for a member that does not respond counts only for `silentMs`.
+ */
+function seekInTurn(group: GroupState, now: Millis): void {
+  const { pingMs, silentMs } = group.shared.config;
+  if (now < group.joinedAt + pingMs * paceOf(group)) return;
+  const peers = [...group.peers.values()];
+  const inTurn = [...peers.slice(group.rank), ...peers.slice(0, group.rank)];
+  const pathless = inTurn.filter((peer) => channelOf(peer) === undefined);
+  const unsought = pathless.filter(({ since }) => since === Infinity);
+  const open = pathless.filter(({ since }) => since <= now && now < since + silentMs);
+  for (const peer of unsought.slice(0, Math.max(0, searchesMax - open.length))) seek(peer, now);
 }
 
 /** Whether this member was late, so that it may not have read all responses. It must not take the others for silent. */
@@ -612,14 +633,13 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
   const { channels, config } = shared;
   const greeting = peer.greeting[kind];
   if (now < greeting.at) return;
-  const isAnew = greeting.count >= 3 && !isBusy(group, now);
   greeting.at = now + config.helloMs * 2 ** Math.min(greeting.count++, 3);
   const { address, reflexive = address } = peer.member;
   const addresses: readonly Address[] =
     kind === 'relay'
       ? [addressOf(peer.id)]
       : [address, reflexive].map((one) => reachableAddress(one, shared.trackerAddress));
-  for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, id: peer.id, isAnew });
+  for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, id: peer.id });
 }
 
 function reportSuspects(group: GroupState): void {
@@ -644,4 +664,5 @@ export function closePeers(group: GroupState): void {
   group.cancelCheck?.();
   for (const { intake } of group.peers.values()) intake.close();
   group.peers.clear();
+  group.shared.paceAcks();
 }

@@ -164,7 +164,7 @@ class MessengerNode implements Messenger<unknown> {
   readonly #report: Report;
   readonly #codec: Codec | undefined;
   readonly #shared: Shared;
-  readonly #links: { readonly direct: Links; readonly relay: Links };
+  readonly #links: { readonly direct: LinkDriver; readonly relay: Links };
   readonly #relay: Relay;
   /** By folded name. */
   readonly #groups = new Map<string, GroupState>();
@@ -240,6 +240,8 @@ class MessengerNode implements Messenger<unknown> {
       config,
       defer,
       flush: () => this.#links.direct.flush(),
+      paceAcks: () =>
+        this.#links.direct.expectPeers(Math.max(0, ...[...this.#groups.values()].map(({ peers }) => peers.size))),
       emit: (event) =>
         this.#events.emit(event.type === 'message' ? withValue(this.#codec, event, this.#report) : event),
       isIgnored: (name) => this.#ignored.size > 0 && this.#ignored.has(foldName(name)),

@@ -1,7 +1,7 @@
 // A tracker and its messengers in a simulated world.
 import type { Address, ByteStream, Streams, Transport } from '@grp/core';
 import { createWorld, type Host, type World, type WorldOptions } from '@grp/sim';
-import { createTracker, type Signer, type Tracker, type TrackerConfig } from '@grp/tracker';
+import { createTracker, type Signer, type Tracker, type TrackerConfig, type TrackerCrypto } from '@grp/tracker';
 import { nodeCrypto } from '@grp/tracker/node';
 import {
   createMessenger,
@@ -45,17 +45,20 @@ export interface RoomOptions {
   readonly seed?: number | string;
   readonly network?: WorldOptions<unknown>['network'];
   readonly tracker?: Partial<TrackerConfig>;
+  /** That of the tracker (default: the real one). */
+  readonly crypto?: TrackerCrypto;
   /** The address from which the tracker sees a connection (default: the real one). */
   readonly seenAs?: (peer: Address) => string;
 }
 
-export async function openRoom({ seed = 1, network, tracker: config, seenAs }: RoomOptions = {}): Promise<Room> {
+export async function openRoom(given: RoomOptions = {}): Promise<Room> {
+  const { seed = 1, network, tracker: config, seenAs, crypto: trackerCrypto = crypto } = given;
   const world = createWorld<Tracker | Chatter>({ seed, ...(network && { network }) });
   world.addNode('tracker', async (host) => {
     const tracker = createTracker(
       {
         streams: seenAs === undefined ? host.streams(trackerPort) : translated(host.streams(trackerPort), seenAs),
-        crypto,
+        crypto: trackerCrypto,
         clock: host.clock,
         random: host.random,
         logger: host.logger,

@@ -12,7 +12,7 @@ export const slowFiles: readonly string[] = [
   'packages/chat/test/access-model.test.ts',
   'scripts/test/state-machines.test.ts',
   'packages/{messenger,ordering}/test/endings.test.ts',
-  'packages/messenger/test/slow-line.test.ts',
+  'packages/messenger/test/{slow-line,crowd}.test.ts',
   'packages/tracker/test/restored.test.ts',
   // Whole Raft groups in long stories
   'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check,slow-lines,slow-server}.test.ts',
