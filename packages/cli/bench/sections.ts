@@ -22,6 +22,7 @@ export const sections: readonly Section[] = [
   { name: 'crash', of: 'cli' },
   { name: 'raft', of: 'raft', args: shortTurns },
   { name: 'kv', of: 'cli', args: shortTurns },
+  { name: 'command', of: 'cli' },
   { name: 'streams', of: 'node' },
   { name: 'embedded', of: 'kv-server' },
   { name: 'chat', of: 'chat', args: shortTurns },

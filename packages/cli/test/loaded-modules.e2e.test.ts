@@ -1,0 +1,49 @@
+// Most of a short command's time goes into loading modules, so this test limits them.
+import { readFileSync } from 'node:fs';
+import { pathToFileURL } from 'node:url';
+import { expect, test } from 'vitest';
+import { startGrp } from './support/process.ts';
+
+const recorder = `import { registerHooks } from 'node:module';
+const urls = new Set();
+registerHooks({ load: (url, context, next) => (urls.add(url), next(url, context)) });
+process.on('exit', () => console.log(JSON.stringify([...urls].filter((url) => url.startsWith('file:')))));`;
+
+/** The files that a command has loaded when it gives up on a port without a node. */
+async function loadedBy(line: string): Promise<readonly string[]> {
+  const NODE_OPTIONS = `--import=data:text/javascript,${encodeURIComponent(recorder)}`;
+  const grp = startGrp([...line.split(' '), '--node', 'http://127.0.0.1:1', '--timeout', '100ms'], { NODE_OPTIONS });
+  let stdout = '';
+  grp.child.stdout?.on('data', (chunk) => (stdout += String(chunk)));
+  await grp.ended;
+  return JSON.parse(stdout);
+}
+
+test.each([
+  ['kv get colour', ['kv']],
+  ['swim members', ['http-server', 'swim-server']],
+  ['dfs ls', ['dfs-server']],
+])('grp %s loads no other topic, and no server', async (line, packages) => {
+  const urls = await loadedBy(line);
+  const ours = urls.flatMap((url) => /.*\/(?:packages|@grp)\/([\w-]+)\/(?:src|dist)\//.exec(url)?.[1] ?? []);
+  expect(new Set(ours)).toEqual(new Set(['cli', 'core', 'host', ...packages]));
+  const topics = urls.flatMap((url) => /\/cli\/\w+\/commands\/(\w+)\/index\./.exec(url)?.[1] ?? []);
+  expect(topics).toEqual([line.split(' ')[0]]);
+  // The sources have many more files than the build.
+  expect(urls.filter((url) => url.includes('/dist/')).length).toBeLessThanOrEqual(70);
+});
+
+test('each topic of the build exports its commands under the name that the command looks for', async () => {
+  const root = pathToFileURL(`${import.meta.dirname}/../`);
+  const { grp } = JSON.parse(readFileSync(new URL('package.json', root), 'utf8'));
+  const { COMMANDS } = await import('../src/commands.ts');
+  const ids = ['completion'];
+  for (const file of grp.programs) {
+    const topic = /commands\/(\w+)\/index/.exec(file)?.[1];
+    if (topic === undefined) continue;
+    const own = Object.keys((await import(new URL(file, root).href))[`${topic}Commands`]);
+    expect(own.filter((id) => id.split(':')[0] !== topic)).toEqual(topic === 'backup' ? ['restore'] : []);
+    ids.push(...own);
+  }
+  expect(ids.toSorted()).toEqual(Object.keys(COMMANDS).toSorted());
+});
