@@ -1,11 +1,12 @@
 import { createHash } from 'node:crypto';
+import type { TrackerCrypto } from '@grp/tracker';
 import { expect, test } from 'vitest';
 import { messengerPort, openRoom, screen } from './support/world.ts';
 
-const hash = (kind, ...parts) =>
+const hash = (kind: string, ...parts: Uint8Array[]) =>
   new Uint8Array(parts.reduce((sum, part) => sum.update(part), createHash(kind)).digest());
 /** Real signatures would take most of the time. */
-const crypto = {
+const crypto: TrackerCrypto = {
   digest: (bytes) => hash('sha256', bytes),
   verify: (key, text, signature) => Buffer.from(hash('sha512', key, text)).equals(signature),
   signer(seed) {
@@ -15,19 +16,21 @@ const crypto = {
 };
 
 /** A channel of this size, just after it has formed. `sent` counts the datagrams of each member. */
-async function openCrowd(size) {
+async function openCrowd(size: number) {
   const room = await openRoom({ network: { delay: 5 }, crypto });
   const names = Array.from({ length: size }, (_, index) => `g${index}`);
-  const sent = new Map(names.map((name) => [name, 0]));
+  const sent = new Map<string, number>();
   for (const name of names) {
     await room.add(name, { crypto, signer: crypto.signer(new TextEncoder().encode(name)) }, (host) => {
       const transport = host.transport(messengerPort);
       const send = transport.send.bind(transport);
-      return Object.assign(transport, { send: (...args) => (sent.set(name, sent.get(name) + 1), send(...args)) });
+      return Object.assign(transport, {
+        send: (...args: Parameters<typeof send>) => (sent.set(name, (sent.get(name) ?? 0) + 1), send(...args)),
+      });
     });
   }
   await room.settle(Promise.all(names.map((name) => room.chatter(name).messenger.join('tea', { order: 'fifo' }))));
-  const stateOf = (name) => room.chatter(name).messenger.groups()[0];
+  const stateOf = (name: string) => room.chatter(name).messenger.group('tea').state;
   await room.until(() => names.every((name) => stateOf(name).others === size - 1), 'the channel forms');
   await room.world.run(500);
   return { room, names, sent, stateOf };
@@ -35,13 +38,13 @@ async function openCrowd(size) {
 
 test('a reader of a large channel acknowledges a series together, and gets a lost line as soon as before', async () => {
   const { room, sent } = await openCrowd(80);
-  const say = (text) => room.chatter('g0').messenger.send('tea', text);
-  const before = sent.get('g40');
+  const say = (text: string) => room.chatter('g0').messenger.send('tea', text);
+  sent.clear();
   for (let count = 0; count < 50; count++) {
     say(`quick ${count}`);
     await room.world.run(10);
   }
-  expect(sent.get('g40') - before).toBeLessThan(10);
+  expect(sent.get('g40')).toBeLessThan(10);
 
   for (let count = 0; count < 6; count++) {
     await room.world.run(300);
@@ -66,7 +69,7 @@ test('busy members of a large channel find all paths, and nobody is removed', as
 test('a hello that is still under way is not repeated', async () => {
   const room = await openRoom({ crypto });
   let checks = 0;
-  const counting = { ...crypto, verify: (...args) => (checks++, crypto.verify(...args)) };
+  const counting: TrackerCrypto = { ...crypto, verify: (...args) => (checks++, crypto.verify(...args)) };
   const members = [];
   for (const name of ['ann', 'bob']) {
     const signer = crypto.signer(new TextEncoder().encode(name));
@@ -74,15 +77,15 @@ test('a hello that is still under way is not repeated', async () => {
   }
   room.world.network.cut({ from: 'ann', to: 'bob' });
   room.world.network.cut({ from: 'bob', to: 'ann' });
-  await room.settle(members[0].join('tea'));
-  const joined = members[1].join('tea');
+  await room.settle(room.chatter('ann').messenger.join('tea'));
+  const joined = room.chatter('bob').messenger.join('tea');
   await room.world.run(1_400);
 
   checks = 0;
   room.world.network.heal();
   await room.settle(joined);
   await room.world.run(3_000);
-  expect(members.map((one) => one.groups()[0].reached)).toEqual([1, 1]);
+  expect(members.map((one) => one.group('tea').state.reached)).toEqual([1, 1]);
   // Each checks the ticket of a hello and of a response, and one proof.
   expect(checks).toBeLessThanOrEqual(6);
 });
