@@ -14,6 +14,17 @@ function manifestOf(log: Log, name: string, version?: number): Manifest | undefi
   return reply.kind === 'found' ? reply.manifest : undefined;
 }
 
+test('a store is unused until its first name, and not again when that is erased', () => {
+  const log = new Log();
+  log.join(3);
+  expect(log.meta.isUnused).toBe(true);
+  log.put('a', 1, ['n1', 'n2']);
+  expect(log.meta.isUnused).toBe(false);
+  log.meta.state.forgetFile('a');
+  log.meta.restore(log.meta.snapshot());
+  expect([log.meta.state.files.size, log.meta.isUnused]).toEqual([0, false]);
+});
+
 describe('a put', () => {
   test('becomes a version with the servers that acknowledged', () => {
     const log = new Log();

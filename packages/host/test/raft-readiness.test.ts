@@ -2,6 +2,7 @@ import type { RaftStatus } from '@grp/raft';
 import { notReadyBy, roleNews } from '@grp/raft/internal';
 import type { GroupAdvice, GroupConflict } from '@grp/raft/protocol';
 import { expect, test } from 'vitest';
+import { notReady, type Readiness } from '../src/raft/group-readiness.ts';
 import { conflictReason, withCommand } from '../src/raft/group-reports.ts';
 
 const voters = ['a', 'b', 'c'];
@@ -32,6 +33,17 @@ test('in a group that corrupt logs have stopped, each server says what is missin
 test('after a torn write, both running voters name the silent one', () => {
   expect(reason({ leader: undefined, isRecovering: true }, false, 'c')).toMatch(/all voters; start c$/);
   expect(reason({ leader: undefined, recoveringVoters: ['b'] }, false, 'c')).toMatch(/is torn, .*; start c$/);
+});
+
+test.each([
+  ['new', /no running node has its log; .* grp node set-aside --data-dir \/data --group chat$/],
+  ['member', /it waits for the leader of the Raft group chat to add it$/],
+])('an empty server beside one in the phase %s gets advice that can work', (phase, advice) => {
+  const invitedPeers = () => [{ view: { phase, groupId: { value: '1', state: 'final' } } }];
+  const manager = { finalId: '1', invitedPeers };
+  const server = { group: 'chat', isEmpty: true, manager, status: () => ({}), notReady: () => ({ code: 'not-added' }) };
+  const parts = { options: { given: { expect: 3 } }, dataDir: { folder: '/data' } };
+  expect(notReady({ parts, server } as unknown as Readiness)?.reason).toMatch(advice);
 });
 
 test('a server that is no member is not ready, and says what to do', () => {

@@ -344,6 +344,14 @@ export function changeRefused(reason: keyof typeof changeRefusals): GrpError {
   return raftError('RAFT_CHANGE_REFUSED', { context: { reason, problem }, hint: `Nothing was changed. ${todo}` });
 }
 
+/** The error for a change after which no majority of the voters would run. `missing` are the nodes that do not run. */
+export function majorityLost(missing: readonly string[]): GrpError {
+  const names = missing.join(', ');
+  const context = { reason: 'no-majority', problem: `writes would stop, because they would need ${names}` };
+  const hint = `Nothing was changed. First start or remove the voters that do not run: ${names}.`;
+  return raftError('RAFT_CHANGE_REFUSED', { context, hint });
+}
+
 const sessionProblems: ReadonlyMap<string, string> = new Map([
   ['session-expired', 'the session has ended'],
   ['acknowledged', 'the client has already acknowledged its response'],

@@ -43,6 +43,12 @@ export class DfsMeta {
     return this.#state;
   }
 
+  /** Whether the store has never had a name. A removed file leaves a request or a tombstone. */
+  get isUnused(): boolean {
+    const { files, requests, tombstones, tombstoneFloor } = this.#state;
+    return files.size + requests.size + tombstones.size + tombstoneFloor === 0;
+  }
+
   /** The format level that a release must read to restore a snapshot of the present state. */
   get level(): number {
     return this.#state.hasDetails || this.#state.files.hasLong ? 2 : 1;

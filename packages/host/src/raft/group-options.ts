@@ -29,6 +29,8 @@ export interface OpenOptions extends ConsistentState {
   readonly servesClients?: boolean | undefined;
   /** The log only describes content that is stored outside it, so it is no backup (default false). */
   readonly hasContentElsewhere?: boolean | undefined;
+  /** Whether the state has only had the role's own bookkeeping. Such a group loses against one with data (default false). */
+  readonly isUnused?: (() => boolean) | undefined;
   /** The number of voters, if an operator has set it (default: it follows the number of hosts). */
   readonly voterCount?: number | undefined;
   /** Servers of older releases that ask to be added in a way of their role. */
@@ -73,6 +75,7 @@ export function serverOptions(
     stateMachine,
     state: parts,
     sized: parts.sized,
+    isUnused: parts.isUnused,
     isUnread: given.logger === undefined,
     raft: {
       priority: given.priority ?? 0,

@@ -14,6 +14,7 @@ import {
   withCommand,
   withRecoverAdvice,
 } from './group-reports.ts';
+import { setAsideCommand } from './identity.ts';
 
 /** All that decides the readiness of a server. */
 export interface Readiness {
@@ -65,6 +66,7 @@ export function notReady(state: Readiness): Unready | undefined {
   if (server.status() !== undefined && server.isEmpty) {
     if (parts.options.given.neverVote === true && !server.manager.hasMetServer()) return barredReason(group);
     if (lacksGroup(state)) return aloneReason(group);
+    if (isLogMissing(server)) return missingLogReason(group, parts.dataDir.folder);
     if (server.manager.finalId !== undefined)
       return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
   }
@@ -76,6 +78,21 @@ export function notReady(state: Readiness): Unready | undefined {
 
   const id = server.identity?.id ?? '';
   return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });
+}
+
+/** Whether the running nodes know that the group exists, and all of them wait to be added to it. */
+function isLogMissing({ manager }: ManagedServer): boolean {
+  const views = manager.invitedPeers().map(({ view }) => view);
+  const isKnown = manager.finalId !== undefined || views.some((view) => view?.groupId?.state === 'final');
+  return isKnown && views.every((view) => view?.phase === 'new');
+}
+
+function missingLogReason(group: string, dataDir: string): Unready {
+  const reset = `stop all nodes, and run this on each before you restore a backup or start them again: ${setAsideCommand(group, dataDir)}`;
+  return {
+    code: 'not-added',
+    reason: `it waits to be added to the Raft group ${group}, but no running node has its log; start the nodes that have it; if all their disks are lost, ${reset}`,
+  };
 }
 
 /** Whether it serves, or only waits for other nodes or for an operator. */
@@ -142,7 +159,7 @@ function reportSilence({ parts, server: { manager }, watchSilence }: Readiness):
 function reportRemoval({ parts, server, address }: Readiness): void {
   const { logger, publish } = parts;
   const id = server.identity?.id ?? '';
-  const hint = `It has no vote and gets no entries. To bring it back, run this on another server: ${addCommand(server.group, id, address)}`;
+  const hint = `It has no vote and gets no entries. To bring it back as a learner, run this on another server: ${addCommand(server.group, id, address)}. It votes again after "grp raft promote".`;
   logger.log('warn', 'raft.removed', { group: server.group, id, hint });
   publish({ noun: 'raft', type: 'removed', group: server.group, id });
 }

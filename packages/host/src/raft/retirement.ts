@@ -49,7 +49,7 @@ export class Retirement {
     this.#isWanted = isWanted;
     for (const { manager } of this.#isClosed ? [] : this.#parts.groups()) {
       if (!isWanted) manager.stay();
-      else if (!manager.isLeaving) void manager.leave();
+      else if (!manager.isLeaving) void manager.retire();
     }
     return this.#next();
   }

@@ -165,7 +165,7 @@ export type FoundingAnswer =
   | { readonly kind: 'granted' }
   | { readonly kind: 'denied' }
   | { readonly kind: 'founded' }
-  /** The round is not decided. */
+  /** The round is not decided. For `look`: the node still reads its directory, which may have the group. */
   | { readonly kind: 'pending' }
   /** This node takes no part in that round. From its founder: the round has failed. */
   | { readonly kind: 'void' };
@@ -243,7 +243,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   readonly #rules: FoundingRules;
   readonly #deadlines = new Deadlines<'look' | 'round'>();
   readonly #seen = new Map<string, Seen>();
-  /** The peers that have not responded yet, with the time of the first request. Null: it has responded. */
+  /** The peers that have not responded yet, with the time of the first request or of their last `pending`. Null: it has responded. */
   readonly #silentSince = new Map<string, Millis | null>();
   readonly #granted = new Set<string>();
   readonly #saving = new Map<number, () => void>();
@@ -401,7 +401,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   #hear(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
     const memory = this.#memory;
     if (request.kind === 'look') {
-      this.#silentSince.set(from, null);
+      this.#silentSince.set(from, response.kind === 'pending' ? this.#now : null);
       if (memory !== undefined) return;
       if (response.kind === 'member') return this.#finish({ type: 'found-group', through: from });
       const peer = this.#peers.find(({ name }) => name === from);

@@ -57,13 +57,11 @@ export function notReadyBy(
       code: 'no-leader',
       reason: `there is no leader: the log is corrupt on ${names(recoveringVoters)}, or its last write is torn, so the election may need all of ${names(voters)}${start}`,
     };
-  if (leader === undefined)
-    return voters.length === 1
-      ? { code: 'starting', reason: 'it is not the leader yet' }
-      : {
-          code: 'no-leader',
-          reason: `there is no leader: a majority of ${names(voters)} must run`,
-        };
+  if (leader === undefined) {
+    if (voters.join(' ') === id) return { code: 'starting', reason: 'it is not the leader yet' };
+    const needed = voters.length === 1 ? `the only voter ${names(voters)}` : `a majority of ${names(voters)}`;
+    return { code: 'no-leader', reason: `there is no leader: ${needed} must run` };
+  }
   return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
 }
 

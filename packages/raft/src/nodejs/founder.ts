@@ -77,6 +77,8 @@ export class Founder {
   /** The promise that is on disk. */
   #memory: FoundingMemory | undefined;
   #founding: Founding | undefined;
+  /** The directory was read, and names no server. */
+  #isEmpty = false;
   #isStopped = false;
 
   constructor(ports: FounderPorts, options: FounderOptions) {
@@ -106,6 +108,7 @@ export class Founder {
     await contacts.poll();
     if (await server.resume()) return 'resumed';
 
+    this.#isEmpty = true;
     onEmpty?.();
     const isFounding = isNeeded || memory !== undefined;
     // Only a server that waits to be added needs no late seed: the others may create a group.
@@ -126,14 +129,21 @@ export class Founder {
     return 'founding';
   }
 
-  /** Responds to another node that looks for the group. Returns undefined if this node has none and founds none. */
+  /**
+   * Responds to another node that looks for the group. Returns undefined if this node has none and founds none.
+   *
+   * Invariant: a node says that it has no group only after it has read its directory. Example: three nodes need a minute
+   * to load their state, and three new ones start beside them. Otherwise, the new ones would found an empty group.
+   */
   async respond(request: FoundingQuestion): Promise<FoundingAnswer | undefined> {
     const { server } = this.#ports;
     const status = server.status();
-    if (status === undefined) return this.#founding?.answer(request);
-    // A new server that has chosen its group is evidence that the group exists.
-    const knowsGroup = status.configuration.voters.length > 0 || server.manager.finalId !== undefined;
-    return knowsGroup ? answerAsMember(request, this.#memory) : undefined;
+    if (status === undefined && this.#founding !== undefined) return this.#founding.answer(request);
+    // The final id is known before the log is open. A new server that has chosen one is evidence that the group exists.
+    const knowsGroup = server.manager.finalId !== undefined || (status?.configuration.voters.length ?? 0) > 0;
+    if (knowsGroup) return answerAsMember(request, this.#memory);
+    const isLoading = server.current === undefined && !this.#isEmpty;
+    return isLoading ? { kind: 'pending' } : undefined;
   }
 
   stop(): void {
@@ -173,7 +183,10 @@ export class Founder {
   #peers(): readonly FoundingPeer[] {
     const { server, nodes } = this.#ports;
     // A seed may have the group although it does not run the membership.
-    const members = server.manager.invitedMembers().map(({ node, peer }) => [node, peer] as const);
+    const seeds = server.manager
+      .invitedPeers()
+      .filter(({ view }) => view?.phase === 'member' || view?.phase === 'starting');
+    const members = seeds.map(({ node, peer }) => [node, peer] as const);
     return Array.from(new Map<string, string>([...members, ...nodes()]), ([name, address]) => ({ name, address }));
   }
 

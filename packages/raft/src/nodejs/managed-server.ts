@@ -67,6 +67,8 @@ export interface ServerOptions extends GroupOptions {
   readonly state: ConsistentState;
   /** With it, the leader keeps the state within the memory of the smallest server. */
   readonly sized: SizedState | undefined;
+  /** Whether the state has only had the group's own bookkeeping. Such a group counts as one without data. */
+  readonly isUnused?: (() => boolean) | undefined;
   /** Nobody reads the logger, so warnings go to the process. */
   readonly isUnread: boolean;
   readonly raft: Pick<RaftOptions, 'priority' | 'preset' | 'config' | 'clients'>;
@@ -429,7 +431,8 @@ export class ManagedServer {
         surroundings: () => {
           const found = surroundings();
           const { isAside } = this.consistency.check;
-          return { announced: [], ...found, members: found.members ?? members(), isAside };
+          const isUnused = this.#options.isUnused?.();
+          return { announced: [], ...found, members: found.members ?? members(), isAside, isUnused };
         },
         ask: (to, { from, ...rest }) => {
           const request = { ...rest, from: from && this.#described(from) };

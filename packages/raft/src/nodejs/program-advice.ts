@@ -47,7 +47,7 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
         ? `the group has a voter at this address, whose data this directory lacks; ${replace}; if that voter had another name, remove that one`
         : `the group had a voter ${name}, whose data this directory lacks, so this server has the new id ${id}; ${replace}`;
     case 'removed':
-      return `to bring it back, call server.change([${add}]) on another server`;
+      return `to bring it back, call server.change([${add}]) on another server, and then ${promote}`;
     case 'differs':
       return `if the majority is right, ${refill}; to keep its state, call server.clearAlarm()`;
     case 'other-group':

@@ -22,6 +22,8 @@ const smallLog = { firstSegmentBytes: 16_384, entryBytesMax: 4_096, batchBytesMa
 export interface Flags {
   /** Nodes with the same cluster find each other, as by one DNS name. */
   cluster: string;
+  /** The name of the node (default: that of its host). */
+  name?: string;
   join?: boolean;
   expect?: number;
   /** The first voters of a cluster file. */
@@ -38,6 +40,9 @@ export interface Flags {
   hasSmallLog?: boolean;
   quorumTimeoutMs?: number;
   formatLevelMax?: number;
+  caughtUpEntries?: number;
+  /** Its server says that all commands are the group's own bookkeeping. */
+  isUnused?: boolean;
   /** Its state machine needs this long to restore a snapshot. */
   loadMs?: number;
 }
@@ -57,6 +62,7 @@ export interface Mistakes {
 
 export interface GroupHost {
   readonly server: ManagedServer;
+  readonly folder: ServerFolder;
   readonly keeper: GroupManager;
   readonly disk: Host['disk'];
   /** The applied commands. */
@@ -270,13 +276,13 @@ export class Platform {
     const names = listed ?? this.running.filter((other) => this.flags.get(other)?.cluster === cluster);
     return names
       .filter((other) => other !== name && world.names.includes(other))
-      .map((other) => [other, world.address(other, port)]);
+      .map((other) => [this.flags.get(other)?.name ?? other, world.address(other, port)]);
   }
 
-  #founderOptions(name: string, { listed = [], join, expect, neverVotes }: Flags): FounderOptions {
+  #founderOptions(host: string, { name = host, listed = [], join, expect, neverVotes }: Flags): FounderOptions {
     const addressOf = (id: string): string => this.world.address(id, port);
     return {
-      self: { name, address: addressOf(name) },
+      self: { name, address: addressOf(host) },
       // The test may add a listed host only after this one.
       cluster: listed.map((id) => ({
         id,
@@ -292,32 +298,36 @@ export class Platform {
 
   #newServer(host: Host, flags: Flags, stateMachine: StateMachine, onRecovered: () => void): SimulatedServer {
     const { name } = host;
-    const { expect = 0, listed = [], quorumTimeoutMs, formatLevelMax } = flags;
+    const { expect = 0, listed = [], quorumTimeoutMs, formatLevelMax, caughtUpEntries } = flags;
     const nodes = () => this.#nodesAround(name, flags);
-    return simulatedServer(host, {
-      streams: host.streams(port),
-      marks: this.#marksOf(name),
-      nodes,
-      founder: this.#founderOptions(name, flags),
-      ports: {
-        surroundings: () => ({
-          contacts: nodes().map(([, address]) => address),
-          isDiskFull: this.#fullDisks.has(name),
-        }),
-        onEvent: (event) => void (event.type === 'recovered' && onRecovered()),
-        onFatal: (cause) => this.#fail(name, cause),
+    return simulatedServer(
+      { ...host, name: flags.name ?? name },
+      {
+        streams: host.streams(port),
+        marks: this.#marksOf(name),
+        nodes,
+        founder: this.#founderOptions(name, flags),
+        ports: {
+          surroundings: () => ({
+            contacts: nodes().map(([, address]) => address),
+            isDiskFull: this.#fullDisks.has(name),
+          }),
+          onEvent: (event) => void (event.type === 'recovered' && onRecovered()),
+          onFatal: (cause) => this.#fail(name, cause),
+        },
+        server: {
+          group,
+          label: flags.label ?? '',
+          voters: { min: Math.max(votersMin, expect, listed.length), max: this.mistakes.votersMax ?? votersMax },
+          stateMachine,
+          isUnused: () => flags.isUnused === true,
+          state: { checked: { isStrict: true } },
+          raft: { clients: true, config: defined({ quorumTimeoutMs, formatLevelMax, caughtUpEntries }) },
+          log: flags.hasSmallLog === true ? smallLog : {},
+          recoverCommand: 'grp raft recover',
+        },
       },
-      server: {
-        group,
-        label: flags.label ?? '',
-        voters: { min: Math.max(votersMin, expect, listed.length), max: this.mistakes.votersMax ?? votersMax },
-        stateMachine,
-        state: { checked: { isStrict: true } },
-        raft: { clients: true, config: defined({ quorumTimeoutMs, formatLevelMax }) },
-        log: flags.hasSmallLog === true ? smallLog : {},
-        recoverCommand: 'grp raft recover',
-      },
-    });
+    );
   }
 
   #fail(name: string, cause: unknown): void {
@@ -342,6 +352,7 @@ export class Platform {
     const app: GroupHost = Object.defineProperty(
       Object.assign(state, {
         server,
+        folder,
         keeper: manager,
         disk: host.disk,
         raft: undefined,

@@ -64,7 +64,7 @@ export interface GroupFacts extends GroupMemory {
   /** Set in a group that was created again from one server or from a backup. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
-  /** The last command that it or its leader has applied; 0: the group has no data. */
+  /** The last command that it or its leader has applied; 0: the group has no data, or is unused. */
   readonly commandIndex?: LogIndex | undefined;
   /** The leader that it follows or is. */
   readonly leader?: ServerId | undefined;
@@ -84,6 +84,10 @@ export interface GroupFacts extends GroupMemory {
   readonly isAside?: boolean | undefined;
   /** It stops or retires, and wants to give up its vote. */
   readonly isLeaving: boolean;
+  /** It leaves permanently. Releases up to 0.7.0 do not say. */
+  readonly isRetiring?: boolean | undefined;
+  /** Its replica has only had its group's own bookkeeping. Releases up to 0.7.0 do not say. */
+  readonly isUnused?: boolean | undefined;
   /** Its node was told never to vote. */
   readonly neverVotes?: boolean | undefined;
   /** Whether it was told to join other nodes. */

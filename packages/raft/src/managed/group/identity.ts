@@ -11,7 +11,15 @@ import type { ServerId } from '../../protocol/types.ts';
 import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
 import { isSearchingRestored } from './restored.ts';
-import { hasServer, isKnown, knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
+import {
+  hasServer,
+  isKnown,
+  knownPeers,
+  phaseOf,
+  type GroupState,
+  type KnownPeer,
+  type ServerIdentity,
+} from './state.ts';
 
 /** How long a majority of the listed servers waits for the others, one of which may have a group already. */
 const listTimeoutMs: Millis = 3_000;
@@ -42,7 +50,7 @@ export function forkedMemory(memory: GroupMemory, random: Random, wallMs: number
   return { ...memory, groupId: newGroupId({ random, now: 0, wallOffsetMs: wallMs }, 'founded') };
 }
 
-function isReading({ value }: GroupId): boolean {
+function isReading({ value }: Pick<GroupId, 'value'>): boolean {
   return /^f[\da-f]{19}$/.test(value);
 }
 
@@ -159,7 +167,24 @@ export function supersedes(
   if (view.phase === 'member' && memory.replaced?.includes(groupKey(view) ?? '') === true) return true;
   // A server with a third lineage was recovered or restored, too. Neither of the two replaces the other.
   const isOfFormerGroup = view.lineage === undefined || view.lineage === identity?.formerLineage;
-  return isOfFormerGroup && identity?.former?.includes(id) === true;
+  return isOfFormerGroup && identity?.former?.includes(id) === true && mayBeFormerStore(identity, view);
+}
+
+/**
+ * Whether a server may belong to the store from which this one was recovered.
+ *
+ * Invariant: the ids of servers decide only if a store id is missing. Example: staging and production both have the servers
+ * a, b and c. A recovery of staging must not stop production. But an early release has stored no id with its recovery.
+ */
+function mayBeFormerStore({ formerStore, formerLineage = '' }: ServerIdentity, view: GroupFacts): boolean {
+  const key = groupKey(view);
+  if (formerStore === undefined || key === undefined || view.groupId?.state === 'assigned') return true;
+  if (isReading({ value: formerStore.slice(0, formerStore.indexOf('+')) })) return true;
+  // A recovered store names the one before it, whose servers a repeated recovery still fences.
+  if (formerStore === key || formerStore.includes(`${successorMark(key)}+`)) return true;
+  // After three recoveries in a row, the id of the first store is no longer known.
+  const isKnownStore = formerStore.endsWith(`+${formerLineage}`) || formerStore.includes(`-${formerLineage}+`);
+  return !isKnownStore && (view.lineage ?? '') === formerLineage;
 }
 
 /** The servers of other groups that claim to belong to this cluster. */

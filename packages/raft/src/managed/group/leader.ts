@@ -6,6 +6,7 @@ import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
 import type { RaftStatus } from '../../protocol/machine.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import type { LevelFacts } from '../level/rules.ts';
 import { abilitiesOf, hasMutePeer } from '../older-releases.ts';
 import { nodeOf, peerOf } from './identity.ts';
 import { isPinned, neverVotes } from './pinned.ts';
@@ -171,6 +172,16 @@ export function isChangePending({ configuration, configurationIndex, commitIndex
   return configuration.outgoing.length > 0 || configurationIndex > commitIndex;
 }
 
+/**
+ * Whether a server that stops stays in the configuration, as one that has crashed does. A quarantine, and a hold on the
+ * format level, last only while their server is in it.
+ */
+function mustOutlastRestart(peer: KnownPeer | undefined): boolean {
+  const view = peer?.facts.view;
+  if (view?.isRetiring === true) return false;
+  return view?.isAside === true || (peer?.verdict as LevelFacts | undefined)?.isLevelHeld === true;
+}
+
 /** The next change of the configuration; no steps: the group is in order, or another change is under way. */
 export function nextSteps(state: GroupState, status: RaftStatus): readonly MembershipStep[] {
   const situation = voteSituation(state, status);
@@ -184,7 +195,8 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
     if (health.isReplaced) return true;
     // It may return with a release before 0.1.0, which cannot ask to be added again.
     const mayRollBack = peerOf(state, id)?.facts.view?.isFromPreview === true || hasPreview(state, status);
-    return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving: health.isLeaving && !mayRollBack });
+    const isLeaving = health.isLeaving && !mayRollBack && !mustOutlastRestart(peerOf(state, id));
+    return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving });
   });
   return [
     ...addressSteps(state, status),

@@ -41,6 +41,7 @@ import {
   type Surroundings,
 } from './state.ts';
 import { voterAddressesOfRivalGroups, nextReplaced, replacementIn } from './takeover.ts';
+import { isUnused, reportedCommandIndex } from './unused.ts';
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
@@ -64,7 +65,7 @@ export type GroupInput =
   | { readonly type: 'saved'; readonly memory: GroupMemory }
   | { readonly type: 'changed' }
   /** This server wants to give up its vote, or no longer does. */
-  | { readonly type: 'leave'; readonly isLeaving: boolean }
+  | { readonly type: 'leave'; readonly isLeaving: boolean; readonly isRetiring?: boolean }
   /** Ask all peers now. */
   | { readonly type: 'survey' };
 
@@ -190,6 +191,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       break;
     case 'leave':
       state.leavingSince = input.isLeaving ? (state.leavingSince ?? state.now) : undefined;
+      state.isRetiring = input.isRetiring ?? state.isRetiring ?? false;
       notifyPeers(state);
       break;
     case 'survey':
@@ -453,13 +455,6 @@ function voterAddresses(state: GroupState): readonly string[] {
   });
 }
 
-/** The last command that this server or its leader has applied. */
-function knownCommandIndex(state: GroupState): number {
-  const { leader, commandIndex = 0 } = state.status ?? {};
-  const leaderView = leader === undefined ? undefined : peerOf(state, leader)?.facts.view;
-  return Math.max(commandIndex, leaderView?.commandIndex ?? 0);
-}
-
 export function viewOf(state: GroupState): GroupFacts {
   const { options, status, identity, memory } = state;
   const leader = status?.leader;
@@ -469,7 +464,8 @@ export function viewOf(state: GroupState): GroupFacts {
     label: options.label,
     lineage: identity?.lineage,
     lastIndex: status?.lastIndex ?? 0,
-    commandIndex: knownCommandIndex(state),
+    commandIndex: reportedCommandIndex(state),
+    isUnused: isUnused(state) || undefined,
     leader,
     leaderlessMs: leader === undefined ? Math.ceil(state.now - state.ledAt) : 0,
     isMoved: isMoved(state),
@@ -482,6 +478,7 @@ export function viewOf(state: GroupState): GroupFacts {
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,
     isLeaving: state.leavingSince !== undefined,
+    isRetiring: state.isRetiring === true || undefined,
     hasSeeds: options.hasSeeds,
     votersMin: options.voters?.min ?? 0,
     runningCount: state.isRemoved ? 0 : runningServers(state).length,

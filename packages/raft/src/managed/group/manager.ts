@@ -1,8 +1,17 @@
-import { drive, GrpError, type Cancel, type Clock, type Driver, type Logger, type Random } from '@grp/core';
+import {
+  drive,
+  GrpError,
+  type Cancel,
+  type Clock,
+  type Driver,
+  type Logger,
+  type Millis,
+  type Random,
+} from '@grp/core';
 import { storeName, type StoreName } from '@grp/core/internal';
-import { firstNodeOf, judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
+import { judgeGroup, type NodeName, type GroupReports } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
-import { changeRefused } from '../../errors.ts';
+import { changeRefused, majorityLost } from '../../errors.ts';
 import type { WaitOptions } from '../../server/node.ts';
 import type { Raft } from '../../server/api.ts';
 import { isFromMuteServer, wasConnected } from '../../network/peer-requests.ts';
@@ -14,14 +23,7 @@ import { abilitiesOf } from '../older-releases.ts';
 import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
-import {
-  pinnedMax,
-  removalsMax,
-  type GroupMemory,
-  type PeerAnswer,
-  type PeerFacts,
-  type PeerQuestion,
-} from './facts.ts';
+import { type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
 import {
   admits,
   greetingOf,
@@ -37,7 +39,8 @@ import {
   foreignServersOf,
 } from './identity.ts';
 import { factsOf, ManagerMachine, hasLeft, runningServers, verdictOn, viewOf, type GroupInput } from './machine.ts';
-import { isPinned, listAfter, neverVotes, pinnedNodes, serversMeant } from './pinned.ts';
+import { hasHeardMajority, listsAfter, missingMajority, votersAfter } from './operator-changes.ts';
+import { isPinned, listAfter, neverVotes, serversMeant } from './pinned.ts';
 import { awaitsOthers, reportsOf } from './reports.ts';
 import {
   knownPeers,
@@ -96,25 +99,6 @@ const spreadMs = 1_000;
 
 function isDiskFull(cause: unknown): boolean {
   return cause instanceof GrpError && cause.code === 'DISK_FULL';
-}
-
-/** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
-function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
-  const { memory, dropped } = state;
-  const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
-  const isNamed = (id: ServerId): boolean =>
-    steps.some((step) => step.id === id || (step.type !== 'remove' && (step.id as string) === nodeOf(state, id)));
-  const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
-  const removals = [...(memory.removals?.ids ?? []).filter((id) => !isNamed(id)), ...removed].slice(-removalsMax);
-  const learners = steps.filter(
-    ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
-  );
-  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => firstNodeOf(id))])].toSorted();
-  if (learners.length > 0 && pins.length > pinnedMax) throw changeRefused('too-many-pins');
-  return {
-    removals: listAfter(memory.removals, removals, status),
-    pinned: learners.length === 0 ? memory.pinned : listAfter(memory.pinned, pins, status),
-  };
 }
 
 /** Runs a `ManagerMachine` for one server, and responds to requests about its findings. */
@@ -209,6 +193,13 @@ export class GroupManager {
   /** The servers of this cluster that belong to a group and respond. */
   invitedMembers(): readonly PeerFacts[] {
     return invitedMembers(this.#state).map(({ facts }) => facts);
+  }
+
+  /** The nodes of this cluster that respond, with or without a group. */
+  invitedPeers(): readonly PeerFacts[] {
+    return knownPeers(this.#state).flatMap(({ isInvited, reach, facts }) =>
+      isInvited && reach === 'answers' ? facts : [],
+    );
   }
 
   /** Whether a server of this cluster that belongs to a group has responded. Older releases do not say which. */
@@ -344,20 +335,32 @@ export class GroupManager {
     return this.#until(() => hasLeft(this.#state));
   }
 
-  /** Takes back `leave`. */
+  /** As `leave`, for a server that does not return. When it has stopped, the leader removes it at once. */
+  retire(): Promise<void> {
+    this.#observe();
+    this.#push({ type: 'leave', isLeaving: true, isRetiring: true });
+    return this.leave();
+  }
+
+  /** Takes back `leave` and `retire`. */
   stay(): void {
-    this.#push({ type: 'leave', isLeaving: false });
+    this.#push({ type: 'leave', isLeaving: false, isRetiring: false });
   }
 
   /** Polls all peers, and resolves when each has responded or timed out. */
   survey(): Promise<void> {
+    return this.#survey(() => false);
+  }
+
+  /** @param isEnough ends the wait early */
+  #survey(isEnough: (since: Millis) => boolean): Promise<void> {
     const since = this.#ports.clock.now();
     this.#push({ type: 'survey' });
     const isDone = (): boolean =>
       [...this.#state.peers.values()].every(
         ({ checkedAt, refusals, heardAt }) => refusals > 0 || heardAt > since || checkedAt >= since,
       );
-    return this.#until(() => this.isSuperseded || isDone());
+    return this.#until(() => this.isSuperseded || isEnough(since) || isDone());
   }
 
   /** What the nodes have said about this group, for `judgeGroup`. After `survey`, nothing in it is old. */
@@ -403,7 +406,8 @@ export class GroupManager {
   /**
    * Executes an operator's change on the leader. A step names a server or its node. The servers that it removes are
    * not added again by themselves, and the learners that it adds or demotes are pinned.
-   * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds
+   * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds. RAFT_CHANGE_REFUSED also
+   * if no majority of the new voters runs
    */
   async changeByOperator(named: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
     const state = this.#state;
@@ -415,11 +419,13 @@ export class GroupManager {
       const steps = await this.withIds(named);
       if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id)))
         throw changeRefused('never-votes');
+      const needed = (): readonly MembershipStep[] =>
+        steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
+      await this.#requireMajority(needed());
       const before = state.memory.removals?.ids ?? [];
       await this.#storeLists((status) => listsAfter(state, status, steps));
-      const needed = steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
       try {
-        await this.#ports.raft()?.change(needed, wait);
+        await this.#ports.raft()?.change(needed(), wait);
       } catch (cause) {
         if (!(cause instanceof GrpError) || cause.code !== 'RAFT_CHANGE_REFUSED') throw cause;
         if (cause.context['reason'] === 'no-change') return;
@@ -435,6 +441,20 @@ export class GroupManager {
   /** Whether this server has seen the other one leave the configuration. An operator may still want to remove it. */
   hasDropped(id: ServerId): boolean {
     return this.#state.dropped.includes(id);
+  }
+
+  /** Asks the servers anew, because one may just have crashed. @throws GrpError RAFT_CHANGE_REFUSED */
+  async #requireMajority(steps: readonly MembershipStep[]): Promise<void> {
+    const state = this.#state;
+    const status = this.#status();
+    const voters = status?.role === 'leader' ? votersAfter(status, steps) : undefined;
+    if (status === undefined || voters === undefined) return;
+
+    await this.#survey((since) => hasHeardMajority(state, voters, since));
+    this.#observe();
+    const missing = state.status?.role === 'leader' && !this.#isStopped ? missingMajority(state, voters) : [];
+    if (missing.some((id) => !status.configuration.voters.includes(id))) throw changeRefused('not-caught-up');
+    if (missing.length > 0) throw majorityLost(missing.map((id) => this.nodeOf(id)));
   }
 
   /** Stores lists on the leader, and waits for the voters that may lead next. */

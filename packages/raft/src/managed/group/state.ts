@@ -29,7 +29,7 @@
 // 4. Only the leader changes the configuration, through the log, one change at a time (`nextSteps`). So outdated facts
 //    can cause a needless change, but no split brain.
 // 5. The leader adds a server as a learner. It promotes only learners that have caught up, and only if a majority of the
-//    new voters runs (`voteSteps`).
+//    new voters runs (`voteSteps`). That majority is also needed for an operator's change (`missingMajority`).
 //
 // Example: the nodes a, b and c have the three voters, and a leads. Then c restarts with an empty disk.
 // 1. c is `looking`. a responds with a final group id, so c takes a new server id, here c2, and becomes `new`.
@@ -88,6 +88,8 @@ export interface Surroundings {
   readonly isDiskFull?: boolean | undefined;
   /** The state of this server differs from that of the majority. */
   readonly isAside?: boolean | undefined;
+  /** Its state has only had the group's own bookkeeping, such as the registrations of file servers. */
+  readonly isUnused?: boolean | undefined;
 }
 
 /** Who this server is, according to its directory. */
@@ -190,6 +192,8 @@ export interface GroupState {
   changeAt: Millis;
   /** Since when this server wants to give up its vote. */
   leavingSince: Millis | undefined;
+  /** It leaves permanently, and not for a restart. */
+  isRetiring?: boolean;
   /** The last time at which this server knew a leader. */
   ledAt: Millis;
   /** The last other leader that this server has followed since its process started. */

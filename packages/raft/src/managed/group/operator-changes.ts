@@ -1,0 +1,65 @@
+// The leader's rules for an operator's change of the servers.
+import { firstNodeOf } from '@grp/core/judgement';
+import type { Millis } from '@grp/core';
+import { changeRefused } from '../../errors.ts';
+import { allServers, majority, targetOf } from '../../protocol/configurations.ts';
+import type { MembershipStep } from '../../protocol/effects.ts';
+import type { RaftStatus } from '../../protocol/machine.ts';
+import type { ServerId } from '../../protocol/types.ts';
+import { pinnedMax, removalsMax, type GroupMemory } from './facts.ts';
+import { nodeOf, peerOf } from './identity.ts';
+import { listAfter, pinnedNodes } from './pinned.ts';
+import { reportsOf } from './reports.ts';
+import type { GroupState } from './state.ts';
+
+/** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
+export function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
+  const { memory, dropped } = state;
+  const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
+  const isNamed = (id: ServerId): boolean =>
+    steps.some((step) => step.id === id || (step.type !== 'remove' && (step.id as string) === nodeOf(state, id)));
+  const removed = steps.flatMap(({ type, id }) => (type === 'remove' && isKnown(id) ? id : []));
+  const removals = [...(memory.removals?.ids ?? []).filter((id) => !isNamed(id)), ...removed].slice(-removalsMax);
+  const learners = steps.filter(
+    ({ type, id }) => type === 'demote' || (type === 'add-learner' && !status.configuration.voters.includes(id)),
+  );
+  const pins = [...new Set([...pinnedNodes(state, status), ...learners.map(({ id }) => firstNodeOf(id))])].toSorted();
+  if (learners.length > 0 && pins.length > pinnedMax) throw changeRefused('too-many-pins');
+  return {
+    removals: listAfter(memory.removals, removals, status),
+    pinned: learners.length === 0 ? memory.pinned : listAfter(memory.pinned, pins, status),
+  };
+}
+
+/** The voters after these steps. Returns undefined if they stay the same, or if Raft refuses the steps anyway. */
+export function votersAfter(
+  { configuration }: RaftStatus,
+  steps: readonly MembershipStep[],
+): readonly ServerId[] | undefined {
+  const target = targetOf(configuration, steps);
+  if (typeof target === 'string') return undefined;
+  return target.voters.join(' ') === configuration.voters.toSorted().join(' ') ? undefined : target.voters;
+}
+
+/** Whether a majority of these voters has sent its facts after `since`, with an open log. */
+export function hasHeardMajority(state: GroupState, voters: readonly ServerId[], since: Millis): boolean {
+  const isHeard = (id: ServerId): boolean => {
+    const peer = peerOf(state, id);
+    return (
+      id === state.status?.id || (peer !== undefined && peer.heardAt > since && peer.facts.view?.phase === 'member')
+    );
+  };
+  return voters.filter(isHeard).length >= majority(voters.length);
+}
+
+/**
+ * After a survey: the voters that do not run, if the others are no majority. Otherwise, the result is empty.
+ *
+ * Invariant: the group can commit the change. A configuration is in force before it is committed, so no later change could
+ * undo it. Example: of a, b and c, the host of c is lost. Without b, the group would need c for each write.
+ */
+export function missingMajority(state: GroupState, voters: readonly ServerId[]): readonly ServerId[] {
+  const running = reportsOf(state).filter((report) => report.ageMs !== Infinity && report.state !== 'starting');
+  const missing = voters.filter((voter) => voter !== state.status?.id && !running.some(({ id }) => id === voter));
+  return voters.length - missing.length >= majority(voters.length) ? [] : missing;
+}

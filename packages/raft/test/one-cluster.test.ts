@@ -1,0 +1,164 @@
+// The rules that keep a cluster one cluster, each with its opposite.
+import { describe, expect, test } from 'vitest';
+import { absenceLimits } from '../src/managed/group/votes.ts';
+import { Platform } from './support/group-hosts.ts';
+import { foundSite, playDeployments, Site } from './support/two-deployments.ts';
+
+const production = (): Promise<Site> => foundSite(new Platform(1), 'production');
+const serversOf = (site: Site): readonly string[] => site.leaders[0]?.keeper.servers() ?? [];
+
+describe('new nodes', () => {
+  test.each(['with', 'without'])('found no group beside servers that load their logs %s a final id', async (how) => {
+    const site = await production();
+    for (const node of site.nodes) site.app(node).raft?.snapshot();
+    await site.platform.world.run(300);
+    if (how === 'without') for (const node of site.nodes) void site.app(node).disk.remove('group.json');
+    await site.stop(...site.nodes);
+    for (const node of site.nodes) site.start(node, {}, { loadMs: 13_000 });
+
+    const added = [site.add(), site.add(), site.add()];
+    await site.platform.world.run(12_000);
+    expect(added.map((node) => site.app(node).server.isEmpty)).toEqual([true, true, true]);
+    await site.settle();
+    await site.checkWrites();
+  });
+
+  test('with empty disks found a group within two seconds', async () => {
+    const site = new Site(new Platform(1), 'production');
+    const nodes = [site.add(), site.add(), site.add()];
+    await site.platform.world.run(2_000);
+    expect(nodes.map((node) => site.app(node).isReady())).toEqual([true, true, true]);
+  });
+});
+
+describe('a server that stops', () => {
+  test.each(['quarantine', 'hold'] as const)('keeps its %s through the restart', async (deed) => {
+    expect((await playDeployments(1, [deed])).violations).toEqual([]);
+  });
+
+  test.each([
+    ['is dropped at once without a hold', 'b', false],
+    ['is dropped at once if it has retired, also with a hold', 'a', true],
+  ])('%s', async (_, node, isRetired) => {
+    const site = await production();
+    await site.resize(4);
+    if (isRetired) void site.app(node).keeper.retire();
+    await site.stop(node);
+    await site.platform.world.run(2_000);
+    expect([serversOf(site).length, serversOf(site).includes(node)]).toEqual([3, false]);
+  });
+
+  test('with a hold is dropped after forgetMs', async ({ onTestFinished }) => {
+    const { forgetMs } = absenceLimits;
+    Object.assign(absenceLimits, { forgetMs: 10_000 });
+    onTestFinished(() => void Object.assign(absenceLimits, { forgetMs }));
+    const site = await production();
+    await site.resize(4);
+    await site.stop('a');
+    await site.platform.world.run(8_000);
+    expect(serversOf(site)).toContain('a');
+    await site.platform.world.run(5_000);
+    expect([serversOf(site).length, serversOf(site).includes('a')]).toEqual([3, false]);
+  });
+});
+
+test.each(['host', 'process'] as const)(
+  'just after a %s has crashed, the leader removes its voter, but no running one',
+  async (what) => {
+    const site = await production();
+    const leader = site.leaders[0]?.status()?.id;
+    const [dead, running] = site.nodes.filter((node) => node !== leader) as [string, string];
+    site.platform.world.crash(site.hostOf(dead), what);
+    expect(await site.change({ type: 'remove', id: running })).toBe('no-majority');
+    expect(await site.change({ type: 'demote', id: running })).toBe('no-majority');
+    expect(site.leaders[0]?.keeper.answer({}).view).toMatchObject({ removals: undefined, pinned: undefined });
+    await site.untilWritten();
+    expect(await site.change({ type: 'remove', id: dead })).toBe('done');
+    expect(await site.change({ type: 'remove', id: running })).toBe('done');
+    await site.untilWritten();
+  },
+);
+
+describe('a recovered server', () => {
+  /** Recovers the node `a`, while the others stay down. */
+  async function recover(site: Site): Promise<void> {
+    for (const node of site.nodes) site.platform.world.crash(site.hostOf(node));
+    await site.platform.recover(site.hostOf('a'));
+    site.start('a');
+    await site.untilWritten();
+    await site.platform.world.run(500);
+  }
+
+  test('does not supersede another store with the same names, at an address of that store', async () => {
+    const site = await production();
+    const staging = await foundSite(site.platform, 'staging');
+    await recover(staging);
+    await site.stop('a');
+    await staging.move('a', site.hostOf('a'));
+    site.hosts.delete('a');
+    staging.start('a');
+    await site.platform.world.run(3_000);
+    expect(site.nodes.map((node) => site.app(node).keeper.isSuperseded)).toEqual([false, false]);
+    await site.untilWritten();
+  });
+
+  test.each([
+    [1, 'with'],
+    [2, 'with'],
+    [3, 'with'],
+    [1, 'without'],
+  ])('supersedes its own store after %i recoveries, %s the id of that store', async (count, how) => {
+    const site = await production();
+    for (let done = 0; done < count; done++) await recover(site);
+    const { folder, server } = site.app('a');
+    // Early releases have not stored it.
+    if (how === 'without') void folder.writeIdentity({ ...server.identity!, formerStore: undefined });
+    await site.platform.world.run(100);
+    for (const node of site.nodes) site.start(node);
+    await site.platform.world.run(2_000);
+    expect(site.nodes.map((node) => site.app(node).server.conflict?.cause)).toEqual([
+      undefined,
+      'superseded',
+      'superseded',
+    ]);
+  });
+});
+
+describe('a group that has only had its own bookkeeping', () => {
+  /** A running group of two meets a single server with data. Returns the hosts that serve. */
+  async function meet(unused: readonly string[]): Promise<readonly string[]> {
+    const platform = new Platform(1);
+    const { world } = platform;
+    const start = (name: string, cluster: string): void =>
+      platform.start(name, { cluster, join: name === 'n2', isUnused: unused.includes(name) });
+    for (const name of ['n1', 'n2', 'n3']) start(name, name === 'n3' ? 'second' : 'first');
+    await world.run(2_000);
+    for (const name of ['n1', 'n3']) void platform.host(name).raft?.propose(new TextEncoder().encode('"command"'));
+    await world.run(2_000);
+    start('n3', 'first');
+    await world.run(7_000);
+    return platform.running.filter((name) => platform.host(name).isReady());
+  }
+
+  test('loses against a smaller one with data', async () => {
+    expect(await meet(['n1', 'n2'])).toEqual(['n3']);
+  });
+
+  test.each([[['n1']], [['n2']]])('wins by its size if only %j say so, as beside an older release', async (unused) => {
+    expect(await meet(unused)).toEqual(['n1', 'n2']);
+  });
+
+  test('wins by its size against another such group', async () => {
+    expect(await meet(['n1', 'n2', 'n3'])).toEqual(['n1', 'n2']);
+  });
+});
+
+test('a learner whose only voter is down names that voter', async () => {
+  const platform = new Platform(1);
+  for (const name of ['n1', 'n2']) platform.start(name, { cluster: 'main', join: name === 'n2' });
+  await platform.world.run(2_000);
+  platform.world.crash('n1');
+  await platform.world.run(3_000);
+  const reason = 'there is no leader: the only voter n1 must run';
+  expect(platform.host('n2').server.notReady()).toEqual({ code: 'no-leader', reason });
+});
