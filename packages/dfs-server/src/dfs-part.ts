@@ -389,6 +389,7 @@ export class DfsPart {
       cacheBytesMax: metaCacheBytes,
       clientRole: 'dfs',
       hasContentElsewhere: true,
+      isUnused: () => this.meta.isUnused,
       checked: checkedMeta(this.meta),
       sized: this.meta.sized,
       leveled: { level: () => this.meta.level, raise: (level) => this.meta.raiseLevel(level) },

@@ -1,4 +1,5 @@
 // The rules that keep a cluster one cluster, each with its opposite.
+import { sleep } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import { absenceLimits } from '../src/managed/group/votes.ts';
 import { Platform } from './support/group-hosts.ts';
@@ -151,6 +152,32 @@ describe('a group that has only had its own bookkeeping', () => {
   test('wins by its size against another such group', async () => {
     expect(await meet(['n1', 'n2', 'n3'])).toEqual(['n1', 'n2']);
   });
+});
+
+test.each([
+  { caughtUpEntries: 1_000, votes: true },
+  { caughtUpEntries: 100, votes: false },
+])('with caughtUpEntries $caughtUpEntries, a learner that lacks 300 entries votes: $votes', async (expected) => {
+  const site = await production();
+  const { world } = site.platform;
+  await site.resize(4);
+  for (const node of site.nodes) site.start(node, {}, { caughtUpEntries: expected.caughtUpEntries });
+  await site.settle();
+  await world.run(3_000);
+  const [leader] = site.leaders;
+  const { name, clock } = world.host(site.hostOf(leader?.status()?.id ?? ''));
+  const dead = site.hostOf(site.voters.find((node) => site.hostOf(node) !== name) ?? '');
+  world.network.set({ delay: 300 }, { from: site.hostOf('d'), to: name });
+  world.crash(dead);
+
+  // Each acknowledgement takes 300 ms, and the leader appends an entry each millisecond.
+  void (async () => {
+    for (; ; await sleep(clock, 20)) {
+      for (let count = 0; count < 20; count++) leader?.raft?.propose(Uint8Array.of(0xff)).catch(() => {});
+    }
+  })();
+  await world.run(6_000);
+  expect(site.voters.includes('d')).toBe(expected.votes);
 });
 
 test('a learner whose only voter is down names that voter', async () => {

@@ -16,6 +16,7 @@ import { outageScenarios, runOutage } from '../../../packages/messenger/test/sup
 import { powerFailures } from '../../../packages/raft/test/support/databases.ts';
 import { rollOut } from '../../../packages/raft/test/support/deployment.ts';
 import { playOperator } from '../../../packages/raft/test/support/operator.ts';
+import { playDeployments } from '../../../packages/raft/test/support/two-deployments.ts';
 import { RandomRuns } from '../../../packages/storage/test/random-runs.ts';
 import { compareReplicas } from './support/store-replicas.ts';
 
@@ -51,6 +52,8 @@ const subjects: Readonly<Record<string, Subject>> = {
   raft: protocol('raft', 6, (seed) => ({ nodeCount: seed % 3 === 0 ? 5 : 3, ...short(seed) })),
   // An operator founds, grows, replaces, clones and recovers a cluster, and acts on its health checks.
   operators: { seeds: 500, run: (seed) => playOperator(seed, { count: 5 }) },
+  // An operator works on two deployments with the same node names, and mixes up their addresses and disks.
+  'two-deployments': { seeds: 200, run: (seed) => playDeployments(seed) },
   // Rolling upgrades and rollbacks of a state machine.
   'roll-outs': { seeds: 1_000, run: async (seed) => ({ violations: await rollOut(seed) }) },
   // A state in a database, whose servers lose power.

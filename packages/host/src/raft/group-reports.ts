@@ -30,7 +30,10 @@ export function withCommand(found: NotReady, { group, id, address, dataDir }: Se
   }
   if (code !== 'removed' && code !== 'not-added') return found;
   const command = addCommand(group, id, address);
-  const when = code === 'removed' ? 'to bring it back' : 'if its leader has an older release';
+  const when =
+    code === 'removed'
+      ? 'to bring it back as a learner, which "grp raft promote" makes a voter'
+      : 'if its leader has an older release';
   return { code, reason: `${reason}; ${when}, run this on another server: ${command}`, command };
 }
 
@@ -129,7 +132,7 @@ export function conflictReason(
     : '';
   const todo = {
     'set-aside': `${wayBack}this directory ${mayHoldWrites}; to join that group, stop this node, run this command, which deletes nothing, and start the node with --join: ${command}`,
-    fork: `to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
+    fork: `if this node has only moved, start it with the label of ${other}; to make a cluster of its own, stop each node with such a copy, run this command there, and start it again: ${command}`,
     wait:
       isSilent === true
         ? `wait: ${other} does not respond, and its group may still take writes; if that group is gone permanently, restart this node`

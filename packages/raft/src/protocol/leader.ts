@@ -119,7 +119,8 @@ export function changeConfiguration(state: RaftState, ticket: Ticket, steps: rea
   emit(state, { type: 'accepted', ticket, index, term });
 }
 
-function isCaughtUp({ id: self, config, log, leading }: RaftState, id: ServerId): boolean {
+/** Whether a server may get a vote. */
+export function isCaughtUp({ id: self, config, log, leading }: RaftState, id: ServerId): boolean {
   if (id === self) return true;
   const progress = leading.followers.get(id);
   if (progress === undefined || progress.recovery !== undefined) return false;

@@ -66,6 +66,8 @@ export interface FollowerStatus {
   readonly mode: 'probe' | 'replicate' | 'snapshot';
   /** The time since its last response. */
   readonly silentMs?: Millis;
+  /** Set while it lacks too many entries to become a voter: see the setting `caughtUpEntries`. */
+  readonly isBehind?: boolean;
   /** Set while its disk has no room for more entries. */
   readonly isLowOnSpace?: boolean;
   /** Set while it responds, but stores entries seconds later than a quorum. */
@@ -154,6 +156,7 @@ export class RaftMachine implements Machine<Input, Effect> {
             next,
             mode,
             silentMs: state.now - heardAt,
+            ...(!leader.isCaughtUp(state, id) && { isBehind: true }),
             ...(isLowOnSpace && { isLowOnSpace }),
             ...(isSlow && { isSlow }),
           },

@@ -15,7 +15,7 @@ export const slowFiles: readonly string[] = [
   'packages/messenger/test/{slow-line,crowd}.test.ts',
   'packages/tracker/test/restored.test.ts',
   // Whole Raft groups in long stories
-  'packages/raft/test/{group,copies,learners,verdicts,damage,replica-check,slow-lines,slow-server}.test.ts',
+  'packages/raft/test/{group,one-cluster,copies,learners,verdicts,damage,replica-check,slow-lines,slow-server}.test.ts',
   // Large content, many files, many watches, and inputs at their limits
   'packages/dfs/test/{objects,master-bad-data}.test.ts',
   'packages/dfs/test/nodejs/{chain,slow-clients,slow-lines}.test.ts',

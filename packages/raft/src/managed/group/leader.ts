@@ -13,8 +13,6 @@ import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
 import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
 
-/** A server that lacks more entries cannot take a vote yet. */
-const entriesBehindMax = 256;
 /** A follower that has not responded to the leader for this time, and does not respond to requests, is missing. */
 const silenceMs: Millis = 1_500;
 /** Most servers in the configuration to which the leader adds more by itself. */
@@ -66,13 +64,10 @@ function ownCondition(state: GroupState, { isCaughtUp }: RaftStatus): Condition 
 function peerCondition(state: GroupState, status: RaftStatus, id: ServerId): Condition {
   const view = peerOf(state, id)?.facts.view;
   const follower = status.followers[id];
-  const hasLog =
-    follower === undefined ||
-    (follower.mode === 'replicate' && follower.match >= status.commitIndex - entriesBehindMax);
   return {
     isFull: follower?.isLowOnSpace === true || view?.isFull === true,
     isAside: view?.isAside,
-    isCaughtUp: hasLog && view?.isCaughtUp !== false,
+    isCaughtUp: follower?.isBehind !== true && view?.isCaughtUp !== false,
   };
 }
 
