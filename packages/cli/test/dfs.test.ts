@@ -18,7 +18,7 @@ import { join } from 'node:path';
 import { Readable } from 'node:stream';
 import { buffer } from 'node:stream/consumers';
 import { dfsError } from '@grp/dfs';
-import { expect, test } from 'vitest';
+import { expect, test, vi } from 'vitest';
 import { fetchFile, checkName, filePath, getBytes, openSource } from '../src/commands/dfs/files.ts';
 import { TransferProgress, openTarget } from '../src/frame/transfer.ts';
 import { parseRange } from '../src/commands/dfs/index.ts';
@@ -134,7 +134,9 @@ test('paths follow links before "..", as in the kernel', async () => {
 
   expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/releases/data'));
   mkdirSync(join(at, 'app/data/raft'), { recursive: true }); // as release 0.6.0 has written it
+  using stderr = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
   expect(parseDirectory(`${at}/app/current/../data`)).toBe(join(at, 'app/data'));
+  expect(stderr).toHaveBeenCalledWith(expect.stringContaining('has data, and is used instead'));
 });
 
 test('a backup is private also if the file has a second name', async () => {
