@@ -28,6 +28,8 @@ test.each([
   ['https:// and xhttps://a.org', 'https:// and xhttps://a.org'],
   ['run `a *b* <i>` now', 'run [code a *b* <i>] now'],
   ['```js\nlet a = `b`;\n\n  @ann\n```\nok', '[block let a = `b`;\n\n  @ann]\nok'],
+  ['“https://a.org/b” or ‘https://a.org/l’eau’', '“[link https://a.org/b]” or ‘[link https://a.org/l’eau]’'],
+  ['https://a.org/東京。次', '[link https://a.org/東京]。次'],
   ['``` open', '``` open'],
   [
     '@Ann, @bob. @c.d. @nobody x@ann.org @@ann',

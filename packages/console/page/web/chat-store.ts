@@ -2,6 +2,7 @@ import { batch, effect, signal } from '@preact/signals';
 import {
   hasMessage,
   isSameRoom,
+  lastBeforeGap,
   merged,
   peopleUrl,
   type Message,
@@ -13,7 +14,7 @@ import { mentions, type SharedFile } from '../../src/web/text.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
 import { Notifier } from './notifier.ts';
 import { StreamTurn } from './stream-turn.ts';
-import { ApiError, away, fileUrl, requestId, type SessionStore } from './session.ts';
+import { ApiError, fileUrl, requestId, type SessionStore } from './session.ts';
 import type { Outbox } from './outbox.ts';
 
 const pageSize = 100;
@@ -72,6 +73,8 @@ export class ChatStore {
   /** Numbers of the requests for the list of rooms, whose responses can overtake each other. */
   readonly #polls = { asked: 0, taken: 0, failed: 0 };
   #isDelivering = false;
+  /** The ids of the messages that waited when the list of rooms last arrived. */
+  #waited = new Set<string>();
   #isLoading = false;
   #isPolling = false;
   /** What the list of rooms said when the messages, the people and the results were last read. */
@@ -321,16 +324,17 @@ export class ChatStore {
 
   async #pollRooms(): Promise<void> {
     if (!this.#isIn) return;
-    const { ask, stalledSince } = this.#sessions;
+    const { ask, awaySince, stalledSince } = this.#sessions;
     const askedAt = Date.now();
     const number = ++this.#polls.asked;
     const response = await ask<{ readonly rooms: readonly Room[] }>('/api/rooms').catch((cause: ApiError) => {
       this.#polls.failed++;
-      if (cause.isPassing && cause.code !== away) stalledSince.value ??= askedAt;
+      if (cause.isPassing && awaySince.value === undefined) stalledSince.value ??= askedAt;
     });
     if (response === undefined || number < this.#polls.taken) return;
     this.#polls.taken = number;
     stalledSince.value = undefined;
+    this.#deliverLeftOver();
     const before = this.hasRooms.value ? this.rooms.value : undefined;
     batch(() => {
       const wasListed = this.listed !== undefined;
@@ -437,7 +441,7 @@ export class ChatStore {
     const { signal: left } = this.#visit;
     while (!left.aborted && this.#isIn) {
       try {
-        const last = this.messages.value.at(-1);
+        const last = lastBeforeGap(this.messages.value);
         const { messages } = await this.#page({ room, limit: String(pageSize) });
         if (left.aborted) return;
         // After a long interruption, messages are missing in between. After a restore, the shown ones may be gone.
@@ -448,7 +452,7 @@ export class ChatStore {
           await this.#news(left);
           continue;
         }
-        await this.#listen(room, left);
+        await this.#listen(room, messages.at(-1)?.sequence ?? 0, left);
         if (!left.aborted) await this.pollPeople(); // the stream also ends with its room
       } catch (cause) {
         if (left.aborted) return;
@@ -461,9 +465,9 @@ export class ChatStore {
     }
   }
 
-  /** Takes new messages until the stream breaks, or another tab needs it. */
-  async #listen(room: string, left: AbortSignal): Promise<void> {
-    let after = this.messages.value.at(-1)?.sequence ?? 0;
+  /** Takes the messages after the sequence `known`, until the stream breaks or another tab needs it. */
+  async #listen(room: string, known: number, left: AbortSignal): Promise<void> {
+    let after = known;
     const source = new EventSource(`/api/stream?${new URLSearchParams({ room, after: String(after) })}`);
     const isBroken = signal(false);
     source.addEventListener('message', ({ data }) => {
@@ -480,7 +484,7 @@ export class ChatStore {
 
   /** Without the stream, waits until the list of rooms shows a new message, or this tab gets its turn. */
   #news(left: AbortSignal): Promise<void> {
-    const last = Math.max(this.messages.value.at(-1)?.sequence ?? 0, this.listed?.forgotten ?? 0);
+    const last = Math.max(lastBeforeGap(this.messages.value)?.sequence ?? 0, this.listed?.forgotten ?? 0);
     const known = this.rooms.value;
     const { failed } = this.#polls;
     // After an outage, the chat may be a restored one, in which the same sequence is another message.
@@ -519,6 +523,16 @@ export class ChatStore {
     this.#isDelivering = false;
   }
 
+  /**
+   * Sends what another tab has left: a message that has waited from one list of rooms to the next. If that tab is still
+   * open and sends it, too, the servers store it once, because it has one id.
+   */
+  #deliverLeftOver(): void {
+    const ids = this.outbox.unsent.map(({ id }) => id);
+    if (ids.some((id) => this.#waited.has(id))) void this.#deliver();
+    this.#waited = new Set(ids);
+  }
+
   #drop(one: Unsent): void {
     this.outbox.unsent = this.outbox.unsent.filter(({ id }) => id !== one.id);
   }
@@ -531,7 +545,7 @@ export class ChatStore {
 
   async #markRead(): Promise<void> {
     const room = this.#room;
-    const sequence = this.messages.value.at(-1)?.sequence;
+    const sequence = lastBeforeGap(this.messages.value)?.sequence;
     const known = this.rooms.value.find(({ name }) => isSameRoom(name, room));
     if (room === undefined || sequence === undefined || known?.joined !== true) return;
     if (!this.isAtEnd.value || !document.hasFocus()) return;

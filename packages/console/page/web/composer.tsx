@@ -157,8 +157,7 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
   };
   const press = (event: KeyboardEvent): void => {
     const step = { ArrowDown: 1, ArrowUp: -1 }[event.key];
-    // While an input method composes a character, Enter chooses it.
-    if (event.isComposing) return;
+    if (isForInputMethod(event)) return;
     if (event.key === 'Escape') setCaret(0);
     else if (names.length > 0 && step !== undefined) setChosen((chosen + step + names.length) % names.length);
     else if (names.length > 0 && ['Enter', 'Tab'].includes(event.key)) complete(names[chosen]);
@@ -189,7 +188,7 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
         onBlur={() => setCaret(0)}
         onKeyDown={press}
         onPaste={(event) => {
-          const pasted = [...(event.clipboardData?.files ?? [])];
+          const pasted = event.clipboardData === null ? [] : filesToUpload(event.clipboardData);
           if (pasted.length === 0) return;
           event.preventDefault();
           void attach(props, pasted);
@@ -197,6 +196,29 @@ function Field({ submit, ...props }: ComposerProps & { readonly submit: (event: 
       />
     </>
   );
+}
+
+/** The key code of each key that an input method has handled. */
+const inputMethodKeyCode = 229;
+
+/** While an input method composes a word, Enter chooses it. Safari reports that Enter after the composition has ended. */
+function isForInputMethod({ isComposing, keyCode }: KeyboardEvent): boolean {
+  return isComposing || keyCode === inputMethodKeyCode;
+}
+
+/** Office programs copy formatted text together with a picture of it. Then the text is meant. */
+function filesToUpload(clipboard: DataTransfer): readonly File[] {
+  const files = [...clipboard.files];
+  const arePictures = files.every(({ type }) => type.startsWith('image/'));
+  return files.length > 0 && arePictures && hasFormattedText(clipboard) ? [] : files;
+}
+
+function hasFormattedText(clipboard: DataTransfer): boolean {
+  if (clipboard.getData('text/plain').trim() === '') return false;
+  if (!clipboard.types.includes('text/html')) return clipboard.types.includes('text/rtf');
+  // A picture that is copied from a web page has HTML without any text, and its URL as plain text.
+  const { body } = new DOMParser().parseFromString(clipboard.getData('text/html'), 'text/html');
+  return body.textContent.trim() !== '';
 }
 
 interface NamesProps {

@@ -1,6 +1,6 @@
 import { signal } from '@preact/signals';
 import { folderOf, peopleUrl, type RoomDetails } from '../../src/web/messages.ts';
-import { ApiError, away, parseError, fileUrl, requestId, type SessionStore } from './session.ts';
+import { ApiError, noResponse, parseResponse, fileUrl, requestId, type SessionStore } from './session.ts';
 
 export interface StoredFile {
   readonly name: string;
@@ -310,8 +310,11 @@ function put(
     const request = new XMLHttpRequest();
     request.upload.addEventListener('progress', ({ loaded }) => onProgress(loaded));
     request.addEventListener('load', () => {
-      if (request.status < 300) resolve((JSON.parse(request.responseText) as FileVersion).version);
-      else reject(parseError(request.status, request.responseText));
+      try {
+        resolve((parseResponse(request.status, request.responseText) as FileVersion).version);
+      } catch (cause) {
+        reject(cause);
+      }
     });
     request.addEventListener('abort', () => resolve(undefined));
     signal.addEventListener('abort', () => request.abort(), { once: true });
@@ -321,7 +324,7 @@ function put(
         .slice(0, 1)
         .arrayBuffer()
         .then(
-          () => reject(new ApiError(away, 'the node stopped responding', true)),
+          () => reject(noResponse()),
           () => reject(new ApiError('UNREADABLE', 'the browser cannot read it.', false)),
         );
     });

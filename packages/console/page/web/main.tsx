@@ -67,8 +67,8 @@ function WebApp(): JSX.Element {
       <div role="status">
         {stalled !== undefined && (
           <p class="away">
-            The chat has not responded since {new Date(stalled).toLocaleTimeString()}: it needs a majority of its
-            servers. You stay logged in, and your messages are sent when it is back.
+            The chat has not responded since {new Date(stalled).toLocaleTimeString()}: this server is out of reach, or
+            too few servers run. You stay logged in, and your messages are sent when it is back.
           </p>
         )}
         {since !== undefined && (

@@ -130,15 +130,16 @@ interface PartProps {
   readonly tabIndex: number;
 }
 
+/** A part with a direction of its own does not decide that of the message: "@bob مرحبا" runs from right to left. */
 function OnePart({ part, self, tabIndex }: PartProps): JSX.Element {
   switch (part.kind) {
     case 'code':
-      return <code>{part.text}</code>;
+      return <code dir="auto">{part.text}</code>;
     case 'block':
-      return <pre>{part.text}</pre>;
+      return <pre dir="auto">{part.text}</pre>;
     case 'link':
       return (
-        <a href={part.text} target="_blank" rel="noopener noreferrer" tabIndex={tabIndex}>
+        <a href={part.text} dir="ltr" target="_blank" rel="noopener noreferrer" tabIndex={tabIndex}>
           {part.text}
         </a>
       );
@@ -146,6 +147,7 @@ function OnePart({ part, self, tabIndex }: PartProps): JSX.Element {
       return (
         <a
           class="mention"
+          dir="ltr"
           data-self={part.name.toLowerCase() === self.toLowerCase() || undefined}
           href={hashOf({ part: 'chat', room: part.text })}
           tabIndex={tabIndex}

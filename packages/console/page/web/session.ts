@@ -200,18 +200,34 @@ async function ask<Result>(
   };
   const content = body && { body: JSON.stringify(body) };
   let response: Response;
+  let text: string;
   try {
     response = await fetch(path, { method, headers, signal: AbortSignal.timeout(timeoutMs), ...content });
+    text = await response.text();
   } catch {
-    throw new ApiError(away, 'The node behind this page does not respond.', true);
+    throw noResponse();
   }
-  const text = await response.text().catch(() => '');
-  if (response.ok) return JSON.parse(text) as Result;
-  throw parseError(response.status, text);
+  return parseResponse(response.status, text) as Result;
+}
+
+/** A response that breaks off counts as none. */
+export function noResponse(): ApiError {
+  return new ApiError(away, 'The node behind this page does not respond.', true);
+}
+
+/** The document of a response. @throws ApiError */
+export function parseResponse(status: number, text: string): unknown {
+  if (status >= 300) throw parseError(status, text);
+  try {
+    return JSON.parse(text);
+  } catch {
+    // If a response does not state its length, only its text shows that it has broken off.
+    throw noResponse();
+  }
 }
 
 /** What a refusal says. */
-export function parseError(status: number, text: string): ApiError {
+function parseError(status: number, text: string): ApiError {
   const isPassing = status === 429 || status >= 502;
   try {
     const { error } = JSON.parse(text) as { readonly error: { code: string; message: string; hint?: string } };

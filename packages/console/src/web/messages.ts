@@ -33,6 +33,14 @@ export function merged(known: readonly Message[], newer: readonly Message[]): re
   return [...bySequence.values()].toSorted((a, b) => a.sequence - b.sequence);
 }
 
+/**
+ * The last message up to which the list has all: 2 of 1, 2, 9. The response to an own message can arrive before the
+ * messages that precede it.
+ */
+export function lastBeforeGap(messages: readonly Message[]): Message | undefined {
+  return messages.find(({ sequence }, index) => messages[index + 1]?.sequence !== sequence + 1);
+}
+
 /** Whether a list has this message. After a restore of the chat, another message can have its sequence. */
 export function hasMessage(messages: readonly Message[], { sequence, at }: Message): boolean {
   return messages.some((one) => one.sequence === sequence && one.at === at);

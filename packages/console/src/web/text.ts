@@ -28,7 +28,8 @@ const pattern = new RegExp(
   [
     /```(?:[\w+#.-]*\n)?(?<block>[^]+?)\n?```/,
     /`(?<code>[^`\n]+)`/,
-    /(?<!\w)(?<link>(?:https?:\/\/|mailto:)[^\s<>"`]+)/,
+    // Chinese and Japanese have no space after their punctuation.
+    /(?<!\w)(?<link>(?:https?:\/\/|mailto:)[^\s<>"`“”«»、。，；：！？（）「」『』【】]+)/,
     /(?<![\w@./-])@(?<mention>[a-z0-9][\w.-]{0,31})/,
     /^(?<file>\.rooms\/.+)$/,
   ]
@@ -78,7 +79,7 @@ function isIn(people: readonly string[], name: string): boolean {
 function withoutEnd(link: string): string {
   let text = link;
   let unopened = link.split(')').length - link.split('(').length;
-  while (/[.,;:!?'\]}*]$/.test(text) || (text.endsWith(')') && unopened-- > 0)) text = text.slice(0, -1);
+  while (/[.,;:!?'‘’…،؛؟\]}*]$/.test(text) || (text.endsWith(')') && unopened-- > 0)) text = text.slice(0, -1);
   return text;
 }
 
