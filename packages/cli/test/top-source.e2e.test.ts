@@ -113,3 +113,14 @@ test('a slow node of a large local cluster is waited for, because the next one w
   const asked = [slow, others].map(({ seen }) => seen.filter(({ url }) => url === '/v1/cluster/nodes').length);
   expect(asked).toEqual([1, 0]);
 });
+
+test('top says so if no node of a local cluster responds', async () => {
+  const [gone, dir] = [await fakeNode(), mkdtempSync(join(tmpdir(), 'grp-top-'))];
+  onTestFinished(() => rmSync(dir, { recursive: true }));
+  await gone.close();
+  const mark = { pid: process.pid, startTicks: lookUp(process.pid)?.startTicks ?? null };
+  await updateState(dir, () => [
+    { ...mark, id: 'n1', intended: 'up', roles: ['swim'], bind: '127.0.0.1:1', http: gone.url, ports: {} },
+  ]);
+  expect((await grp('top', '--once', '--dir', dir)).stdout).toContain('No node responds.');
+});

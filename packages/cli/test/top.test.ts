@@ -1,3 +1,4 @@
+import { LastResponses, summarize } from '@grp/node/api';
 import { describe, expect, test } from 'vitest';
 import { coloursFor } from '../src/frame/output.ts';
 import {
@@ -7,6 +8,7 @@ import {
   ratesOf,
   shortTime,
   topText,
+  withLateReports,
 } from '../src/commands/top/index.ts';
 
 const colours = coloursFor({ isTTY: false }, true);
@@ -176,4 +178,56 @@ test('findings that do not fit are counted', () => {
     topText({ ...sample(1, node('n1')), findings: findings.slice(0, count) }, { colours, width: 80 });
   expect(text(5)).toContain('c.\nAnd 2 more. See all with: grp doctor\n');
   expect(text(3)).not.toContain('more');
+});
+
+test('a shared headline has its effects and its commands below it, and counts as one', () => {
+  const headlines = [
+    {
+      level: 'trouble',
+      what: 'n2 and n3 are cut off',
+      nodes: ['n2', 'n3'],
+      effects: [{ what: 'n2 and n3 cannot write to the chat' }],
+      advice: [{ todo: 'Check the network:', commands: ['grp doctor --peer 10.0.0.2:7946,10.0.0.3:7946'] }],
+    },
+  ] as const;
+  const findings = ['a', 'b', 'c', 'd'].map((what) => ({ level: 'notice', what }) as const);
+  const cutOff = node('n2', { ready: false, whyNotReady: 'chat: no leader', isCutOff: true });
+  const text = topText({ ...sample(1, node('n1'), cutOff), findings, headlines }, { colours, width: 44 });
+  expect(text).toContain(
+    [
+      'n2 and n3 are cut off.',
+      'n2 and n3 cannot write to the chat.',
+      'Check the network:',
+      '  grp doctor --peer 10.0.0.2:7946,10.0.0.3:7946',
+      '',
+      'NODE',
+    ].join('\n'),
+  );
+  expect(text).toMatch(/n2 +cut off/);
+});
+
+describe('in a local cluster whose reports are late', () => {
+  const running = ['n1', 'n2', 'n3'].map((id) => ({ id, http: `http://127.0.0.1:1/${id}` }));
+  const documentsOf = (name: string, ageMs = 0) =>
+    ({ 'node.status': { name, version: '1.0.0', process: { wallMs: Date.now() - ageMs } } }) as never;
+  const nodes = [
+    { name: 'n1', isSelf: true, http: null, reach: 'ok', documents: documentsOf('n1', 60_000) },
+    { name: 'n2', isSelf: false, http: null, reach: 'silent', documents: {} },
+    { name: 'n3', isSelf: false, http: null, reach: 'ok', documents: {} },
+  ];
+  async function verdict(responding: readonly string[]): Promise<readonly string[]> {
+    const all = await withLateReports(nodes, running, async (http) => {
+      const name = http.slice(-2);
+      return responding.includes(name) ? documentsOf(name) : undefined;
+    });
+    return summarize(new LastResponses().take({ nodes: all }, Date.now())).findings.map(({ what }) => what);
+  }
+
+  test('the verdict includes the nodes that respond to top itself', async () => {
+    expect(await verdict(['n2', 'n3'])).toEqual(['All 3 nodes work']);
+  });
+
+  test('the verdict names a node that does not', async () => {
+    expect(await verdict(['n3'])).toEqual(['n2 has not responded yet']);
+  });
 });

@@ -1,4 +1,5 @@
 // How the reports of nodes are read and judged. The command line and the page use this, too.
+export { parseBlockedGroup, withoutGroupAdvice } from './blocked-group.ts';
 export {
   alerts,
   charts,
@@ -9,7 +10,8 @@ export {
 } from './charts.ts';
 export { LastResponses, type ClusterModel } from './cluster-state.ts';
 export { documentsOneByOne } from './documents.ts';
-export { findingText, type Finding } from './finding.ts';
+export { findingText, type Finding, type Headline } from './finding.ts';
+export { groupRemedies } from './headlines.ts';
 export { summarize, type ClusterSummary, type NodeSummary } from './health.ts';
 export type { ClusterOverview } from './overview.ts';
 export type { Lane, Span, Timeline } from './timeline.ts';

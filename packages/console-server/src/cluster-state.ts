@@ -11,6 +11,7 @@ import {
   type ServerReport,
 } from '@grp/core/judgement';
 import { healthTraits } from '@grp/host/api';
+import { withSides, type Side } from './partition.ts';
 import { number, record, records, text, texts, type Json } from './read.ts';
 
 /** The status in swim. Without swim, a node that does not respond is down. */
@@ -89,7 +90,7 @@ export interface Reason {
 }
 
 /** What one node of a cluster reports, and what the others know about it. Times are in wall-clock ms. */
-export interface NodeRow {
+export interface NodeRow extends Side {
   readonly name: string;
   readonly isSelf: boolean;
   /** Its status in the membership. */
@@ -239,9 +240,10 @@ export function clusterModel(document: unknown, now: number): ClusterModel {
   const respondedAt = lastResponsesOfServers(self);
   const settings = documentOf(self, 'node.settings');
   const silent = [...members.keys()].filter((name) => !nodes.some((node) => node['name'] === name));
-  const rows = [...nodes, ...silent.map((name) => ({ name, reach: 'skipped' }))]
+  const reported = [...nodes, ...silent.map((name) => ({ name, reach: 'skipped' }))]
     .map((node) => rowOf(node, { members, respondedAt, now }))
     .toSorted((a, b) => a.name.localeCompare(b.name, 'en', { numeric: true }));
+  const rows = withSides(reported, hasEnded);
   return {
     rows,
     raft: raftGroups(rows),
@@ -366,8 +368,35 @@ function stateWithoutSwim(node: Json): MemberState {
 }
 
 /** Whether a node runs, as far as the reader knows. */
+export function isRunning(row: NodeRow): boolean {
+  return row.isAcross === true || row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
+}
+
+/** Whether a node runs, and is not cut off. */
 export function isThere(row: NodeRow): boolean {
-  return row.state === 'suspect' || (row.state === 'alive' && !isUnheard(row));
+  return isRunning(row) && row.isCutOff !== true;
+}
+
+/** The names of the nodes that are known to respond. */
+export function respondingIn(rows: readonly NodeRow[]): readonly string[] {
+  return rows.filter(({ reach, isAcross }) => reach === 'ok' || isAcross === true).map(({ name }) => name);
+}
+
+/**
+ * Whether the node has certainly ended, because its host refuses connections. Without such a response, it may also be
+ * paused or cut off.
+ */
+export function hasEnded(row: Pick<NodeRow, 'reach' | 'http'>): boolean {
+  return row.reach === 'refused' && !isUnseen(row);
+}
+
+/** The status of a node: that of the membership, unless the node itself shows something else. */
+export function shownState(row: NodeRow): MemberState | 'cut' | 'silent' | 'unready' {
+  if (row.isCutOff) return 'cut';
+  if (row.state !== 'alive' && row.isAcross !== true) return row.state;
+  if (isUnheard(row)) return 'silent';
+  if (row.reach !== 'ok' && row.version === '') return 'unknown';
+  return row.notReady.some(({ isBrief }) => !isBrief) ? 'unready' : 'alive';
 }
 
 /**

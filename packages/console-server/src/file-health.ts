@@ -2,7 +2,7 @@
 import { plural } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { isThere, type ClusterModel, type Replication } from './cluster-state.ts';
-import type { Finding } from './finding.ts';
+import type { Finding, Traced } from './finding.ts';
 import { number } from './read.ts';
 
 /** The default of `--dfs-replicas`. */
@@ -52,12 +52,14 @@ export function underReplicatedIn(model: ClusterModel): number {
 
 const repairAdvice = { todo: 'See the state of the replicas:', commands: ['grp dfs repair'] };
 
-export function fileFindings(model: ClusterModel): readonly Finding[] {
+export function fileFindings(model: ClusterModel): readonly Traced[] {
+  const about = model.rows.filter(({ roles }) => roles.includes('dfs')).map(({ name }) => name);
+  const traced = (finding: Finding | undefined): Traced | undefined => finding && { ...finding, topic: 'files', about };
   return [
-    putFinding(model),
-    readFinding(model),
+    traced(putFinding(model)),
+    goneFinding(model) ?? traced(readFinding(model)),
     singleFinding(model),
-    repairFinding(model),
+    traced(repairFinding(model)),
     zoneFinding(model),
   ].flatMap((one) => one ?? []);
 }
@@ -75,21 +77,28 @@ function putFinding(model: ClusterModel): Finding | undefined {
   };
 }
 
+function unreadableIn(model: ClusterModel): number {
+  return Math.max(number(model.repair['lost']), replicationIn(model)?.unreadable ?? 0);
+}
+
+function goneFinding(model: ClusterModel): Finding | undefined {
+  const gone = Array.isArray(model.repair['gone']) ? model.repair['gone'].length : 0;
+  if (gone === 0) return undefined;
+  return {
+    level: 'trouble',
+    loses: 'service',
+    what: `The content of ${unreadableIn(model) > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
+    why: 'all file servers run, and none has a good replica',
+    todo: 'Restore each file from a backup, put it again, or give it up with "grp dfs rm --erase". See the names:',
+    commands: ['grp dfs repair --status'],
+  };
+}
+
 function readFinding(model: ClusterModel): Finding | undefined {
-  const { repair } = model;
-  const lost = Math.max(number(repair['lost']), replicationIn(model)?.unreadable ?? 0);
-  const gone = Array.isArray(repair['gone']) ? repair['gone'].length : 0;
-  const common = { level: 'trouble', loses: 'service' } as const;
-  if (gone > 0)
-    return {
-      ...common,
-      what: `The content of ${lost > gone ? 'at least ' : ''}${plural(gone, 'file')} is gone`,
-      why: 'all file servers run, and none has a good replica',
-      todo: 'Restore each file from a backup, put it again, or give it up with "grp dfs rm --erase". See the names:',
-      commands: ['grp dfs repair --status'],
-    };
+  const lost = unreadableIn(model);
   if (lost === 0) return undefined;
-  return { ...common, what: `${plural(lost, 'file')} cannot be read until a server comes back`, ...repairAdvice };
+  const what = `${plural(lost, 'file')} cannot be read until a server comes back`;
+  return { level: 'trouble', loses: 'service', what, ...repairAdvice };
 }
 
 /** A store that has grown from one server, or was recovered, keeps the replication factor 1 for the files of that time. */

@@ -17,13 +17,58 @@ export interface Finding extends Advice {
   readonly effect?: string;
 }
 
-/** A finding as plain text: a sentence, and a line for each command. */
-export function findingText(
-  { what, since, why, effect, todo, commands = [] }: Finding,
-  timeOf: (ms: number) => string,
-): string {
-  const summary = `${what}${since === undefined ? '' : ` since ${timeOf(since)}`}${why === undefined ? '' : `: ${why}`}.`;
-  return [[summary, effect, todo].filter(Boolean).join(' '), ...commands.map((command) => `  ${command}`)].join('\n');
+/** One sentence about a problem, and what it means. */
+export interface Statement extends Pick<Finding, 'what' | 'since' | 'why' | 'effect'> {
+  /** Instead of `since`, if it names nodes that have failed at different times. */
+  readonly firstSince?: number | undefined;
+}
+
+/** A finding for people. One about unreachable nodes also stands for the findings that follow from it. */
+export interface Headline extends Finding, Statement {
+  readonly effects?: readonly Statement[];
+  /** Instead of `todo` and `commands`. */
+  readonly advice?: readonly Advice[];
+}
+
+/** A finding with what is needed to trace it to unreachable nodes. */
+export interface Traced extends Finding {
+  /** If one of these nodes is unreachable, that explains the finding. */
+  readonly about?: readonly string[];
+  /** `absence`: it says that these nodes are unreachable. `blocks`: somebody has cut links on purpose. */
+  readonly topic?: 'absence' | 'outage' | 'files' | 'blocks';
+}
+
+/** A finding as programs get it. */
+export function plainFinding({ about: _about, topic: _topic, ...finding }: Traced): Finding {
+  return finding;
+}
+
+/** A finding as plain text: its sentence, its effects and its advice, with a line for each command. */
+export function findingText(finding: Headline, timeOf: (ms: number) => string): string {
+  const { todo, commands, effects = [], advice = [] } = finding;
+  const sentence = [statementText(finding, timeOf), todo].filter(Boolean).join(' ');
+  return [
+    sentence,
+    ...commandLines(commands),
+    ...effects.map((effect) => statementText(effect, timeOf)),
+    ...advice.flatMap((one) => [one.todo ?? '', ...commandLines(one.commands)]),
+  ].join('\n');
+}
+
+function statementText({ what, since, firstSince, why, effect }: Statement, timeOf: (ms: number) => string): string {
+  const parts = [
+    what,
+    since !== undefined && ` since ${timeOf(since)}`,
+    firstSince !== undefined && `, the first since ${timeOf(firstSince)}`,
+    why !== undefined && `: ${why}`,
+    '.',
+    effect && ` ${effect}`,
+  ];
+  return parts.filter(Boolean).join('');
+}
+
+function commandLines(commands: readonly string[] = []): readonly string[] {
+  return commands.map((command) => `  ${command}`);
 }
 
 /** Nodes that fail within this time fail together, for instance because one switch does. */

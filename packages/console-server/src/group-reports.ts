@@ -39,7 +39,9 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     const isAside = row.notReady.some((one) => one.role === role && one.code === 'differs');
     const common = { node: row.name, ageMs: row.ageMs ?? 0, isFull, isAside };
     if (own?.facts !== undefined) {
-      const isCaughtUp = own.facts.isCaughtUp && !isLagging(row, name, leader);
+      // A server that is cut off does not know what it lacks.
+      const isApart = row.isCutOff === true && own.leader !== group?.leader;
+      const isCaughtUp = own.facts.isCaughtUp && !isApart && !isLagging(row, name, leader);
       return [{ ...common, ...own.facts, isFull: isFull || own.facts.isFull, isCaughtUp }];
     }
     const code = row.notReady.find((one) => one.role === role)?.code ?? '';
@@ -52,9 +54,11 @@ export function reportsOn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>, n
     if (id === undefined) return [];
     return [{ ...common, id, state: 'member', leader: group?.leader === row.name ? id : undefined }];
   };
-  const awayNodes = rows.flatMap((row) => (!isThere(row) && row.roles.includes(role) ? row.name : []));
+  // A node that is cut off counts only with a report of its own.
+  const isKnown = (row: NodeRow): boolean => isThere(row) || (row.isCutOff === true && row.version !== '');
+  const awayNodes = rows.flatMap((row) => (!isKnown(row) && row.roles.includes(role) ? row.name : []));
   const moved = group?.servers.flatMap((server) => server.moved ?? []) ?? [];
-  const reports = rows.filter(isThere).flatMap(reportOf);
+  const reports = rows.filter(isKnown).flatMap(reportOf);
   return { name, reports, hasContentElsewhere: role === 'dfs', awayNodes, ...(moved.length > 0 && { moved }) };
 }
 

@@ -12,23 +12,27 @@ import {
   startAdvice,
   type Advice,
 } from './advice.ts';
+import { parseBlockedGroup, safeReason, withoutGroupAdvice } from './blocked-group.ts';
 import {
+  hasEnded,
   nodeIn,
+  isRunning,
   isThere,
-  isUnheard,
-  isUnseen,
+  respondingIn,
+  shownState,
   type ClusterModel,
-  type MemberState,
   type NodeRow,
   type RaftGroup,
   type Reason,
 } from './cluster-state.ts';
-import { fileFindings, putSpare, readSpare } from './file-health.ts';
-import { byTime, does, earliest, is, type Finding } from './finding.ts';
+import { fileFindings } from './file-health.ts';
+import { byTime, earliest, is, plainFinding, type Finding, type Headline, type Traced } from './finding.ts';
 import { logName } from './group-reports.ts';
+import { headlinesOf } from './headlines.ts';
 import { leaderPortFindings } from './leader-ports.ts';
+import { memberFindings } from './member-findings.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
-import { judgementOf, servicesOf, spareOf, unreplicatedServices, type Service } from './services.ts';
+import { judgementOf, servicesOf, spareOf, spareText, unreplicatedServices, type Service } from './services.ts';
 import { stuckMemberFindings } from './stuck-members.ts';
 
 type Rows = readonly NodeRow[];
@@ -42,6 +46,8 @@ export interface NodeSummary
     >,
     Pick<NodeRow, 's3' | 'rttMs' | 'disk' | 'memoryBytes' | 'cores' | 'faults' | 'isRecorded'> {
   readonly state: ReturnType<typeof shownState>;
+  /** Its host refuses connections. Other nodes that are `down` may be cut off. Older releases do not report it. */
+  readonly hasEnded?: boolean;
   /** Since when it is down or silent. */
   readonly since: number | undefined;
   /** Why it is not ready, and its other problems. */
@@ -53,6 +59,8 @@ export interface NodeSummary
 /** The state of a cluster at one time. */
 export interface ClusterSummary {
   readonly findings: readonly Finding[];
+  /** The findings for people: those about unreachable nodes are one. Older releases do not report it. */
+  readonly headlines?: readonly Headline[];
   /** Nodes with problems come first. */
   readonly nodes: readonly NodeSummary[];
   readonly services: readonly Service[];
@@ -62,8 +70,10 @@ export interface ClusterSummary {
 /** What the console shows first: the problems of a cluster, its nodes and services. */
 export function summarize(model: ClusterModel): ClusterSummary {
   const isBlocked = model.raft.some(({ name, leader }) => name === 'kv' && leader === undefined);
+  const found = healthOf(model);
   return {
-    findings: healthOf(model),
+    findings: found.map(plainFinding),
+    headlines: headlinesOf(found, withUsualKey(model.rows), model),
     nodes: problemsFirst(model.rows).map(summaryOf),
     services: [...servicesOf(model), ...unreplicatedServices(model)],
     jobs: model.jobs.map((job) => (isBlocked ? { ...job, isBlocked } : job)),
@@ -86,6 +96,8 @@ const unshown: ReadonlySet<string> = new Set<keyof NodeRow>([
   'isNew',
   'earlier',
   'replication',
+  'isAcross',
+  'isCutOff',
 ]);
 
 function summaryOf(row: NodeRow): NodeSummary {
@@ -94,19 +106,20 @@ function summaryOf(row: NodeRow): NodeSummary {
   return {
     ...(Object.fromEntries(shown) as Omit<NodeSummary, 'state' | 'since' | 'problems' | 'leads'>),
     state: shownState(row),
+    hasEnded: hasEnded(row),
     since: row.changedAt ?? row.silentSince,
-    problems: [...notReady, ...warnings],
+    problems: [...notReady, ...warnings].map((one) => ({ ...one, words: withoutGroupAdvice(one.words) })),
     leads: raft.filter(({ role }) => role === 'leader').map(({ group }) => logName(group)),
   };
 }
 
 /** The problems of a cluster, the worst first. A healthy cluster has one finding, which says so. */
-export function healthOf(model: ClusterModel): readonly Finding[] {
+export function healthOf(model: ClusterModel): readonly Traced[] {
   const { rows } = model;
   if (rows.length === 0) return [{ level: 'notice', what: 'Waiting for the first response' }];
   const withOtherKey = nodesWithOtherKey(rows);
-  const others = rows.filter(({ name }) => !withOtherKey.some((row) => row.name === name));
-  const found = [
+  const others = withUsualKey(rows);
+  const found: readonly Traced[] = [
     ...leaderFindings(model),
     ...leaderPortFindings(model),
     ...stuckMemberFindings(model),
@@ -174,15 +187,7 @@ function wellText(count: number, unasked: number): string {
 const aloneText = (count: number): string =>
   count === 1 ? 'No other can replace it.' : 'The cluster tolerates 0 failures.';
 
-/** The status of a node: that of the membership, unless the node itself shows that it does not work. */
-export function shownState(row: NodeRow): MemberState | 'silent' | 'unready' {
-  if (row.state !== 'alive') return row.state;
-  if (isUnheard(row)) return 'silent';
-  if (row.reach !== 'ok' && row.version === '') return 'unknown';
-  return row.notReady.some(({ isBrief }) => !isBrief) ? 'unready' : 'alive';
-}
-
-const urgency = ['down', 'silent', 'unready', 'suspect', 'unknown', 'alive', 'left'] as const;
+const urgency = ['down', 'cut', 'silent', 'unready', 'suspect', 'unknown', 'alive', 'left'] as const;
 
 /** Sorts the rows, with problems first. Equally urgent rows keep their order. */
 export function problemsFirst(rows: Rows): Rows {
@@ -194,22 +199,10 @@ export function problemsFirst(rows: Rows): Rows {
   return rows.toSorted((a, b) => rank(a) - rank(b));
 }
 
-/** What a lost node means, while all logs have a leader. */
-function spareText(model: ClusterModel): string | undefined {
-  const spare = spareOf(model);
-  if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;
-  if (putSpare(model) < 0) return 'Files cannot be stored.';
-  const isLogSafe = model.raft.every(({ name }) => judgementOf(model, name).tolerance > 0);
-  if (isLogSafe && readSpare(model) === 0) return 'Writes continue, but the next loss can make files unreadable.';
-  return spare === 0
-    ? 'Writes continue, but the next loss stops them.'
-    : `Writes continue. The cluster tolerates ${plural(spare, 'more failure')}.`;
-}
-
 /** Logs without a leader, to which nobody can write, and nodes that do not reach the leader of a log. */
-function leaderFindings(model: ClusterModel): readonly Finding[] {
+function leaderFindings(model: ClusterModel): readonly Traced[] {
   const { rows, raft } = model;
-  const found = raft.flatMap((group): readonly (Finding & { readonly log: string })[] => {
+  const found = raft.flatMap((group): readonly (Traced & { readonly log: string })[] => {
     const { name, leader, voters } = group;
     const waiting = rows.flatMap((row) =>
       row.notReady.filter((one) => isLeaderless(one, name)).map((reason) => ({ name: row.name, ...reason })),
@@ -221,20 +214,20 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
     const isStuck = tolerance < 0 && missing.some(({ cause }) => cause === 'full');
     if (voters.length === 0 || (leader !== undefined && isBrief && !isStuck)) return [];
     const [log, since] = [logName(name), earliest(waiting.map((one) => one.since))];
-    if (isBrief && !isStuck) return [{ log, level: 'notice', what: 'A new leader is being elected for' }];
+    const about = voters.map((id) => nodeIn(group, id));
+    if (isBrief && !isStuck) return [{ log, level: 'notice', what: 'A new leader is being elected for', about }];
     const common = { log, level: 'trouble', since } as const;
     if (leader === undefined || isStuck) {
       const able = voters.filter((id) => !missing.some((one) => one.id === id)).length;
       const why = `${able} of ${plural(voters.length, 'server')} ${isStuck ? 'can store data' : 'running'}`;
       const effect = !isStuck && { effect: 'Reads fail, too, except local ones.' };
       const advice = majorityAdvice(rows, group, missing, -tolerance);
-      return [{ ...common, loses: 'service', what: 'No writes to', why, ...effect, ...advice }];
+      return [{ ...common, loses: 'service', what: 'No writes to', why, ...effect, ...advice, topic: 'outage', about }];
     }
     const names = waiting.map((one) => one.name);
     const why = `${names.length === 1 ? 'it does' : 'they do'} not reach the leader ${leader}`;
-    return [
-      { ...common, what: `${listText(names)} cannot write to`, nodes: names, why, ...networkAdvice(rows, [leader]) },
-    ];
+    const what = `${listText(names)} cannot write to`;
+    return [{ ...common, what, nodes: names, why, ...networkAdvice(rows, [leader]), about: [...names, leader] }];
   });
   // One lost majority usually stops several logs.
   return [...groupBy(found, ({ what, why, todo }) => `${what} ${why} ${todo}`).values()].map((same) => {
@@ -247,7 +240,7 @@ function leaderFindings(model: ClusterModel): readonly Finding[] {
 /** Nodes that have just started. Their reasons are normal, but their clients cannot work yet. */
 function startFindings(rows: Rows): readonly Finding[] {
   const starting = rows.filter(
-    (row) => isThere(row) && !row.isSelf && row.isNew && row.notReady.some((one) => one.isBrief),
+    (row) => isRunning(row) && !row.isSelf && row.isNew && row.notReady.some((one) => one.isBrief),
   );
   const names = namesOf(starting);
   return names.length === 0
@@ -278,7 +271,7 @@ function isLeaderless({ role, code }: Reason, group: string): boolean {
 }
 
 /** Voters that the membership does not call down: they were stopped, have a new disk, or run without their role. */
-function voterFindings(model: ClusterModel): readonly Finding[] {
+function voterFindings(model: ClusterModel): readonly Traced[] {
   const { rows, raft } = model;
   const spare = spareText(model);
   const common = { level: 'trouble', ...(spare && { effect: spare }) } as const;
@@ -299,7 +292,8 @@ function voterFindings(model: ClusterModel): readonly Finding[] {
   const stopped = rows.filter(({ name, state }) => state === 'left' && missing.some(({ node }) => node === name));
   const stops = byTime(stopped, ({ changedAt }) => changedAt).map(({ since, same }) => {
     const names = namesOf(same);
-    return { ...common, what: `${listText(names)} ${is(names)} stopped`, since, ...startAdvice(rows, same) };
+    const what = `${listText(names)} ${is(names)} stopped`;
+    return { ...common, what, since, ...startAdvice(rows, same), topic: 'absence', about: names } as const;
   });
   return [...stops, ...found];
 }
@@ -361,9 +355,9 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
 };
 
 /** The reasons of `/readyz` of all nodes. Nodes with the same reason share a sentence. */
-function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
+function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   const { raft, rows: all } = model;
-  const found = rows.filter(isThere).flatMap((row) =>
+  const found = rows.filter(isRunning).flatMap((row) =>
     row.notReady
       // Logs with servers have their own sentences.
       .filter((one) => !one.isBrief && !raft.some((group) => isLeaderless(one, group.name)))
@@ -375,13 +369,22 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
     const [{ row, role, code, words, command }] = same;
     const [level, effect, todo] = Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
     const names = same.map((one) => one.row.name);
-    const why = command === undefined ? words : words.replace(`: ${command}`, '');
+    const why = command === undefined ? safeReason(words, respondingIn(all)) : words.replace(`: ${command}`, '');
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
     const given = code === 'not-added' ? addAdvice(command ?? '', all) : { commands: [command ?? ''] };
     const advice = command === undefined ? reasonAdvice(row, code, todo) : given;
     const spare = code === 'disk' ? spareText(model) : undefined;
-    return { level, what, nodes: names, since, why, ...(spare && { effect: spare }), ...advice };
+    const about = [...(parseBlockedGroup(words)?.lost ?? []), ...(networkCodes.includes(code) ? names : [])];
+    return { level, what, nodes: names, since, why, ...(spare && { effect: spare }), ...advice, about };
   });
+}
+
+/** A node has these reasons if it is cut off. */
+const networkCodes: readonly string[] = ['group', 'lagging', 'no-leader', 'behind'];
+
+function withUsualKey(rows: Rows): Rows {
+  const withOtherKey = nodesWithOtherKey(rows);
+  return rows.filter((row) => !withOtherKey.includes(row));
 }
 
 /** Nodes that run with another cluster key than most, so that the others refuse their messages. */
@@ -409,89 +412,6 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
   return [{ level: 'trouble', what, nodes: names, since, effect, todo, ...(commands && { commands }) }];
 }
 
-function memberFindings(rows: Rows, model: ClusterModel): readonly Finding[] {
-  const ended = rows.filter((row) => row.state === 'down' && hasEnded(row));
-  const away = rows.filter((row) => row.state === 'down' && !hasEnded(row));
-  const silent = rows.filter((row) => shownState(row) === 'silent');
-  const suspect = rows.filter(({ state }) => state === 'suspect');
-  const unseen = rows.filter((row) => (row.state === 'alive' || row.state === 'unknown') && isUnseen(row));
-  const awaited = rows.filter(({ state, reach, version }) => state !== 'down' && reach === 'late' && version === '');
-  const effect = spareText(model);
-  const found: Finding[] = [];
-  const timeOf = ({ changedAt, silentSince }: NodeRow): number | undefined => changedAt ?? silentSince;
-  const report = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
-    for (const { since, same } of byTime(some, timeOf)) {
-      const names = namesOf(same);
-      const who = `${listText(names)} ${what.startsWith('?') ? does(names) : is(names)}`;
-      found.push({ level, what: `${who} ${what.replace('?', '')}`, since, ...more(same) });
-    }
-  };
-  report('trouble', ended, 'down', (same) => ({ ...(effect && { effect }), ...startAdvice(model.rows, same) }));
-  for (const { since, same } of byTime(away, ({ changedAt }) => changedAt))
-    found.push({ ...awayFinding(rows, same, away.length), since, ...(effect && { effect }) });
-  const verdict = (same: Rows): Partial<Finding> => ({
-    effect: `The other nodes decide within seconds whether ${same.length === 1 ? 'it is' : 'they are'} down.`,
-  });
-  report('trouble', silent, '?not respond', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
-  report('notice', suspect, 'slow to respond', verdict);
-  const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
-  if (asked.length > 0)
-    found.push({
-      level: 'notice',
-      what: `${listText(asked)} ${asked.length === 1 ? 'has' : 'have'} not responded yet`,
-    });
-  if (unknown.length > 0)
-    found.push({
-      level: 'notice',
-      what: `${listText(unknown)} ${is(unknown)} in an unknown state`,
-      why: 'only nodes of this release and with the same cluster key tell their status',
-      todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
-    });
-  const split = disagreements(rows);
-  if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0)
-    found.push({ level: 'notice', what: split, ...networkAdvice(rows, namesOf(rows)) });
-  return found;
-}
-
-/**
- * Whether the node has certainly ended, because its host refuses connections. Without such a response, it may also be
- * paused or cut off.
- */
-function hasEnded(row: NodeRow): boolean {
-  return row.reach === 'refused' && !isUnseen(row);
-}
-
-/** Members that are down in the membership, but may still run. @param awayCount with those that went at other times */
-function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
-  const members = rows.filter(({ state }) => state !== 'left');
-  const seen = members.length - awayCount;
-  const heard = namesOf(away.filter(({ reach }) => reach === 'ok'));
-  const names = namesOf(away);
-  const common = { level: 'trouble' } as const;
-  const side = `this side sees ${seen} of ${members.length} nodes`;
-  const advice = networkAdvice(rows, names);
-  if (heard.length > 0) {
-    const way = away.some(({ reach, http }) => reach === 'ok' && http === undefined) ? 'TCP' : 'HTTP';
-    const why = `${side}, and ${listText(heard)} still ${heard.length === 1 ? 'responds' : 'respond'} over ${way}`;
-    return { ...common, what: `The network to ${listText(names)} is cut`, why, ...advice };
-  }
-  const start = startAdvice(rows, away);
-  const todo = `${advice.todo?.slice(0, -1)}, or start ${names.length === 1 ? 'it' : 'them'}:`;
-  const commands = [...new Set([...(advice.commands ?? []), ...(start.commands ?? [])])];
-  return { ...common, what: `${listText(names)} ${is(names)} down or cut off`, why: side, todo, commands };
-}
-
-/** Two living members whose lists differ. */
-function disagreements(rows: Rows): string | undefined {
-  for (const row of rows)
-    for (const [name, state] of row.sees) {
-      const other = rows.find((one) => one.sees.has(name) && one.sees.get(name) !== state);
-      if (other !== undefined)
-        return `The nodes disagree: for ${row.name}, ${name} is ${state}, and for ${other.name}, it is ${other.sees.get(name)}`;
-    }
-  return undefined;
-}
-
 function deliveryFindings(rows: Rows): readonly Finding[] {
   const joined = rows.flatMap(({ group }) => (group?.status === 'joined' ? [group] : []));
   // Each group numbers its messages by itself.
@@ -510,7 +430,7 @@ const retiredReason = 'it has retired';
 
 /** A retirement lasts until it is cancelled or its node restarts, so somebody else may have begun it long ago. */
 function retirementFindings(rows: Rows): readonly Finding[] {
-  return rows.filter(isThere).flatMap(({ name, warnings }) =>
+  return rows.filter(isRunning).flatMap(({ name, warnings }) =>
     warnings
       .filter(({ code }) => code === 'retiring')
       .map(({ words: why, since }): Finding => {
@@ -566,7 +486,7 @@ function limitRule(code: string): (typeof warningRules)['slow'] | undefined {
 }
 
 function warningFindings(rows: Rows): readonly Finding[] {
-  return rows.filter(isThere).flatMap(({ name, warnings, disk }) =>
+  return rows.filter(isRunning).flatMap(({ name, warnings, disk }) =>
     warnings
       .filter(({ isBrief, code }) => !isBrief && code !== 'retiring' && code !== 'leader-port')
       .map(({ code, words: why, since }): Finding => {
@@ -661,13 +581,14 @@ function versionFindings(rows: Rows): readonly Finding[] {
 
 const byNumber = new Intl.Collator('en', { numeric: true }).compare;
 
-function smallFindings(rows: Rows): readonly Finding[] {
+function smallFindings(rows: Rows): readonly Traced[] {
   const faulty = rows.filter(({ faults }) => faults.length > 0);
   const denied = namesOf(rows.filter(({ reach }) => reach === 'denied'));
-  const found: Finding[] = faulty.map(({ name, faults, http }) => ({
+  const found: Traced[] = faulty.map(({ name, faults, http }) => ({
     level: 'notice',
     what: `Somebody causes network faults on ${name} on purpose`,
     why: faults.join(', '),
+    ...(faults.every((fault) => fault.endsWith(' blocked')) && { topic: 'blocks' }),
     todo: http === undefined ? `On ${name}, end them:` : 'End them:',
     commands: [`grp node faults --clear${http === undefined ? '' : ` --node ${http.replace(/^http:\/\//, '')}`}`],
   }));

@@ -2,7 +2,7 @@ import { listText, plural } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
 import { healthTraits } from '@grp/host/api';
-import type { ClusterModel, NodeRow, RaftGroup } from './cluster-state.ts';
+import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from './cluster-state.ts';
 import {
   timesOf,
   timesWithoutMembers,
@@ -102,6 +102,8 @@ export class IncidentLog {
   #downtimes: (Downtime & Pick<Span, 'kind'>)[] = [];
   /** For each node, the last time up to which its own history is known. */
   readonly #heardAt = new Map<string, number>();
+  /** The nodes that were unreachable at the last check. An ongoing failure is named as in the list of nodes. */
+  #unreachable = new Map<string, Unreachable>();
 
   constructor(factsMax = 5_000) {
     this.#factsMax = factsMax;
@@ -128,6 +130,7 @@ export class IncidentLog {
     const groups = new Set(rows.flatMap(({ group }) => group?.group ?? []));
     if (groups.size > 0) this.#group = [...groups].join(' or ');
     this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
+    this.#unreachable = unreachableIn(rows);
 
     const missed = [
       ...rows.flatMap((row) => [
@@ -197,7 +200,7 @@ export class IncidentLog {
       const [first, ...others] = failure.filter(({ downAt }) => downAt !== undefined);
       return first === undefined ? [] : [[first, ...others]];
     });
-    const sides = new Map(failures.map((failure) => [failure, sidesOf(failure)]));
+    const sides = new Map(failures.map((failure) => [failure, this.#sidesOf(failure)]));
     const roles = groupBy(
       facts.filter((fact) => fact.kind === 'role').filter(({ group }) => this.#logs?.includes(group) !== false),
       ({ group }) => group,
@@ -237,6 +240,23 @@ export class IncidentLog {
     return { facts, failures, sides, roles, outages, waits, stops };
   }
 
+  /** The events alone do not tell which of two equal sides is cut off. */
+  #sidesOf(failure: Failure): Sides {
+    const { failed, others } = sidesOf(failure);
+    const isOngoing = failure.every(({ backAt }) => backAt === undefined);
+    const isReversed = isOngoing && others.length > 0 && this.#stateOf(others) === 'cut';
+    return isReversed ? { failed: others, others: failed } : { failed, others };
+  }
+
+  /** How these nodes are unreachable now. Returns undefined if one of them is not. */
+  #stateOf(nodes: readonly string[]): Unreachable | undefined {
+    const states = new Set(nodes.map((node) => this.#unreachable.get(node)));
+    if (states.has(undefined)) {
+      return undefined;
+    }
+    return states.size === 1 ? [...states][0] : 'away';
+  }
+
   /** When a node is last known to have run. It counts a pause only from the first pulse that it has missed. */
   #lastSignOf({ node, startedAt }: Absence): number {
     const pause = this.#downtimes.find(
@@ -263,7 +283,8 @@ export class IncidentLog {
       failure
         .filter(({ node }) => failed.includes(node))
         .map(({ node: name, isStop, startedAt: from, backAt: to }) => {
-          const kind: Span['kind'] = isStop ? 'stopped' : others.length > 0 ? 'cut' : 'away';
+          const present = to === undefined ? this.#stateOf([name]) : undefined;
+          const kind: Span['kind'] = isStop ? 'stopped' : (present ?? (others.length > 0 ? 'cut' : 'away'));
           return { name, kind, from, to };
         })
         // A node knows best when it did not run.
@@ -289,8 +310,11 @@ export class IncidentLog {
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
       const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
+      const isOver = backAt < Infinity;
+      const present = isOver ? undefined : this.#stateOf(failed);
+      const kind = isStop ? 'stopped' : (present ?? (others.length > 0 ? 'cut' : 'down'));
       return {
-        title: titleOf(failed.toSorted(byName), others.toSorted(byName), { isOver: backAt < Infinity, isStop }),
+        title: titleOf(failed.toSorted(byName), others.toSorted(byName), { isOver, kind }),
         nodes: failed.toSorted(byName),
         startedAt,
         downAt: downAtOf(members),
@@ -301,6 +325,21 @@ export class IncidentLog {
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
     return [...incidents, ...alone, ...problemsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
+}
+
+type Unreachable = 'down' | 'cut' | 'away';
+
+function unreachableIn(rows: readonly NodeRow[]): Map<string, Unreachable> {
+  const found = new Map<string, Unreachable>();
+  for (const row of rows) {
+    const state = shownState(row);
+    if (state === 'cut') {
+      found.set(row.name, 'cut');
+    } else if (state === 'down') {
+      found.set(row.name, hasEnded(row) ? 'down' : 'away');
+    }
+  }
+  return found;
 }
 
 function overlap(one: Span, other: Span): boolean {
@@ -506,14 +545,16 @@ function spanText(ms: number): string {
   return ms < 120_000 ? `${Math.round(ms / 1_000)} s` : `${Math.round(ms / 60_000)} min`;
 }
 
+const failureWords = { stopped: 'stopped', down: 'down', cut: 'cut off', away: 'down or cut off' } as const;
+
 function titleOf(
   nodes: readonly string[],
   cutOffFrom: readonly string[],
-  { isOver, isStop }: { readonly isOver: boolean; readonly isStop: boolean },
+  { isOver, kind }: { readonly isOver: boolean; readonly kind: keyof typeof failureWords },
 ): string {
   const [are, were] = nodes.length === 1 ? ['is', 'was'] : ['are', 'were'];
-  if (cutOffFrom.length === 0) return `${namesText(nodes)} ${isOver ? were : are} ${isStop ? 'stopped' : 'down'}`;
-  return `${namesText(nodes)} ${isOver ? were : are} cut off from ${namesText(cutOffFrom)}`;
+  const title = `${namesText(nodes)} ${isOver ? were : are} ${failureWords[kind]}`;
+  return kind === 'cut' && cutOffFrom.length > 0 ? `${title} from ${namesText(cutOffFrom)}` : title;
 }
 
 const namesMax = 4;

@@ -6,7 +6,7 @@ import { roleOfGroup } from '@grp/core/judgement';
 import type { RoleContext } from '@grp/host';
 import { networkAdvice } from './advice.ts';
 import { isLagging, type ClusterModel, type NodeRow, type Position } from './cluster-state.ts';
-import type { Finding } from './finding.ts';
+import type { Traced } from './finding.ts';
 import { logName } from './group-reports.ts';
 
 const behindSeconds = 5;
@@ -77,7 +77,7 @@ export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>):
 }
 
 /** Nodes that know that they are not ready have their own sentences. */
-export function progressFindings(model: ClusterModel): readonly Finding[] {
+export function progressFindings(model: ClusterModel): readonly Traced[] {
   const unreported = laggardsIn(model).filter(
     ({ row, role }) => !row.notReady.some((one) => !one.isBrief && (one.role === role || one.code === 'disk')),
   );
@@ -87,6 +87,7 @@ export function progressFindings(model: ClusterModel): readonly Finding[] {
     const [verb, lacks] = names.length === 1 ? ['stays', 'it lacks'] : ['stay', 'they lack'];
     return {
       level: 'trouble',
+      about: names,
       what: `${listText(names)} ${verb} behind in ${service}`,
       why: `${lacks} what the leader ${leader} had ${behindSeconds} s ago`,
       ...networkAdvice(model.rows, [...names, leader]),

@@ -1,4 +1,4 @@
-import { nodeIn, isThere, isUnseen, type NodeRow, type RaftGroup } from './cluster-state.ts';
+import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from './cluster-state.ts';
 
 /** How a node takes part in a service. */
 export interface Seat {
@@ -34,14 +34,20 @@ export function seatsOfGroup(rows: Rows, { leader, members }: NonNullable<NodeRo
   return members.map((node) => {
     const row = rows.find(({ name }) => name === node);
     const follows = row?.group && row.group.leader === leader;
-    return { node, part: node === leader ? 'leader' : 'member', state: stateOf(row, leader, follows) };
+    const part = node === leader ? 'leader' : 'member';
+    if (row?.group?.status === 'blocked') {
+      return { node, part, state: row.isCutOff ? 'cut' : 'waits' };
+    }
+    return { node, part, state: stateOf(row, leader, follows) };
   });
 }
 
 /** @param follows undefined: the node does not report it */
 function stateOf(row: NodeRow | undefined, leader: string | undefined, follows: boolean | undefined): Seat['state'] {
   if (row === undefined) return 'away';
-  if (follows !== undefined) return leader === undefined ? 'waits' : follows ? 'works' : 'cut';
-  if (row.state === 'left' || (row.reach === 'refused' && !isUnseen(row))) return 'down';
+  if (follows !== undefined && leader === undefined) return row.isCutOff ? 'cut' : 'waits';
+  if (follows !== undefined) return follows ? 'works' : 'cut';
+  if (row.state === 'left' || hasEnded(row)) return 'down';
+  if (row.isCutOff) return 'cut';
   return isThere(row) ? 'unknown' : 'away';
 }

@@ -2,7 +2,7 @@
 import { plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
-import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow, type RaftGroup } from './cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
 import { logName, reportsOn } from './group-reports.ts';
 import { number } from './read.ts';
@@ -27,14 +27,13 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
   const { rows, raft, repair, trackerGroups } = model;
   const services = raft.map((group): Service => {
     const { name, leader, voters } = group;
-    const { missing: weak, tolerance } = judgementOf(model, name);
+    const { seats, running, tolerance, cut } = votersOf(model, group);
     const leading = rows.find((row) => row.name === leader);
     const lagging = rows.filter(
-      (row) => voters.some((id) => nodeIn(group, id) === row.name) && isLagging(row, name, leading),
+      (row) =>
+        !cut.includes(row.name) && voters.some((id) => nodeIn(group, id) === row.name) && isLagging(row, name, leading),
     ).length;
     const fileSpare = name === filesGroup ? Math.min(putSpare(model), readSpare(model)) : Infinity;
-    const missing = weak.map(({ id }) => id).filter((id) => voters.includes(id));
-    const running = voters.length - missing.length;
     const note = name === filesGroup && 'files' in repair ? repairText(model) : noteOf(rows, name, leader);
     return {
       name: logName(name),
@@ -44,14 +43,17 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       // Only a lost majority is negative. Laggards and lost files have their own findings.
       spare: Math.min(tolerance, Math.max(0, Math.min(tolerance - lagging, fileSpare))),
       note,
-      seats: seatsOfLog(rows, group, missing),
+      seats,
     };
   });
   const parts = rows.flatMap(({ group }) => group ?? []);
   for (const same of groupBy(parts, ({ group }) => group).values()) {
     const newest = same.reduce((best, part) => (part.view > best.view ? part : best));
     const { group, leader, members, sequence } = newest;
-    const running = rows.filter((row) => members.includes(row.name) && isThere(row)).length;
+    const seats = seatsOfGroup(rows, newest);
+    const running = seats.filter(
+      ({ node, state }) => state === 'works' || rows.some((row) => row.name === node && isThere(row)),
+    ).length;
     const spare = running - Math.floor(members.length / 2) - 1;
     const note = `${plural(sequence, 'message')} so far`;
     services.push({
@@ -61,7 +63,7 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
       running,
       spare,
       note,
-      seats: seatsOfGroup(rows, newest),
+      seats,
     });
   }
   if (trackerGroups > 0) {
@@ -69,6 +71,20 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     services.push({ name: 'the tracker', leader: undefined, servers: 1, running: 1, spare: 0, note });
   }
   return services;
+}
+
+/** The voters of a log. Those that its seats show as cut off do not count, so the numbers and the seats agree. */
+function votersOf(model: ClusterModel, group: RaftGroup) {
+  const { missing: weak, tolerance } = judgementOf(model, group.name);
+  const missing = weak.map(({ id }) => id).filter((id) => group.voters.includes(id));
+  const seats = seatsOfLog(model.rows, group, missing);
+  const cut = group.voters
+    .filter((id) => !missing.includes(id))
+    .map((id) => nodeIn(group, id))
+    .filter((node) => seats.some((seat) => seat.node === node && seat.state === 'cut'));
+  // A leader without a majority steps down, but its followers hear of a new leader a moment late.
+  const left = Math.min(tolerance, Math.max(0, tolerance - cut.length));
+  return { seats, cut, running: group.voters.length - missing.length - cut.length, tolerance: left };
 }
 
 /** What a role says about itself: on the leader, otherwise on any node. */
@@ -113,4 +129,16 @@ function repairText(model: ClusterModel): string {
   const files = plural(number(model.repair['files']), 'file');
   const short = underReplicatedIn(model);
   return short <= 0 ? files : `${files}, ${short} with too few replicas`;
+}
+
+/** What a lost node means, while all logs have a leader. */
+export function spareText(model: ClusterModel): string | undefined {
+  const spare = spareOf(model);
+  if (spare === undefined || spare < 0 || model.raft.some(({ leader }) => leader === undefined)) return undefined;
+  if (putSpare(model) < 0) return 'Files cannot be stored.';
+  const isLogSafe = model.raft.every((group) => votersOf(model, group).tolerance > 0);
+  if (isLogSafe && readSpare(model) === 0) return 'Writes continue, but the next loss can make files unreadable.';
+  return spare === 0
+    ? 'Writes continue, but the next loss stops them.'
+    : `Writes continue. The cluster tolerates ${plural(spare, 'more failure')}.`;
 }

@@ -83,7 +83,12 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     notReady() {
       const { status, trouble } = group;
       if (trouble === undefined) return undefined;
-      const silent = member.silentPeers();
+      // A member that has left the view does not explain why the others wait.
+      const isWaitingForView = status === 'joined' || machineOf(group).isMinority;
+      const silent = member
+        .silentPeers()
+        .filter((peer) => !isWaitingForView || machineOf(group).peers.includes(peer))
+        .slice(0, silentNamedMax);
       const reason = silent.length === 0 ? trouble : `${trouble}; no response over UDP from ${silent.join(', ')}`;
       if (lacksGroup()) return { code: 'group', reason: `${reason}; ${joinOnlyAdvice}` };
       if (expect > 1 && !joiner.isJoined && remembered.members.length > 0)
@@ -103,6 +108,8 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     metrics: (registry) => gmsMetrics(group, counts, registry),
   };
 }
+
+const silentNamedMax = 3;
 
 function slowMember(group: GroupHandle, now: number) {
   const problem = machineOf(group).slowMemberAt(now);
@@ -206,13 +213,12 @@ function createMember(context: GmsContext, worker: Worker) {
   return {
     group,
     hasHeardOthers: (): boolean => ownLinks.stats().peers.some(({ messagesDelivered }) => messagesDelivered > 0),
-    /** The first few addresses that do not respond to the greeting of a link. */
+    /** The addresses that do not respond to the greeting of a link. */
     silentPeers: (): readonly Address[] =>
       ownLinks
         .stats()
         .peers.flatMap(({ peer, state }) => (state === 'greeting' ? peer : []))
-        .toSorted()
-        .slice(0, 3),
+        .toSorted(),
     async close(): Promise<void> {
       await group.close();
       judge.stop();

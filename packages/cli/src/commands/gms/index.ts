@@ -1,4 +1,4 @@
-import { plural, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { killNode } from '../cluster/control.ts';
@@ -6,22 +6,8 @@ import { requireNode, requireState } from '../cluster/state.ts';
 import { entryText, type Colours, document } from '../../frame/output.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { duration, whole, argument, toggle } from '../../frame/flags.ts';
+import { remediesAt, viewText, type Remedies } from './view-text.ts';
 import { GmsWorkers } from './wall/command.ts';
-
-/** A view for people: one line about the group, one per member. */
-function viewText(document: ViewDocument, colours: Colours): string {
-  const { group, delivery, self, status, waitingFor, view, delivered } = document;
-  const state = status === 'joined' ? colours.green(status) : colours.yellow(sanitizeText(status));
-  const row = `delivered ${delivered.sequence}, order ${sanitizeText(delivered.orderHash)}`;
-  const why = waitingFor === undefined ? '' : ` (${sanitizeText(waitingFor)})`;
-  const head = `group ${sanitizeText(group)} (${sanitizeText(delivery)}): ${state}${why}, ${row}`;
-  if (view === null) return `${head}\nNo view yet.`;
-  const members = view.members.map(({ id, address }) => {
-    const marks = [id === view.leader ? 'leads' : '', id === self ? 'this node' : ''].filter(Boolean).join(', ');
-    return `  ${sanitizeText(id)}  ${sanitizeText(address)}${marks === '' ? '' : `  ${colours.dim(marks)}`}`;
-  });
-  return [head, `view ${view.id}, ${plural(view.members.length, 'member')}:`, ...members].join('\n');
-}
 
 /** A delivered message for people. */
 function messageText(event: Readonly<Record<string, unknown>>, colours: Colours): string {
@@ -46,8 +32,13 @@ With --watch, the output is updated. Without a terminal or with --json, each cha
     flags: { watch: toggle('update the output until Ctrl-C') },
     async run({ flags }) {
       const client = await this.client(flags);
-      const fetch = (): Promise<ViewDocument> => client.ask(gmsApi.view, {});
-      const draw = (view: ViewDocument): string => viewText(view, this.colours);
+      let remedies: Remedies = [];
+      const fetch = async (): Promise<ViewDocument> => {
+        const view = await client.ask(gmsApi.view, {});
+        remedies = this.jsonEnabled() ? [] : await remediesAt(client, view);
+        return view;
+      };
+      const draw = (view: ViewDocument): string => viewText(view, remedies, this.colours);
       return this.showLive(flags, { fetch, draw, key: ({ view, status }) => JSON.stringify({ view, status }) });
     },
   }),

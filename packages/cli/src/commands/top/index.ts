@@ -9,13 +9,16 @@ import {
   documentsOneByOne,
   findingText,
   summarize,
+  withoutGroupAdvice,
   type BandwidthDocument,
+  type ClusterSummary,
   type Finding,
+  type Headline,
   type MembersDocument,
   type RaftStatusDocument,
   type ViewDocument,
 } from '@grp/node/api';
-import { firstResponse } from '../../client/group-client.ts';
+import { firstResponse, isUnreachable } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
 import { openTokenFile } from '../../frame/input.ts';
 import { readRunningState, requireState } from '../cluster/state.ts';
@@ -46,6 +49,8 @@ export interface TopNode {
   readonly traffic: { readonly since: string; readonly bytesIn: number; readonly bytesOut: number } | null;
   /** Why this node has not reported its status. Only the membership knows its state then. */
   readonly unseen?: string;
+  /** It runs, but on the smaller side of a partition. */
+  readonly isCutOff?: boolean;
 }
 
 /** The state of a cluster at one time. */
@@ -57,35 +62,89 @@ export interface TopSample {
   readonly nodes: readonly TopNode[];
   /** The problems of the cluster, the worst first, with what to do. Without a problem, one entry says so. */
   readonly findings?: readonly Finding[];
+  /** The findings as the screen shows them: those about unreachable nodes are one. */
+  readonly headlines?: readonly Headline[];
 }
 
+/** A node waits 0.8 s for the others, and 0.5 s for its own documents. After this time, the next node is asked. */
+const responseTimeoutMs = 2_500;
+
 /** The nodes of a local cluster share the CPU. If the next one were asked too early, it would ask all others once more. */
-const localTimeoutMs = (nodeCount: number): number => Math.max(1_000, 200 * nodeCount);
+const localTimeoutMs = (nodeCount: number): number => Math.max(responseTimeoutMs, 200 * nodeCount);
 
 /** Adds what this machine knows about the processes of a local cluster. */
-async function sampleCluster(dir: string, ask: () => Promise<TopSample>): Promise<TopSample> {
+async function sampleCluster(dir: string, ask: ClusterSource): Promise<TopSample> {
   const state = await requireState(dir);
+  const observed = Promise.all(state.nodes.map(async (node) => observe(dir, node)));
+  const complete = async (nodes: ClusterNodes): Promise<ClusterNodes> =>
+    withLateReports(nodes, (await observed).filter(isRunning), ownDocumentsAt);
   const [seen, { through: _through, ...sample }] = await Promise.all([
-    Promise.all(state.nodes.map(async (node) => observe(dir, node))),
-    // If no node responds, the processes still have a state.
-    ask().catch((): TopSample => document('grp.top.sample/1', { at: new Date().toISOString(), nodes: [] })),
+    observed,
+    // If no node reports on the others, the processes still have a state.
+    ask(complete).catch(async () => sampleWithoutVerdict(await complete([]))),
   ]);
-  const lateCount = seen.length - sample.nodes.filter(({ uptimeMs }) => uptimeMs !== null).length;
-  const rows = seen.map(async (node): Promise<TopNode> => {
+  const nodes = seen.map((node): TopNode => {
     const { id: name, http, roles, state: found } = node;
+    if (!isRunning(node)) return silent({ name, http, roles, state: found });
     const reported = sample.nodes.find((one) => one.name === name);
-    if (found !== 'running' && found !== 'stopping') return silent({ name, http, roles, state: found });
     if (reported?.uptimeMs != null) return reported;
-    const documents = await documentsAt(NodeClient.local(http, localTimeoutMs(lateCount)));
-    const status = documents?.['node.status'];
-    return documents && status
-      ? topNodeOf(documents, status, http)
-      : silent({ name, http, roles: [], state: 'unreachable' });
+    return silent({ name, http, roles, state: found === 'starting' ? found : 'unreachable' });
   });
-  const nodes = await Promise.all(rows);
-  // The findings of a node that cannot report on the others would contradict these rows.
-  const reportsOnAll = nodes.every((node) => node.uptimeMs === null || sample.nodes.includes(node));
-  return { ...sample, nodes, ...(!reportsOnAll && { findings: [] }) };
+  return { ...sample, nodes };
+}
+
+/** A process that does not respond within a second counts as starting. */
+function isRunning({ state }: { readonly state: string }): boolean {
+  return ['starting', 'running', 'stopping'].includes(state);
+}
+
+/**
+ * Asks the running nodes whose reports are missing. On a busy machine, some are always late, and the findings must come
+ * from the same reports as the rows.
+ */
+export async function withLateReports(
+  nodes: ClusterNodes,
+  running: readonly { readonly id: string; readonly http: string }[],
+  read: (http: string, timeoutMs: number) => Promise<NodeDocuments | undefined>,
+): Promise<ClusterNodes> {
+  const byName = new Map(nodes.map((node) => [node.name, node]));
+  const late = running.filter(({ id }) => byName.get(id)?.documents['node.status'] === undefined);
+  if (late.length === 0) return nodes;
+  const asked = late.map(async ({ id: name, http }) => {
+    const documents = await read(http, localTimeoutMs(late.length));
+    if (documents?.['node.status']?.name !== name) return;
+    const { isSelf = false, documents: known } = byName.get(name) ?? {};
+    byName.set(name, { name, isSelf, http, reach: 'ok', documents: { ...known, ...documents } });
+  });
+  await Promise.all(asked);
+  return [...byName.values()].map(withOwnClock);
+}
+
+/** All nodes have the clock of this machine. Reports of different ages would look like clocks that differ. */
+function withOwnClock(node: ClusterNodes[number]): ClusterNodes[number] {
+  const status = node.documents['node.status'];
+  if (status?.process === undefined) return node;
+  const figures = { ...status.process, wallMs: Date.now() };
+  return { ...node, documents: { ...node.documents, 'node.status': { ...status, process: figures } } };
+}
+
+/** Some older releases cannot send their documents together. */
+async function ownDocumentsAt(http: string, timeoutMs: number): Promise<NodeDocuments | undefined> {
+  const client = NodeClient.local(http, timeoutMs);
+  try {
+    const { documents } = await client.get<{ readonly documents: NodeDocuments }>('/v1/cluster/self?members=true');
+    return documents['node.status'] === undefined ? await documentsAt(client) : documents;
+  } catch (cause) {
+    return isUnreachable(cause) ? undefined : documentsAt(client);
+  }
+}
+
+function sampleWithoutVerdict(nodes: ClusterNodes): TopSample {
+  const finding: Finding =
+    nodes.length === 0
+      ? { level: 'trouble', loses: 'service', what: 'No node responds' }
+      : { level: 'notice', what: 'It is not known whether the cluster works', why: 'no node reports on the others' };
+  return sampleOf(nodes, '', { findings: [finding], nodes: [] });
 }
 
 /** The documents of one node, as in `/v1/cluster/nodes`. Only for roles that it runs. */
@@ -213,6 +272,11 @@ interface NodesDocument {
   }[];
 }
 
+type ClusterNodes = NodesDocument['nodes'];
+
+/** Reads the state of a cluster. `complete` can add reports before they are checked. */
+type ClusterSource = (complete?: (nodes: ClusterNodes) => Promise<ClusterNodes>) => Promise<TopSample>;
+
 /** A node that can be asked for the cluster. */
 interface Endpoint {
   readonly url: string;
@@ -251,7 +315,10 @@ function documentsAt(client: NodeClient): Promise<NodeDocuments | undefined> {
  * from the user, then those from earlier responses. If none responds, the error is that of the first. @param clients
  * one for each node that the user named, at least one
  */
-export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], token: string | undefined) {
+export function clusterSource(
+  clients: readonly [NodeClient, ...NodeClient[]],
+  token: string | undefined,
+): ClusterSource {
   const given = clients.map((client): Endpoint => ({ url: client.url, ask: () => nodesAt(client) }));
   /** Nodes from earlier responses, by name. They are kept even if they are silent for a while. */
   const learned = new Map<string, Endpoint>();
@@ -267,7 +334,7 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
   };
 
   /** Nodes that another one reaches by an address that is not its own loopback are likely to be reached from here, too. */
-  const learn = (nodes: NodesDocument['nodes'], { rows }: ReturnType<LastResponses['take']>): void => {
+  const learn = (nodes: ClusterNodes, { rows }: ReturnType<LastResponses['take']>): void => {
     const isLocal = isLoopbackUrl(current.url);
     for (const { name, http, reach, isSelf } of nodes) {
       if (isSelf || http === null || reach !== 'ok' || (isLoopbackUrl(http) && !isLocal)) continue;
@@ -278,31 +345,39 @@ export function clusterSource(clients: readonly [NodeClient, ...NodeClient[]], t
     for (const name of learned.keys()) if (!names.has(name)) learned.delete(name);
   };
 
-  return (): Promise<TopSample> =>
+  return (complete = async (nodes) => nodes) =>
     firstResponse([current, ...given, ...learned.values()], async (endpoint) => {
-      const { nodes } = await endpoint.ask();
+      const nodes = await complete((await endpoint.ask()).nodes);
       current = endpoint;
       const model = lastResponses.take({ nodes }, Date.now());
       learn(nodes, model);
-      return sampleOf(nodes, endpoint.url, summarize(model).findings);
+      return sampleOf(nodes, endpoint.url, summarize(model));
     });
 }
 
 /** With these, a node may run although it reports nothing. */
 const unseenReaches: readonly string[] = ['unseen', 'denied', 'failed', 'skipped'];
 
-function sampleOf(nodes: NodesDocument['nodes'], url: string, findings: readonly Finding[]): TopSample {
+function sampleOf(
+  nodes: ClusterNodes,
+  url: string,
+  summary: Pick<ClusterSummary, 'findings' | 'headlines' | 'nodes'>,
+): TopSample {
+  const { findings, headlines = findings } = summary;
+  const cutOff = new Set(summary.nodes.filter(({ state }) => state === 'cut').map(({ name }) => name));
   const self = nodes.find(({ isSelf }) => isSelf);
   const members = new Map(self?.documents['swim.members']?.members.map(({ name, status }) => [name, status]));
   return document('grp.top.sample/1', {
     at: new Date().toISOString(),
     through: { name: self?.name ?? url, http: url },
     findings,
+    headlines,
     nodes: nodes.map(({ name, http, reach, documents, isSelf }) => {
       const status = documents['node.status'];
-      if (status !== undefined) return topNodeOf(documents, status, isSelf ? url : (http ?? ''));
+      const side = cutOff.has(name) && { isCutOff: true };
+      if (status !== undefined) return { ...topNodeOf(documents, status, isSelf ? url : (http ?? '')), ...side };
       const state = members.get(name) ?? (unseenReaches.includes(reach) ? 'unknown' : 'unreachable');
-      return { ...silent({ name, http: http ?? '', roles: [], state }), unseen: reach };
+      return { ...silent({ name, http: http ?? '', roles: [], state }), unseen: reach, ...side };
     }),
   });
 }
@@ -344,31 +419,41 @@ export function topText(sample: TopSample, { colours, width, before, log = [] }:
 const findingsMax = 3;
 
 /** The worst problems, with commands to copy. */
-function findingLines({ findings = [] }: TopSample, { green, yellow, red }: Colours, width = 100): readonly string[] {
+function findingLines(
+  { findings = [], headlines = findings }: TopSample,
+  { green, yellow, red }: Colours,
+  width = 100,
+): readonly string[] {
   const paints = { well: green, notice: yellow, trouble: red };
   const timeOf = (ms: number): string => new Date(ms).toISOString().slice(11, 19);
-  const lines = findings.slice(0, findingsMax).flatMap((finding) => {
-    const [sentence = '', ...commands] = findingText(finding, timeOf).split('\n');
+  const wrapped = (sentence: string): readonly string[] => wrap(sentence, width - 1).split('\n');
+  const lines = headlines.slice(0, findingsMax).flatMap((one) => {
+    const [sentence = '', ...others] = findingText(one, timeOf)
+      .split('\n')
+      .map((line) => sanitizeText(line));
     return [
-      ...wrap(sanitizeText(sentence), width - 1)
-        .split('\n')
-        .map(finding.loses === 'redundancy' ? yellow : paints[finding.level]),
-      ...commands.map((one) => sanitizeText(one)),
+      ...wrapped(sentence).map(one.loses === 'redundancy' ? yellow : paints[one.level]),
+      // A command is indented, and must stay on one line to be copied.
+      ...others.flatMap((line) => (line.startsWith(' ') ? line : wrapped(line))),
     ];
   });
-  const more = findings.length - findingsMax;
+  const more = headlines.length - findingsMax;
   return more > 0 ? [...lines, yellow(`And ${more} more. See all with: grp doctor`)] : lines;
 }
 
 function whyNotReady({
   notReady: [first] = [],
 }: Partial<Pick<NodeStatusDocument, 'notReady'>>): Pick<TopNode, 'whyNotReady'> {
-  return first === undefined ? {} : { whyNotReady: `${first.role}: ${first.reason}` };
+  return first === undefined ? {} : { whyNotReady: `${first.role}: ${withoutGroupAdvice(first.reason)}` };
 }
 
 /** The reasons of nodes that no finding on the screen explains, for example because they have just started. */
-function reasonLines({ nodes, findings = [] }: TopSample, { yellow }: Colours, width = 100): readonly string[] {
-  const named = new Set(findings.slice(0, findingsMax).flatMap((finding) => finding.nodes ?? []));
+function reasonLines(
+  { nodes, findings = [], headlines = findings }: TopSample,
+  { yellow }: Colours,
+  width = 100,
+): readonly string[] {
+  const named = new Set(headlines.slice(0, findingsMax).flatMap((finding) => finding.nodes ?? []));
   const unreported = nodes.filter((node) => node.whyNotReady !== undefined && !named.has(node.name));
   return [...groupBy(unreported, (node) => node.whyNotReady)].slice(0, findingsMax).flatMap(([why, same]) => {
     const who = `${listText(same.map(({ name }) => name))} ${same.length === 1 ? 'is' : 'are'}`;
@@ -432,6 +517,7 @@ function isUnknown({ state, unseen }: TopNode): boolean {
 }
 
 function stateText(node: TopNode): string {
+  if (node.isCutOff === true) return 'cut off';
   if (isUnknown(node)) return 'unknown';
   return node.state === 'running' && !node.ready ? 'not ready' : node.state;
 }
@@ -440,7 +526,8 @@ function nodeColumns({ green, yellow, red }: Colours): readonly TopColumn[] {
   return [
     column('NODE', 0, ({ name }) => name),
     column('STATE', 0, stateText, {
-      paint: (cell, { state, ready }) => (ready ? green(cell) : isThere(state) ? yellow(cell) : red(cell)),
+      paint: (cell, { state, ready, isCutOff = false }) =>
+        ready && !isCutOff ? green(cell) : isThere(state) ? yellow(cell) : red(cell),
     }),
     column('UP', 4, ({ uptimeMs }) => (uptimeMs === null ? '-' : shortTime(uptimeMs)), right),
   ];
@@ -517,8 +604,6 @@ export function shortTime(ms: number): string {
 }
 
 const logLinesMax = 8;
-/** A node asks the others for 0.8 s; after this the next node is asked instead. */
-const responseTimeoutMs = 2_500;
 
 export const Top = command(GrpCommand, {
   summary: 'Watch a cluster in the terminal',

@@ -1,0 +1,55 @@
+// The output of `grp gms view` for people.
+import { plural, sanitizeText } from '@grp/core';
+import {
+  findingText,
+  groupRemedies,
+  LastResponses,
+  parseBlockedGroup,
+  type Headline,
+  type ViewDocument,
+} from '@grp/node/api';
+import type { NodeClient } from '../../client/http-client.ts';
+import type { Colours } from '../../frame/output.ts';
+
+/** What an operator can do about a blocked group. */
+export type Remedies = NonNullable<Headline['advice']>;
+
+/** Asks the node which of the lost members respond to it in another way, because the advice depends on that. */
+export async function remediesAt(client: NodeClient, { waitingFor = '' }: ViewDocument): Promise<Remedies> {
+  const blocked = parseBlockedGroup(waitingFor);
+  if (blocked === undefined) {
+    return [];
+  }
+  // Without the role console, or the right to read, nothing more is known about them.
+  const nodes = await client.get('/v1/cluster/nodes').catch(() => ({}));
+  return groupRemedies(blocked, new LastResponses().take(nodes, Date.now()));
+}
+
+/** One line about the group, why it waits and what helps, and one line for each member. */
+export function viewText(document: ViewDocument, remedies: Remedies, colours: Colours): string {
+  const { group, delivery, self, status, waitingFor, view, delivered } = document;
+  const state = status === 'joined' ? colours.green(status) : colours.yellow(sanitizeText(status));
+  const row = `delivered ${delivered.sequence}, order ${sanitizeText(delivered.orderHash)}`;
+  const head = [
+    `group ${sanitizeText(group)} (${sanitizeText(delivery)}): ${state}, ${row}`,
+    ...(waitingFor === undefined ? [] : waitingLines(waitingFor, remedies)),
+  ];
+  if (view === null) {
+    return [...head, 'No view yet.'].join('\n');
+  }
+  const members = view.members.map(({ id, address }) => {
+    const marks = [id === view.leader ? 'leads' : '', id === self ? 'this node' : ''].filter(Boolean).join(', ');
+    return `  ${sanitizeText(id)}  ${sanitizeText(address)}${marks === '' ? '' : `  ${colours.dim(marks)}`}`;
+  });
+  return [...head, `view ${view.id}, ${plural(view.members.length, 'member')}:`, ...members].join('\n');
+}
+
+function waitingLines(reason: string, advice: Remedies): readonly string[] {
+  const blocked = parseBlockedGroup(reason);
+  const statement =
+    blocked === undefined
+      ? { what: 'Waiting', why: reason.replace(/\.$/, '') }
+      : { what: 'Blocked', why: blocked.problem, effect: 'The group needs a majority.' };
+  const lines = findingText({ level: 'trouble', ...statement, advice }, String).split('\n');
+  return lines.map((line) => sanitizeText(line));
+}
