@@ -58,7 +58,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     await page.getByText('All 3 nodes work').waitFor();
   });
 
-  test('a dead node is down, with a card; when the majority is lost, the headline begins with that', async () => {
+  test('a dead node is down, with a card; when the majority is lost, both share one headline with the outage', async () => {
     await grp('cluster', 'kill', 'n3', '--dir', dir);
     await headline()
       .getByText(/n3 is down since /)
@@ -69,6 +69,7 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     await grp('cluster', 'kill', 'n2', '--dir', dir);
     const first = headline().locator('li').first();
     await first.getByText(/No writes to the log raft since .*: 1 of 3 servers running\./).waitFor();
+    await first.getByText('n2 and n3 are down').waitFor();
     expect(await headline().getAttribute('data-level')).toBe('trouble');
     await first.getByText(`grp cluster restart n2 --dir ${dir}`).waitFor();
     await page.locator('[data-lane="the log raft"] [data-kind=outage][title^="no writes since"]').waitFor();
@@ -114,6 +115,11 @@ describe.skipIf(noBrowser !== undefined)(`the console of a cluster in trouble${w
     // A failing job can be read as a whole on a phone.
     await opened.locator('[data-job]').getByText('exit code 3').waitFor();
     expect(await cutParts(opened)).toEqual([]);
+    // Its output has no colour codes.
+    const runs = [{ ...run, number: 1, output: '\u001B[1;31mfailed\u001B[0m [3/4]' }];
+    await opened.route('**/v1/jobs/*', (route) => route.fulfill({ json: { runs } }));
+    await opened.getByRole('link', { name: job.name }).click();
+    expect(await opened.locator('.output pre').textContent()).toBe('failed [3/4]');
     await opened.close();
     fake.close();
   });

@@ -1,4 +1,4 @@
-import { plural } from '@grp/core';
+import { plural, sanitizeText } from '@grp/core';
 import type { ClusterOverview } from '@grp/node/api';
 import { useSignal } from '@preact/signals';
 import type { JSX } from 'preact';
@@ -257,7 +257,7 @@ function Output({ run }: { readonly run: Run }): JSX.Element {
         <p class="empty">{result === undefined ? 'The output is stored when the run ends.' : 'It printed nothing.'}</p>
       ) : (
         <pre tabIndex={0} role="group" aria-label="The end of the output">
-          {output}
+          {sanitizeText(output, { lines: true, lengthMax: output.length })}
         </pre>
       )}
     </Panel>

@@ -1,6 +1,6 @@
 import { plural } from '@grp/core';
 import { useSignal } from '@preact/signals';
-import type { ClusterOverview, Finding } from '@grp/node/api';
+import type { ClusterOverview, Headline } from '@grp/node/api';
 import type { JSX } from 'preact';
 import type { Theme } from '../browser.ts';
 // oxlint-disable-next-line import/no-unassigned-import -- a style sheet has nothing to assign
@@ -13,6 +13,7 @@ import { Services } from './services.tsx';
 import type { LiveStore } from './store.ts';
 import { ChartsPanel } from './charts-panel.tsx';
 import { otherConsoles } from '../../src/live/failover.ts';
+import { withoutPresent } from '../../src/live/last-state.ts';
 import { Verdict } from '../icons.tsx';
 import { stretchOf } from '../../src/live/timeline.ts';
 import { clockText, whenText } from '../../src/words.ts';
@@ -24,7 +25,9 @@ interface LiveProps {
 
 /** A live cluster: what is wrong, what to do, and what has happened in the last hours. */
 export function LivePage({ store, theme, job }: LiveProps & { readonly job: string | undefined }): JSX.Element {
-  const state = store.state.value;
+  const last = store.state.value;
+  const isStale = store.connection.value !== 'live';
+  const state = last !== undefined && isStale ? withoutPresent(last) : last;
   if (store.connection.value === 'denied') return <Gate store={store} />;
   if (store.connection.value === 'none')
     return (
@@ -42,7 +45,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
       {state === undefined ? (
         <p class="empty">Waiting for the first response.</p>
       ) : (
-        <div class="told" data-stale={store.cutOffSince.value !== undefined}>
+        <div class="told" data-stale={isStale}>
           {job === undefined ? (
             <Cluster state={state} store={store} theme={theme} />
           ) : (
@@ -58,7 +61,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
 const stretches = [10, 60, 720] as const;
 
 function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterOverview }): JSX.Element {
-  const { findings, services, nodes, jobs, timeline } = state;
+  const { findings, headlines = findings, services, nodes, jobs, timeline } = state;
   const { now = Date.now(), lanes = [] } = timeline ?? {};
   const knownSince = [
     ...lanes.map((lane) => lane.knownSince ?? lane.spans[0]?.from ?? now),
@@ -77,8 +80,8 @@ function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterO
   const outages = lanes.flatMap(({ spans }) => spans.filter(({ kind }) => kind === 'outage'));
   return (
     <div class="grid cluster">
-      <Health findings={findings} />
-      <Services services={services} />
+      {headlines.length > 0 && <Health findings={headlines} />}
+      <Services services={services} isStale={store.connection.value !== 'live'} />
       <div class="grid live">
         <Nodes nodes={nodes} store={store} />
         <Jobs jobs={jobs} />
@@ -128,11 +131,11 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
           <b>
             Cut off from {store.self ?? 'the node behind this page'} since {clockText(since)}.
           </b>{' '}
-          {store.state.value === undefined ? 'It has told nothing yet.' : 'Below is the last state that it told.'}
+          It is not known whether the cluster works.
         </p>
         {others.length > 0 && (
           <p>
-            This page continues at another node as soon as one responds:
+            You can continue at another node:
             {others.map(({ name, url }) => (
               <a key={name} href={store.addressAt(url)}>
                 {name}
@@ -167,12 +170,12 @@ const shownMax = 20;
 const signs = { well: 'well', notice: 'ahead', trouble: 'broken' } as const;
 
 /** Lost redundancy is amber like a notice. Only lost service is red. */
-function toneOf({ level, loses }: Finding): Finding['level'] {
+function toneOf({ level, loses }: Headline): Headline['level'] {
   return loses === 'redundancy' ? 'notice' : level;
 }
 
 /** What is wrong, since when, what it means, and what to do. */
-function Health({ findings }: { readonly findings: readonly Finding[] }): JSX.Element {
+function Health({ findings }: { readonly findings: readonly Headline[] }): JSX.Element {
   const more = findings.length - shownMax;
   return (
     <section class="health" data-level={findings[0] && toneOf(findings[0])} aria-label="Health">
@@ -189,23 +192,45 @@ function Health({ findings }: { readonly findings: readonly Finding[] }): JSX.El
   );
 }
 
-function Problem({ finding, isOpen }: { readonly finding: Finding; readonly isOpen: boolean }): JSX.Element {
-  const { what, since, why, effect, todo, commands = [] } = finding;
-  const sentence = (
+function Problem({ finding, isOpen }: { readonly finding: Headline; readonly isOpen: boolean }): JSX.Element {
+  const { todo, commands = [], effects = [], advice = todo === undefined ? [] : [{ todo, commands }] } = finding;
+  if (effects.length + advice.length === 0) {
+    return (
+      <p>
+        <Sentence statement={finding} />
+      </p>
+    );
+  }
+  return (
+    <details open={isOpen}>
+      <summary>
+        <Sentence statement={finding} />
+      </summary>
+      {effects.map((effect) => (
+        <div key={effect.what} class="effect">
+          <Sentence statement={effect} />
+        </div>
+      ))}
+      {advice.map((choice) => (
+        <div key={choice.todo} class="choice">
+          {choice.todo}{' '}
+          {choice.commands?.map((command) => (
+            <Command key={command} text={command} />
+          ))}
+        </div>
+      ))}
+    </details>
+  );
+}
+
+function Sentence({ statement }: { readonly statement: NonNullable<Headline['effects']>[number] }): JSX.Element {
+  const { what, since, firstSince, why, effect } = statement;
+  return (
     <>
       <b>{what}</b>
       {since !== undefined && ` since ${whenText(since)}`}
+      {firstSince !== undefined && `, the first since ${whenText(firstSince)}`}
       {why !== undefined && `: ${why}`}. {effect}
     </>
-  );
-  if (todo === undefined) return <p>{sentence}</p>;
-  return (
-    <details open={isOpen}>
-      <summary>{sentence}</summary>
-      {todo}{' '}
-      {commands.map((command) => (
-        <Command key={command} text={command} />
-      ))}
-    </details>
   );
 }

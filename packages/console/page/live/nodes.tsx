@@ -13,6 +13,7 @@ const stateWords: Readonly<Record<NodeSummary['state'], string>> = {
   alive: 'ready',
   suspect: 'slow to respond',
   down: 'down',
+  cut: 'cut off',
   left: 'has left',
   unknown: 'unknown',
   silent: 'no response',
@@ -67,6 +68,7 @@ interface NodeLineProps {
 
 function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
   const { name, state, reason, problems, faults, disk, memoryBytes, cores, startedAt } = node;
+  const sign = state === 'cut' ? 'silent' : state;
   return (
     <tr class="changed" data-node={name} data-state={state}>
       <td>
@@ -75,9 +77,9 @@ function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
         </button>
       </td>
       <td>
-        <span class={`state s-${state}`}>
-          <StateSign state={state} />
-          {stateWords[state]}
+        <span class={`state s-${sign}`}>
+          <StateSign state={sign} />
+          {state === 'down' && node.hasEnded === false ? 'down or cut off' : stateWords[state]}
         </span>
         {reason !== '' && state !== 'down' && state !== 'left' && <div class="faint">{reason}</div>}
         {[...sameProblems(problems)].map(([words, same]) => (

@@ -5,18 +5,23 @@ import { Crown, StateSign } from '../icons.tsx';
 type Service = ClusterOverview['services'][number];
 type Seat = NonNullable<Service['seats']>[number];
 
+interface Freshness {
+  /** The page has no fresh response. */
+  readonly isStale: boolean;
+}
+
 /** `the file store` → `File store` */
 export function serviceTitle(name: string): string {
   return name.replace(/^the (.)/, (_, first: string) => first.toUpperCase());
 }
 
 /** What the cluster provides: for each service, who leads, who votes, and who is cut off. */
-export function Services({ services }: Pick<ClusterOverview, 'services'>): JSX.Element | null {
+export function Services({ services, isStale }: Pick<ClusterOverview, 'services'> & Freshness): JSX.Element | null {
   if (services.length === 0) return null;
   return (
     <section class="services" aria-label="Services">
       {services.map((service) => (
-        <ServiceCard key={service.name} service={service} />
+        <ServiceCard key={service.name} service={service} isStale={isStale} />
       ))}
     </section>
   );
@@ -29,11 +34,13 @@ function spareOf({ spare, servers, leader, seats = [] }: Service): readonly [lev
   return ['well', `tolerates ${spare} ${spare === 1 ? 'failure' : 'failures'}`];
 }
 
-function ServiceCard({ service }: { readonly service: Service }): JSX.Element {
+function ServiceCard({ service, isStale }: { readonly service: Service } & Freshness): JSX.Element {
   const { name, leader, servers, running, note, seats = [] } = service;
-  const [level, words] = spareOf(service);
+  const [level, words] = isStale ? ['plain', 'unknown'] : spareOf(service);
   const kind = seats.some(({ part }) => part === 'member') ? 'member' : 'voter';
-  const count = servers > 1 ? `${running} of ${servers} ${kind}s ${running === 1 ? 'runs' : 'run'}` : '';
+  // Those that are cut off run, too.
+  const verbs = seats.some(({ state }) => state === 'cut') ? ['is connected', 'are connected'] : ['runs', 'run'];
+  const count = servers > 1 && !isStale ? `${running} of ${servers} ${kind}s ${verbs[running === 1 ? 0 : 1]}` : '';
   return (
     <div class="panel service" data-service={name}>
       <header>

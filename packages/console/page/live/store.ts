@@ -44,6 +44,10 @@ const figuresMs = 10_000;
 const overlapMs = 60_000;
 /** A response that takes longer may never come: the page then asks whether the node is there at all. */
 const slowMs = 2_000;
+/** An older response says nothing about the cluster now. */
+const freshMs = 5_000;
+/** A proxy can keep a request open for ever. */
+const timeoutMs = 20_000;
 /** A node that restarts is back sooner. */
 const restartGraceMs = 4_000;
 
@@ -64,6 +68,7 @@ export class LiveStore {
   readonly hasToken: Signal<boolean>;
   readonly #figures = new Figures();
   #figuresAt = 0;
+  #respondedAt = 0;
   /** The nodes whose older figures were asked for. */
   #charted: readonly string[] = [];
   #token: string | undefined;
@@ -163,13 +168,23 @@ export class LiveStore {
 
   async #get<Document>(path: string, signal?: AbortSignal): Promise<Document> {
     const response = await this.#fetch(path, signal && { signal });
-    if (response.status === 401 || response.status === 403) this.connection.value = 'denied';
-    else if (response.status === 404) this.connection.value = 'none';
-    if (!response.ok) throw new Refused(`The node responded with status ${response.status}.`);
+    const refusal = this.#refusalOf(response.status);
+    if (refusal !== undefined) this.connection.value = refusal;
+    const problem = `The node responded with status ${response.status}.`;
+    if (!response.ok) throw refusal === undefined ? new Error(problem) : new Refused(problem);
     return (await response.json()) as Document;
   }
 
+  /** Undefined: the status may be that of a proxy whose node is down. Some proxies then respond with 404. */
+  #refusalOf(status: number): Connection | undefined {
+    if (status === 401 || status === 403) return 'denied';
+    return status === 404 && this.state.value === undefined ? 'none' : undefined;
+  }
+
   async #poll(): Promise<void> {
+    // The tab was hidden, or the computer has slept.
+    const isOld = Date.now() - this.#respondedAt > freshMs;
+    if (isOld && this.connection.value === 'live') this.connection.value = 'connecting';
     if (!document.hidden) await this.#ask();
     clearTimeout(this.#timer);
     if (this.connection.value !== 'none') this.#timer = setTimeout(() => void this.#poll(), pollMs);
@@ -182,8 +197,10 @@ export class LiveStore {
         if (!isAlive) gone.abort();
       });
     }, slowMs);
+    const timers = [setTimeout(() => this.#noteLost(), freshMs), setTimeout(() => gone.abort(), timeoutMs)];
     try {
       const state = await this.#get<ClusterOverview>('/v1/cluster/overview', gone.signal);
+      this.#respondedAt = Date.now();
       batch(() => {
         this.state.value = state;
         this.connection.value = 'live';
@@ -194,6 +211,7 @@ export class LiveStore {
       if (!(cause instanceof Refused)) await this.#lose();
     } finally {
       clearInterval(watch);
+      for (const timer of timers) clearTimeout(timer);
     }
   }
 
@@ -216,12 +234,16 @@ export class LiveStore {
     }
   }
 
-  /** Says that the node does not respond. If that lasts, the page continues at a node that does. */
-  async #lose(): Promise<void> {
+  #noteLost(): void {
     batch(() => {
       this.connection.value = 'lost';
       this.cutOffSince.value ??= Date.now();
     });
+  }
+
+  /** Says that the node does not respond. If that lasts, the page continues at a node that does. */
+  async #lose(): Promise<void> {
+    this.#noteLost();
     const isShown = !location.hash.startsWith('#/lab');
     const lastsMs = Date.now() - (this.cutOffSince.value ?? Date.now());
     if (!isShown || lastsMs < restartGraceMs || (await isThere(''))) return;
@@ -240,5 +262,5 @@ function tokenOfTab(token: string | undefined): string | undefined {
   }
 }
 
-/** The node has responded, but not with a document. */
+/** The response says why there is no document: the token is wrong, or no node serves the page. */
 class Refused extends Error {}
