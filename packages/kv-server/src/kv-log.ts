@@ -1,7 +1,8 @@
-import type { Address, Clock, Millis, Random, StreamEnd, Streams } from '@grp/core';
+import { GrpError, type Address, type Clock, type Millis, type Random, type StreamEnd, type Streams } from '@grp/core';
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
-import type { KvMember, ReplicatedLog } from '@grp/kv';
+import { kvError, type KvMember, type ReplicatedLog } from '@grp/kv';
+import { positionInRefusal } from '@grp/raft/internal';
 
 interface KvLogOptions {
   readonly group: HostedGroup;
@@ -62,6 +63,11 @@ export class KvLog implements ReplicatedLog {
     return this.#own.serving;
   }
 
+  position(): number {
+    const { group } = this.#options;
+    return group.serving ? group.raft.status().appliedIndex : 0;
+  }
+
   leaderTerm(): number | undefined {
     if (!this.serving) return undefined;
     const { leader, term } = this.#options.group.raft.status();
@@ -118,9 +124,12 @@ export class KvLog implements ReplicatedLog {
   async propose(command: Uint8Array, options: Parameters<ReplicatedLog['propose']>[1]): Promise<Uint8Array> {
     const forwarded = this.#leads ? undefined : this.#forwarding.propose(command, options);
     this.#unanswered = forwarded;
-    if (forwarded === undefined) return this.#own.propose(command, options);
-
-    const response = await forwarded;
+    const response = await (forwarded ?? this.#own.propose(command, options)).catch((cause: unknown) => {
+      const position = cause instanceof GrpError ? positionInRefusal(cause.context['reason']) : undefined;
+      if (position === undefined) throw cause;
+      if (this.#unanswered === forwarded) this.#unanswered = undefined;
+      throw kvError('KV_POSITION_TOO_OLD', { context: { position }, cause });
+    });
     if (this.#unanswered === forwarded) this.#unanswered = undefined;
     return response;
   }

@@ -14,6 +14,7 @@ import {
 } from '@grp/kv';
 import { etcdAddress } from './etcd.ts';
 import type { KvLog } from './kv-log.ts';
+import { positionOf } from './position-header.ts';
 import { serveWatches } from './watch-route.ts';
 
 interface KvRouteOptions {
@@ -104,9 +105,10 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       { bodyLimit, config, onRequest },
       async (request, reply) => {
         checkStore(group, request);
+        const position = positionOf(request.headers);
         const { signal, ranOut, ms } = readClientTimeout(request, reply, clock);
         const disk = watchDisk(group, clock, signal);
-        const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax) };
+        const options = { signal: disk.signal, timeoutMs: Math.min(ms * share, timeoutMsMax), position };
         try {
           return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
         } catch (cause) {
@@ -151,6 +153,7 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
     return asDocument('kv.status', {
       ...numbers,
       notReady,
+      position: service.position,
       storeId: group.manager.storeName,
       servers,
       ...progressOf(request),

@@ -31,6 +31,7 @@ import {
   type LeaseRoute,
 } from '@grp/kv';
 import type { SharedTarget } from './lease-shared.ts';
+import { positionOf } from './position-header.ts';
 import { serveWatches } from './watch-route.ts';
 
 /** A server in this process that holds the data directory. */
@@ -295,7 +296,7 @@ async function respond(
   const name = url.replace('/v1/kv/', '');
   if (name === 'status') {
     const servers = (await service.members()).map((member) => ({ ...member, id: member.name }));
-    return void response.end(JSON.stringify({ servers }));
+    return void response.end(JSON.stringify({ servers, position: service.position }));
   }
   const bytes = await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax);
   request.resume(); // the rest of a refused body would block the next request on this connection
@@ -306,7 +307,8 @@ async function respond(
     });
   if (name !== 'watch') {
     const timeoutMs = Math.min(0.8 * Number(headers['grp-timeout-ms'] ?? Infinity), requestMsMax);
-    return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, { signal, timeoutMs })));
+    const options = { signal, timeoutMs, position: positionOf(headers) };
+    return void response.end(JSON.stringify(await answerKvRequest(service, { name, body }, options)));
   }
   return serveWatches(streams, { raw: response }, body, { service, clock });
 }

@@ -14,8 +14,17 @@ export interface ReadOptions {
   readonly timeoutMs?: number | undefined;
 }
 
+/** The options of a write that a client may send several times. */
+export interface WriteOptions extends ReadOptions {
+  /**
+   * For a server that passes on a client's write: a `position` from before the client's first attempt. If the store may have
+   * forgotten the request id since then, the write fails with KV_POSITION_TOO_OLD.
+   */
+  readonly position?: number | undefined;
+}
+
 /** The options of a command. */
-export interface ExecuteOptions extends ReadOptions {
+export interface ExecuteOptions extends WriteOptions {
   /** 16 random bytes. A second request with the same id changes nothing and gets the same response. */
   readonly requestId?: Uint8Array<ArrayBuffer> | undefined;
 }
@@ -82,7 +91,7 @@ export interface LeaseRoute {
 export interface KvBackend {
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>>;
   /** Executes several commands once, for clients that send them together. Commands and responses are encoded. */
-  batch?(commands: Uint8Array, options?: ReadOptions): Promise<Uint8Array>;
+  batch?(commands: Uint8Array, options?: WriteOptions): Promise<Uint8Array>;
   range(request: RangeRequest, options?: ReadOptions): Promise<AtRevision<RangeResponse>>;
   watch(range: WatchedRange, options?: WatchOptions): AsyncIterable<WatchedEvents>;
   timeToLive(request: LeaseTimeToLiveRequest, options?: ReadOptions): Promise<AtRevision<LeaseTimeToLiveResponse>>;
@@ -93,6 +102,8 @@ export interface KvBackend {
   leaseRoute?(): Promise<LeaseRoute | undefined>;
   /** The newest revision, if the backend has a replica of the store. */
   readonly revision?: number;
+  /** An index of the log that is committed, if the backend is a server. */
+  readonly position?: number | undefined;
   /** Aborts when the backend is closed. Leases are then no longer renewed. */
   readonly closed?: AbortSignal;
   close(): void | Promise<void>;
@@ -103,13 +114,16 @@ export interface ReplicatedLog {
   /**
    * Resolves with the response of `apply` when the command is committed. Works on every server.
    * @throws GrpError of kind `conflict`, `no-quorum`, `unreachable` (the outcome is not known) or `failure`
-   * (overloaded)
+   * (overloaded); KV_POSITION_TOO_OLD
    * @param options.timeoutMs the caller waits no longer than this
+   * @param options.position an index that was committed before the first attempt of the command
    */
   propose(
     command: Uint8Array,
-    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
+    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number; readonly position?: number | undefined },
   ): Promise<Uint8Array>;
+  /** An index that is committed. Without it, a copy of a command takes effect again once the store has forgotten its id. */
+  position?(): number;
   /**
    * Resolves when this server's replica contains everything that was committed before the call (ReadIndex).
    * @throws GrpError as `propose`

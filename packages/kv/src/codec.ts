@@ -313,9 +313,15 @@ export function isBatchOfClient(batch: Uint8Array): boolean {
   return hasRequestId(batch) && commandsOfBatch(batch)?.every(isOne) === true;
 }
 
-/** Empty: the batch has no request id. */
-export function requestIdOf(batch: Uint8Array): Uint8Array {
-  return hasRequestId(batch) ? batch.subarray(2, 2 + requestIdBytes) : batch.subarray(0, 0);
+/** Empty: the command has no request id. */
+export function requestIdOf(command: Uint8Array): Uint8Array {
+  return hasRequestId(command) ? command.subarray(2, 2 + requestIdBytes) : command.subarray(0, 0);
+}
+
+/** Whether a command or a batch only renews leases, so that it does no harm if it takes effect twice. */
+export function isRenewal(command: Uint8Array): boolean {
+  const tag = command[hasRequestId(command) ? 2 + requestIdBytes : 0];
+  return tag === commandTags.leaseKeepAlive || commandsOfBatch(command)?.every(isRenewal) === true;
 }
 
 function hasRequestId(command: Uint8Array): boolean {

@@ -104,6 +104,12 @@ const texts = {
     message: 'The store cannot respond, because $problem.',
     hint: 'Reads and writes need a majority of the servers. An unanswered write may still take effect.',
   },
+  KV_POSITION_TOO_OLD: {
+    kind: 'conflict',
+    traits: { isTransient: true, mayBeDone: false },
+    message: 'The write is older than the request ids that the store remembers, so this attempt was refused.',
+    hint: 'If no earlier attempt can have taken effect, send it again with position $position. The clients of grp do so themselves.',
+  },
   KV_OTHER_STORE: {
     kind: 'conflict',
     traits: { isLocal: true, mayBeDone: false },
@@ -194,4 +200,12 @@ export function skippedError(revision: number, first: number, next: number): Grp
 /** Whether a code is one of this package. */
 export function isKvErrorCode(code: string): code is KvErrorCode {
   return Object.hasOwn(texts, code);
+}
+
+/** The error of a write that may have taken effect, and that no server may propose again. */
+export function forgottenError(): GrpError {
+  return kvError('KV_UNAVAILABLE', {
+    context: { problem: 'the response to the write was lost, and the store no longer remembers its request id' },
+    hint: 'The outcome is unknown. Read the keys before you write them again, or make the write conditional.',
+  });
 }

@@ -18,6 +18,7 @@ export type {
   WatchedEvents,
   WatchedRange,
   WatchOptions,
+  WriteOptions,
 } from './backend.ts';
 export type { KvElection, LeaderContext } from './client/election.ts';
 export type { KvEvent, KvLease, KvLostEvent } from './client/lease.ts';

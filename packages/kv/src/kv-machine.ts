@@ -4,6 +4,7 @@ import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
 import { bytesOf, keyOf } from './bytes.ts';
 import { applyClockCommand } from './clock-revisions.ts';
 import * as codec from './codec.ts';
+import { CompletedRequests } from './completed-requests.ts';
 import { kvConfig, type KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
 import { isAbandoned } from './leases.ts';
@@ -35,7 +36,7 @@ export class KvMachine {
   /** The size of the store and of its commands, for a log whose leader keeps it within the memory of its servers. */
   readonly sized: SizedState = sizedStore(
     () => this.state,
-    (requestId) => this.#whole.requests.get(keyOf(requestId)) !== undefined,
+    () => this.#whole.requests,
   );
   #whole: Whole;
   #restorer: SnapshotRestorer;
@@ -51,9 +52,11 @@ export class KvMachine {
     return this.#whole.state;
   }
 
-  apply(command: Uint8Array): Uint8Array {
+  /** @param index that of the log entry (default: the next one) */
+  apply(command: Uint8Array, index?: number): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
+    requests.beginEntry(index);
     if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });
     const released = codec.readRelease(command);
     if (released !== undefined) return this.#release(released);
@@ -225,7 +228,7 @@ class SnapshotRestorer {
 
   constructor(config: KvConfig) {
     this.#state = new KvState(config);
-    this.#requests = new CompletedRequests(config);
+    this.#requests = new CompletedRequests(config, { isFromSnapshot: true });
   }
 
   /** @throws GrpError KV_SNAPSHOT_INVALID */
@@ -280,49 +283,4 @@ function readRecord(bytes: Uint8Array): SnapshotRecord {
 
 function invalid(problem: string, facts: { readonly isNewer?: boolean } = {}) {
   return kvError('KV_SNAPSHOT_INVALID', { context: { problem, ...facts } });
-}
-
-/** The responses to the last requests, so that a request that is sent again after a failover changes nothing. */
-class CompletedRequests {
-  readonly #config: Pick<KvConfig, 'requestsMax' | 'requestBytesMax'>;
-  readonly #results = new Map<string, Uint8Array>();
-  /**
-   * The ids, oldest first. Those before `#start` are removed. An array is used, because finding the first entry of a
-   * map is slow.
-   */
-  #ids: string[] = [];
-  #start = 0;
-  #bytes = 0;
-
-  constructor(config: Pick<KvConfig, 'requestsMax' | 'requestBytesMax'>) {
-    this.#config = config;
-  }
-
-  get(id: string): Uint8Array | undefined {
-    return this.#results.get(id);
-  }
-
-  add(id: string, result: Uint8Array): void {
-    this.#results.set(id, result);
-    this.#ids.push(id);
-    this.#bytes += result.length;
-    this.trim();
-  }
-
-  /** Drops the oldest responses above the limits. */
-  trim(): void {
-    const { requestsMax, requestBytesMax } = this.#config;
-    while (this.#results.size > requestsMax || (this.#bytes > requestBytesMax && this.#results.size > 1)) {
-      const oldest = this.#ids[this.#start++] as string;
-      this.#bytes -= this.#results.get(oldest)?.length ?? 0;
-      this.#results.delete(oldest);
-    }
-    if (this.#start <= requestsMax) return;
-    this.#ids = this.#ids.slice(this.#start);
-    this.#start = 0;
-  }
-
-  all(): readonly (readonly [string, Uint8Array])[] {
-    return [...this.#results];
-  }
 }

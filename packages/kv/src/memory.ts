@@ -1,7 +1,8 @@
 // The store's part in keeping it within the memory of its servers. Only the leader of the log uses it, before it proposes.
-import type { Allowance, MemorySize, Shortfall, SizedState } from '@grp/core/edge';
+import type { BudgetStatus, MemorySize, Shortfall, SizedState } from '@grp/core/edge';
 import { keyOf } from './bytes.ts';
 import * as codec from './codec.ts';
+import type { CompletedRequests } from './completed-requests.ts';
 import { leaseText } from './leases.ts';
 import type { PutRequest, RequestOp, TxnRequest } from './messages.ts';
 import { unknownKind, type KvState } from './state.ts';
@@ -22,18 +23,23 @@ const vitalBytesMax = 16_384;
 /** A command without a kind. Every release refuses it, and changes nothing. */
 const emptyCommand = new Uint8Array(0);
 
-/** @param hasResult whether the store remembers a request */
-export function sizedStore(state: () => KvState, hasResult: (requestId: Uint8Array) => boolean): SizedState {
+export function sizedStore(state: () => KvState, requests: () => CompletedRequests): SizedState {
   const used = (kind: keyof MemorySize): number => state().store.memory.live[kind] + state().leases.size * leaseBytes;
-  const isRepeated = (command: Uint8Array): boolean => {
-    const isBatch = codec.commandsOfBatch(command) !== undefined;
-    const requestId = isBatch ? codec.requestIdOf(command) : codec.decodeCommand(command)?.requestId;
-    return requestId !== undefined && hasResult(requestId);
-  };
+  const isRepeated = (command: Uint8Array): boolean => requests().get(idOf(command) ?? '') !== undefined;
   return {
     usedBytes: () => used('memoryBytes'),
     heapBytes: () => used('heapBytes'),
     isRepeated,
+    requests: {
+      idOf,
+      responseTo(id, command, budget) {
+        const response = requests().get(id);
+        const batch = response && codec.commandsOfBatch(command);
+        if (response === undefined || batch === undefined) return response;
+        return withEmpty(command, batch, () => storeFullResult(state().store, budget())).answer(response);
+      },
+      forgottenThrough: (appliedIndex) => requests().forgottenThrough(appliedIndex),
+    },
     admit(command, allowance) {
       const { store } = state();
       const batch = codec.commandsOfBatch(command);
@@ -72,8 +78,13 @@ export function sizedStore(state: () => KvState, hasResult: (requestId: Uint8Arr
   };
 }
 
+function idOf(command: Uint8Array): string | undefined {
+  const id = codec.requestIdOf(command);
+  return id.length === 0 ? undefined : keyOf(id);
+}
+
 /** A batch in which empty commands stand for refused ones, so that each response keeps its place. */
-function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Shortfall {
+function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Required<Shortfall> {
   const wasEmptied = (result: Uint8Array, at: number): boolean => {
     const { answer: body } = codec.decodeResult(result);
     const isUnknown = body.case === 'refusal' && body.value.context.some(({ value }) => value === unknownKind);
@@ -88,7 +99,7 @@ function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => U
   };
 }
 
-function storeFullResult({ revision }: Store, { limit, usedBytes, maxBytes, server }: Allowance): Uint8Array {
+function storeFullResult({ revision }: Store, { limit, usedBytes, maxBytes, server }: BudgetStatus): Uint8Array {
   const facts = Object.entries({ bytes: usedBytes, max: maxBytes, server, ...(limit && { limit }) });
   const context = facts.map(([key, value]) => ({ key, value: String(value) }));
   return codec.encodeResult(revision, { case: 'refusal', value: { code: 'KV_FULL', context } });

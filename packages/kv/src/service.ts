@@ -13,6 +13,7 @@ import type {
   ReplicatedLog,
   WatchedRange,
   WatchOptions,
+  WriteOptions,
 } from './backend.ts';
 import { Batcher, unwrapResult, hasLongResult, isReadOnly, operationsOf, readsPartly } from './batcher.ts';
 import { bytesOf, eventTypes } from './bytes.ts';
@@ -34,6 +35,7 @@ import type { KvMachine } from './kv-machine.ts';
 import { LeaseKeeper } from './lease-keeper.ts';
 import { LeaseReleaser } from './lease-releaser.ts';
 import { newLeaseId } from './leases.ts';
+import { PositionedLog, type Attempts } from './positioned-log.ts';
 import { keyValueOf, readRange } from './reads.ts';
 import { kvServiceConfig, type KvServiceConfig } from './config.ts';
 import { sizeOf, type Store, type Version } from './store.ts';
@@ -71,6 +73,7 @@ export class KvService implements KvBackend {
   readonly leaseRoute: () => Promise<LeaseRoute | undefined>;
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
+  readonly #writes: PositionedLog;
   readonly #clock: Clock;
   readonly #random: Random;
   readonly #config: KvServiceConfig;
@@ -90,12 +93,13 @@ export class KvService implements KvBackend {
     this.leaseRoute = leaseRoute ?? (async () => undefined);
     this.#machine = machine;
     this.#log = log;
+    this.#writes = new PositionedLog(log);
     this.#clock = clock;
     this.#random = random;
     this.#config = kvServiceConfig.resolve(config);
     this.#batcher = new Batcher({
       clock,
-      propose: async (command) => this.#propose(command),
+      propose: async (command) => this.#propose(command, {}, false),
       newRequestId: () => this.newRequestId(),
       entryBytesMax: this.#config.commandBytesMax - batchHeadBytes,
       waitingBytesMax: this.#config.waitingBytesMax,
@@ -125,6 +129,11 @@ export class KvService implements KvBackend {
     return this.#machine.state.store.revision;
   }
 
+  /** An index of the log that is committed. A client names it in its next writes. */
+  get position(): number | undefined {
+    return this.#writes.position;
+  }
+
   /** This server's replica; do not change it. After a snapshot, it is another object. */
   get store(): Store {
     return this.#machine.state.store;
@@ -146,12 +155,14 @@ export class KvService implements KvBackend {
 
   /**
    * Executes a command once. If it is sent again with the same `requestId`, also to another server, nothing changes.
+   * Without a `position`, this holds only while the store remembers the id.
    * @throws GrpError KV_* if the store refuses it, KV_UNAVAILABLE
    */
   async execute<Request extends CommandRequest>(
     asked: Request,
-    { requestId, signal, timeoutMs }: ExecuteOptions = {},
+    options: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
+    const { requestId, signal, timeoutMs } = options;
     if (asked.case === 'txn' && isReadOnly(asked.value))
       return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
     const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
@@ -161,16 +172,16 @@ export class KvService implements KvBackend {
     if (request.case === 'txn' && this.#wantsCountsReturned(request.value))
       command = await this.#withCountsReturned(command);
     const bytes = isAlone
-      ? await this.#propose(command, signal, timeoutMs)
+      ? await this.#propose(command, options, requestId !== undefined)
       : await this.#batcher.add(command, hasLongResult(request));
     return unwrapResult(bytes);
   }
 
   /** Executes the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
-  async batch(commands: Uint8Array, { signal, timeoutMs }: ReadOptions = {}): Promise<Uint8Array> {
+  async batch(commands: Uint8Array, options: WriteOptions = {}): Promise<Uint8Array> {
     if (!codec.isBatchOfClient(commands))
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
-    return this.#propose(commands, signal, timeoutMs);
+    return this.#propose(commands, options, true);
   }
 
   /** Responds to a transaction without writes from this server's replica. Only linearizable reads need a majority. */
@@ -360,17 +371,22 @@ export class KvService implements KvBackend {
     this.#releaser.stop();
   }
 
-  #propose(command: Uint8Array, signal?: AbortSignal, timeoutMs?: number): Promise<Uint8Array> {
+  #propose(
+    command: Uint8Array,
+    { signal, timeoutMs, position }: WriteOptions,
+    hasCallersId: boolean,
+  ): Promise<Uint8Array> {
     const { commandBytesMax } = this.#config;
     if (command.length > commandBytesMax)
       throw kvError('KV_REQUEST_TOO_LARGE', { context: { bytes: command.length, max: commandBytesMax } });
     const options = signal === undefined ? {} : { signal };
+    const attempts = this.#writes.begin(command, { hasCallersId, position });
     const propose = (leftMs: Millis): Promise<Uint8Array> => {
       const problem = this.#clockStart?.obstacle ?? this.#dropped.obstacle;
       if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
-      return this.#log.propose(command, { ...options, timeoutMs: leftMs });
+      return attempts.propose({ ...options, timeoutMs: leftMs });
     };
-    return this.#retrying(propose, signal, timeoutMs);
+    return this.#retrying(propose, signal, timeoutMs, attempts);
   }
 
   async #mustServe(): Promise<void> {
@@ -386,9 +402,11 @@ export class KvService implements KvBackend {
     ask: (leftMs: Millis) => Promise<Value>,
     signal: AbortSignal | undefined,
     timeoutMs = this.#config.timeoutMs,
+    write?: Attempts,
   ): Promise<Value> {
     const timedOut = (cause: GrpError): GrpError =>
       kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? cause.message }, cause });
+    const retriesAfter = (error: GrpError): boolean => write?.isRefused !== true && isTransient(error);
     const retry = { clock: this.#clock, timeoutMs, backoffMs: this.#config.retryMs, signal, retriesAfter, timedOut };
 
     const attempt = (waitedMs: Millis): Promise<Value> => {
@@ -410,7 +428,7 @@ export function eventOf(change: Version, withPrevious = false): Event {
 }
 
 /** A log of another author has its own codes, so the contract of `ReplicatedLog` also counts. */
-function retriesAfter(error: GrpError): boolean {
+function isTransient(error: GrpError): boolean {
   const isOverloaded = typeof error.context['retryAfterMs'] === 'number';
   return isOverloaded || error.kind === 'conflict' || mayRetry(error, { isRepeatable: true });
 }

@@ -37,6 +37,16 @@ export interface Shortfall {
   readonly answer?: (ofRest: Uint8Array) => Uint8Array;
 }
 
+/** The responses that a state keeps for repeated requests. With them, the leader proposes each request once. */
+interface KeptResponses {
+  /** Undefined: the command has no request id. */
+  idOf(command: Uint8Array): string | undefined;
+  /** The first response to a request. Undefined: the state does not know its id. */
+  responseTo(id: string, command: Uint8Array, budget: () => BudgetStatus): Uint8Array | undefined;
+  /** The state has forgotten no id of an entry after the returned index. */
+  forgottenThrough(appliedIndex: number): number;
+}
+
 /** A replicated state in memory. These functions change nothing. */
 export interface SizedState {
   usedBytes(): number;
@@ -46,6 +56,7 @@ export interface SizedState {
   admit(command: Uint8Array, allowance: Allowance): Shortfall | undefined;
   /** Whether the state knows this request, so that it would only repeat its response. */
   isRepeated?(command: Uint8Array): boolean;
+  readonly requests?: KeptResponses;
   /**
    * A command that drops history, so that it fits together with the state. Undefined: this is not necessary.
    * @param heapBytesMax default: `maxBytes`

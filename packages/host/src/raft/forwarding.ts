@@ -3,7 +3,7 @@ import { RaftClient } from '@grp/raft/portable';
 import { withoutTracing } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
 import { ownStoreOf } from './own-store.ts';
-import { overloaded, underOneLeader } from './replicated-log.ts';
+import { overloaded, underOneLeader, type Proposing } from './replicated-log.ts';
 
 interface ForwardingParts {
   /** It must serve clients. */
@@ -27,14 +27,11 @@ export class Forwarding {
   }
 
   /** Resolves with the leader's response. Undefined: this server does not know the others yet. */
-  propose(
-    command: Uint8Array,
-    options: { readonly signal?: AbortSignal; readonly timeoutMs?: number },
-  ): Promise<Uint8Array> | undefined {
+  propose(command: Uint8Array, options: Proposing): Promise<Uint8Array> | undefined {
     const client = this.#client();
     if (client === undefined) return undefined;
     return underOneLeader(this.#parts, attemptMs, options, (wait) =>
-      client.propose(command, { ...wait, session: 'none' }),
+      client.propose(command, { ...wait, session: 'none', position: options.position }),
     ).catch((cause: unknown) => {
       throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
     });

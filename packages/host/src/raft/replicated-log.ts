@@ -23,6 +23,12 @@ interface Asking {
   readonly timeoutMs?: number;
 }
 
+/** How a service proposes a command. */
+export interface Proposing extends Asking {
+  /** For a command with a request id: an index that was committed before its first attempt. */
+  readonly position?: number | undefined;
+}
+
 /**
  * The log of a service, in a raft group. Translates raft's refusals into those that services expect.
  * @param options.leader returns the leader's address for clients of the service
@@ -44,25 +50,25 @@ export function replicatedLog<Leader extends string>(
   },
 ) {
   const { clock, leader, reads = 'lease', levels, recheck } = options;
-  const propose = (
-    command: Uint8Array,
-    timeoutMs: number,
-    hasWaited: boolean,
-    caller?: AbortSignal,
-  ): Promise<Uint8Array> =>
+  const proposeNow = (command: Uint8Array, how: Proposing): Promise<Uint8Array> => {
+    const { signal: caller, position } = how;
+    const timeoutMs = Math.max(0, how.timeoutMs ?? responseTimeoutMsMax);
+    if (command.length < watchedBytesMin) {
+      return group.raft.propose(command, { timeoutMs: Math.min(timeoutMs, responseTimeoutMsMax), position });
+    }
+    return underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs, caller }, (wait) =>
+      group.raft.propose(command, { ...wait, position }),
+    );
+  };
+  const propose = (command: Uint8Array, how: Proposing, hasWaited: boolean): Promise<Uint8Array> =>
     (hasWaited ? recheck?.(command) : undefined)?.then((refusal) => {
       if (refusal !== undefined) throw refusal;
-      return propose(command, timeoutMs, true, caller);
-    }) ??
-    (command.length < watchedBytesMin
-      ? group.raft.propose(command, { timeoutMs: Math.max(0, Math.min(timeoutMs, responseTimeoutMsMax)) })
-      : underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs: Math.max(0, timeoutMs), caller }, (wait) =>
-          group.raft.propose(command, wait),
-        ));
+      return propose(command, how, true);
+    }) ?? proposeNow(command, how);
 
   return {
-    propose: (command: Uint8Array, { signal, timeoutMs = responseTimeoutMsMax }: Asking): Promise<Uint8Array> =>
-      acrossHandover(clock, signal, (waitedMs) => propose(command, timeoutMs, waitedMs > 0, signal)),
+    propose: (command: Uint8Array, how: Proposing): Promise<Uint8Array> =>
+      acrossHandover(clock, how.signal, (waitedMs) => propose(command, how, waitedMs > 0)),
     readBarrier: ({ signal }: Asking): Promise<void> =>
       acrossHandover(clock, signal, () => group.server.read(() => undefined)),
     /** Whether this server's replica contains everything that is committed now: true on a leader with a lease. */

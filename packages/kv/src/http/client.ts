@@ -37,8 +37,8 @@ import type {
 import { Batcher, unwrapResult, hasLongResult, isReadOnly, readsPartly } from '../batcher.ts';
 import { codeOf } from '../client/following.ts';
 import { lateError } from '../client/options.ts';
-import { encodeCommand, type CommandRequest } from '../codec.ts';
-import { kvError } from '../errors.ts';
+import { encodeCommand, isRenewal, type CommandRequest } from '../codec.ts';
+import { forgottenError, kvError } from '../errors.ts';
 import { LeaseTimeToLiveRequest, LeaseTimeToLiveResponse, RangeRequest, RangeResponse } from '../messages.ts';
 import {
   parseResult,
@@ -49,6 +49,7 @@ import {
   type JsonObject,
   type WatchLine,
 } from './documents.ts';
+import { Positions, type Positioned } from './positions.ts';
 import { RequestQueue } from './request-queue.ts';
 import { jsonFrom, type KvTransport, type TransportOptions } from './transport.ts';
 import { refusesLists, WatchStreams, type OpenedStream } from './watch-streams.ts';
@@ -74,7 +75,7 @@ interface KvHttpOptions extends KnownServers {
 }
 
 /** Part of the response to `/v1/kv/status`. Earlier versions do not send all of it. */
-interface StatusDocument {
+interface StatusDocument extends Positioned {
   readonly storeId?: string;
   readonly servers?: readonly ({
     readonly id: string;
@@ -97,6 +98,13 @@ const fullWarningMs = 60_000;
  */
 const runningMax = { usual: 64, local: 32, leased: 64, renewal: 8 } as const;
 type Lane = keyof typeof runningMax;
+
+interface RequestKind {
+  readonly lane: Lane;
+  /** It names a position, so that it takes effect once. */
+  readonly isWrite?: boolean;
+}
+
 /** A renewal or the start of a watch is sent again after so long, because its connection may be dead. It doubles each time. */
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
@@ -122,6 +130,11 @@ function isShared(request: CommandRequest): boolean {
 }
 const sharedKinds: readonly string[] = ['put', 'deleteRange', 'leaseKeepAlive'];
 
+/** Whether a command must not take effect twice. */
+function isWrite(request: CommandRequest): boolean {
+  return request.case === 'txn' ? !isReadOnly(request.value) : request.case !== 'leaseKeepAlive';
+}
+
 function laneOf(request: CommandRequest): Lane {
   if (request.case === 'leaseKeepAlive') return 'renewal';
   return request.case === 'leaseRevoke' || (request.case === 'put' && request.value.lease !== 0n) ? 'leased' : 'usual';
@@ -135,6 +148,7 @@ export class KvHttpClient implements KvBackend {
   readonly #store: ClientStore;
   readonly #failovers: FailoverLog;
   readonly #stalls: Stalls;
+  readonly #positions: Positions;
   /** The connections of the open watch streams. */
   readonly #streams = new Set<AbortController>();
   readonly #transport: KvTransport;
@@ -174,6 +188,7 @@ export class KvHttpClient implements KvBackend {
     });
     this.#failovers = new FailoverLog(options.logger, clock, 'kv');
     this.#stalls = new Stalls(clock, options.logger, 'kv.stalled');
+    this.#positions = new Positions(clock);
     this.#transport = options.transport;
     this.#clock = clock;
     this.#random = random;
@@ -212,7 +227,8 @@ export class KvHttpClient implements KvBackend {
       sendsPartsInTurn: true,
       propose: async (batch) => {
         const commands = Buffer.from(batch.buffer, batch.byteOffset, batch.length).toString('base64');
-        const { answers } = (await this.#ask('batch', { commands }, {}, lane)) as { readonly answers: string };
+        const response = await this.#ask('batch', { commands }, {}, { lane, isWrite: !isRenewal(batch) });
+        const { answers } = response as { readonly answers: string };
         return Buffer.from(answers, 'base64');
       },
     });
@@ -241,12 +257,13 @@ export class KvHttpClient implements KvBackend {
       }
     }
     const [name, body] = commandDocument(request, requestId ?? this.#newId());
-    return this.#noted(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, lane)));
+    const kind = { lane, isWrite: isWrite(request) };
+    return this.#noted(parseResult(request, await this.#ask(name, body, { signal, timeoutMs }, kind)));
   }
 
   async range(request: RangeRequest, options?: ReadOptions) {
     const lane = request.serializable ? 'local' : 'usual';
-    const document = await this.#ask('range', jsonOf(RangeRequest, request), options, lane);
+    const document = await this.#ask('range', jsonOf(RangeRequest, request), options, { lane });
     return this.#noted({
       revision: revisionOf(document),
       value: parseMessage(RangeResponse, withoutHead(document), true),
@@ -302,17 +319,20 @@ export class KvHttpClient implements KvBackend {
   }
 
   /** The response of the first server that has one: a request may reach several, and takes effect once. */
-  #ask(name: string, body: object, options: ReadOptions = {}, lane: Lane = 'usual'): Promise<object> {
+  #ask(name: string, body: object, options: ReadOptions = {}, kind: RequestKind = { lane: 'usual' }): Promise<object> {
     const { signal, timeoutMs = this.#timeoutMs } = options;
-    const send = (leftMs: Millis): Promise<object> => {
-      const ask = async (server: string, over: AbortSignal, onProgress?: () => void): Promise<object> => {
-        const lines = await this.#post(server, name, body, { signal: over, timeoutMs: leftMs, onProgress });
-        const response = await jsonFrom(lines);
-        this.#learn(server);
-        this.#store.used();
-        return response;
+    const { lane } = kind;
+    const send = async (leftMs: Millis): Promise<object> => {
+      const write = kind.isWrite === true ? this.#positions.beginWrite() : undefined;
+      const ask = (server: string, over: AbortSignal, onProgress?: () => void): Promise<Positioned> => {
+        const post = (position?: number): Promise<Positioned> =>
+          this.#exchange(server, name, body, { signal: over, timeoutMs: leftMs, onProgress, position });
+        const status = (): Promise<Positioned> => this.#status(server, { signal: over, timeoutMs: leftMs });
+        return write === undefined ? post() : write({ signal: over, status, send: post });
       };
-      return this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
+      const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
+      if (response.isTooOld === true) throw forgottenError();
+      return response;
     };
 
     // A batcher paces itself. In a queue, its batches would be many and small, and each would wait for a round trip.
@@ -322,6 +342,14 @@ export class KvHttpClient implements KvBackend {
     // A late revocation still frees a lock. Any other request is dropped when its caller has given up.
     const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
     return queue.run({ signal, timeoutMs, isStrict }, send);
+  }
+
+  async #exchange(server: string, name: string, body: object, options: TransportOptions): Promise<Positioned> {
+    const response: Positioned = await jsonFrom(await this.#post(server, name, body, options));
+    this.#positions.note(response);
+    this.#learn(server);
+    this.#store.used();
+    return response;
   }
 
   /**

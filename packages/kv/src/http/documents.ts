@@ -4,6 +4,7 @@ import type { Carried, ExecuteOptions, KvBackend } from '../backend.ts';
 import type { CommandRequest } from '../codec.ts';
 import { kvError } from '../errors.ts';
 import * as kv from '../messages.ts';
+import { isTooOld } from '../positioned-log.ts';
 
 // Requests and responses as JSON: that of Protocol Buffers, with bytes in base64 and 64-bit numbers as texts.
 
@@ -34,10 +35,24 @@ export const leaderlessMs = 3_000;
 export const kvRequestNames: readonly string[] = [...Object.values(commands).map(([name]) => name), ...others];
 
 /**
- * Executes a request that came as JSON, and gives the response as JSON.
+ * Executes a request that came as JSON, and gives the response as JSON, with the backend's `position`. If the `position` in
+ * the options is too old, the response has only a newer one, and `isTooOld`.
  * @throws GrpError KV_REQUEST_INVALID, and as the store refuses it
  */
 export async function answerKvRequest(
+  backend: KvBackend,
+  request: { readonly name: string; readonly body: JsonObject },
+  options: ExecuteOptions,
+): Promise<object> {
+  const response = await responseTo(backend, request, options).catch((cause: unknown) => {
+    if (!isTooOld(cause)) throw cause;
+    return { isTooOld: true };
+  });
+  const { position } = backend;
+  return position === undefined ? response : { ...response, position };
+}
+
+async function responseTo(
   backend: KvBackend,
   { name, body }: { readonly name: string; readonly body: JsonObject },
   options: ExecuteOptions,

@@ -27,6 +27,8 @@ export interface TransportOptions {
   readonly onProgress?: (() => void) | undefined;
   /** For the header `grp-store`, with which a server of another store refuses the request. */
   readonly storeId?: string | undefined;
+  /** For the header `grp-position`. Without it, a late copy of a write can take effect a second time. */
+  readonly position?: number | undefined;
 }
 
 /**
@@ -69,6 +71,7 @@ const requestChecks = {
   onConnect: is.function,
   onProgress: is.function,
   storeId: is.such('a store id', (id) => typeof id === 'string' && isStoreName(id)),
+  position: is.whole(),
 };
 /** For a shorter request, a copy costs hardly more than asking how far it has come. */
 const longBodyLength = 16_384;
@@ -99,6 +102,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         onConnect,
         onProgress,
         storeId,
+        position,
       } = checkOptions('httpTransport', wait, requestChecks);
       const url = `${tls === false ? 'http' : 'https'}://${server}${path}`;
       const token = file?.token ?? givenToken;
@@ -108,7 +112,7 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
       const advanced = onProgress && guarded(warn, 'onProgress', onProgress);
       const isLong = advanced !== undefined && (text?.length ?? 0) >= longBodyLength;
       const attempt = isLong ? crypto.randomUUID() : about;
-      const headers = headersOf({ attempt, hasBody: body !== undefined, token, storeId, timeoutMs });
+      const headers = headersOf({ attempt, hasBody: body !== undefined, token, storeId, position, timeoutMs });
       const options = { method: body === undefined ? 'GET' : 'POST', headers, signal, ...(tls !== true && tls) };
       const sent = httpModule(url).request(url, options, (response) => {
         const { statusCode = 0 } = response;
@@ -145,15 +149,17 @@ interface RequestFacts {
   readonly hasBody: boolean;
   readonly token: string | undefined;
   readonly storeId: string | undefined;
+  readonly position: number | undefined;
   readonly timeoutMs: number;
 }
 
-function headersOf({ attempt, hasBody, token, storeId, timeoutMs }: RequestFacts): Record<string, string> {
+function headersOf({ attempt, hasBody, token, storeId, position, timeoutMs }: RequestFacts): Record<string, string> {
   return {
     ...(attempt !== undefined && { 'grp-attempt': attempt }),
     ...(hasBody && { 'content-type': 'application/json' }),
     ...(token !== undefined && { authorization: `Bearer ${token}` }),
     ...(storeId !== undefined && { 'grp-store': storeId }),
+    ...(position !== undefined && { 'grp-position': `${position}` }),
     ...(timeoutMs < Infinity && { 'grp-timeout-ms': `${Math.max(1, Math.ceil(timeoutMs))}` }),
   };
 }

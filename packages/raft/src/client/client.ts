@@ -112,6 +112,8 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
   /** Longest time for the response (default: that of the client). */
   readonly timeoutMs?: Millis;
+  /** For grp's own states with request ids, and `session: 'none'`: an index that was committed before the first attempt. */
+  readonly position?: LogIndex | undefined;
 }
 
 /** How a client reads. */
@@ -260,7 +262,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
-    const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
+    const { session, signal, timeoutMs, position } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
     const timeout = this.#startTimeout(signal, timeoutMs);
@@ -272,7 +274,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
     const generation = id === 0 ? undefined : this.#store.generation;
-    return decodeValue((await this.#ask(payload, timeout, generation)).answer, codec, 'command') as Answer;
+    return decodeValue((await this.#ask(payload, timeout, generation, position)).answer, codec, 'command') as Answer;
   }
 
   /**
@@ -364,9 +366,14 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events.emit({ type, address });
   }
 
-  #ask(payload: Asked['payload'], { deadline, signal }: RequestTimeout, generation?: number): Promise<DoneResponse> {
+  #ask(
+    payload: Asked['payload'],
+    { deadline, signal }: RequestTimeout,
+    generation?: number,
+    position?: LogIndex,
+  ): Promise<DoneResponse> {
     const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
-    const asked: Asked = { payload, deadline, generation, isUncertain: false, done, fail };
+    const asked: Asked = { payload, position, deadline, generation, isUncertain: false, done, fail };
     this.#send(asked);
     this.#sweepLater();
     this.#stalls.set(this.#stall, true);

@@ -15,6 +15,7 @@ export type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
 /** A request of a client. It is kept until it has a response, also when it is sent again. */
 export interface Asked {
   readonly payload: ClientRequest['payload'];
+  readonly position?: ClientRequest['position'];
   /** After this time, the caller no longer waits. */
   deadline: Millis;
   /** A server may have executed it, but the response was lost. */
@@ -67,7 +68,8 @@ export class ClientConnection {
   #timed: { readonly ticket: number; readonly tick: number } | undefined;
   /**
    * Requests that wait for the server's first list of addresses. Queries always do, because older servers would close the
-   * stream. With `checksStore`, all do, so that a server of another store gets none.
+   * stream. So do commands with a position, because a server says before that list whether it reads one. With
+   * `checksStore`, all do, so that a server of another store gets none.
    */
   #held: Set<number> | undefined = new Set();
   readonly #checksStore: boolean;
@@ -78,6 +80,7 @@ export class ClientConnection {
   #isClosed = false;
   /** The server responds to keep-alives. If it stops doing so, it has failed. */
   #sendsKeepalives = false;
+  #readsPositions = false;
   /** Ticks since the server was heard, or had no request to respond to. */
   #ticksSilent = 0;
   /**
@@ -193,7 +196,8 @@ export class ClientConnection {
   ask(asked: Asked): void {
     const ticket = ++this.#ticket;
     this.#asked.set(ticket, asked);
-    if (this.#held !== undefined && (this.#checksStore || isQuery(asked))) this.#held.add(ticket);
+    const needsGreeting = this.#checksStore || isQuery(asked) || asked.position !== undefined;
+    if (this.#held !== undefined && needsGreeting) this.#held.add(ticket);
     else this.#write(ticket, asked);
   }
 
@@ -242,9 +246,10 @@ export class ClientConnection {
     this.#end();
   }
 
-  #write(ticket: number, { payload }: Asked): void {
+  #write(ticket: number, { payload, position }: Asked): void {
     if (payload.type === 'query') this.#timed ??= { ticket, tick: this.#ticks };
-    this.#requests.frame((writer) => frames.writeClientRequest(writer, { ticket, payload }, this.#payloads));
+    const request = { ticket, payload, position: this.#readsPositions ? position : undefined };
+    this.#requests.frame((writer) => frames.writeClientRequest(writer, request, this.#payloads));
   }
 
   #endFrame(): void {
@@ -285,6 +290,11 @@ export class ClientConnection {
     if (storeName !== undefined) {
       this.storeName = storeName;
       this.#listener.named(this);
+      return true;
+    }
+
+    if (frames.isReadsPositions(response.ticket, response.response)) {
+      this.#readsPositions = true;
       return true;
     }
 

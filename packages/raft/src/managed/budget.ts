@@ -19,8 +19,9 @@ import {
 } from '@grp/core/edge';
 import type { ClientPayload } from '../protocol/effects.ts';
 import { levelInEntry, versionInEntry } from './level/rules.ts';
+import { RequestGate, type Proposed } from './request-gate.ts';
 import type { Ended, Replica } from '../server/replica.ts';
-import type { Command, ServerId } from '../protocol/types.ts';
+import type { Command, LogIndex, ServerId } from '../protocol/types.ts';
 
 const mebibyte = 1_048_576;
 /** The heap of a node without data, with its caches. */
@@ -136,14 +137,14 @@ interface Proposer {
   readonly isSettled: (command: Command) => boolean;
 }
 
-/** How a proposal ends, on a server with a budget. */
-export type Proposed = Ended | { readonly type: 'full'; readonly problem: string };
+export type { Proposed };
 
 /** The memory for the state of one group, on one server. */
 export class Budget {
   readonly #ports: BudgetPorts;
   readonly #state: SizedState;
   #server: Proposer | undefined;
+  #gate: RequestGate | undefined;
   #smallestPeers = { heap: unlimited, memory: unlimited };
   #isAlone = true;
   /** The growth of the commands that are proposed and not applied yet. */
@@ -189,6 +190,16 @@ export class Budget {
 
   attach(server: Proposer): void {
     this.#server = server;
+    const { requests } = this.#state;
+    if (requests === undefined) return;
+
+    const budget = (): BudgetStatus => this.status;
+    this.#gate = new RequestGate({
+      replica: server.replica,
+      propose: (payload, done) => this.#proposeWhatFits(payload, done),
+      responseTo: (id, command) => requests.responseTo(id, command, budget),
+      forgottenThrough: (appliedIndex) => requests.forgottenThrough(appliedIndex),
+    });
   }
 
   /** Call it about once a second. A server that reports no budget, as those of 0.1.0 do, is taken to be like the others. */
@@ -221,10 +232,19 @@ export class Budget {
     this.#reportDropped();
   }
 
-  /** Proposes as much of a command as fits. */
-  propose(payload: ClientPayload, done: (ended: Proposed) => void): void {
+  /**
+   * Proposes as much of a command as fits. A command with a request id passes the `RequestGate` first.
+   * @param position an index that was committed before the first attempt of the request
+   */
+  propose(payload: ClientPayload, done: (ended: Proposed) => void, position?: LogIndex): void {
+    if (payload.type !== 'command') return (this.#server as Proposer).replica.propose(payload, done);
+    const id = this.#state.requests?.idOf(payload.command);
+    if (id === undefined) return this.#proposeWhatFits(payload, done);
+    return this.#gate?.propose({ id, payload, position, done });
+  }
+
+  #proposeWhatFits(payload: Command, done: (ended: Proposed) => void): void {
     const { replica } = this.#server as Proposer;
-    if (payload.type !== 'command') return replica.propose(payload, done);
     const { length } = payload.command;
     const [used, max] = [this.used, this.#max];
     // Far from the limits, no command is decoded.

@@ -5,7 +5,11 @@ import * as frames from './frames.ts';
 import type { ClientRequest, ClientResponse } from './frames.ts';
 
 /** Executes a request of a client. It calls `respond` once, at once or later. */
-export type ServeClient = (payload: ClientRequest['payload'], respond: (response: ClientResponse) => void) => void;
+export type ServeClient = (
+  payload: ClientRequest['payload'],
+  respond: (response: ClientResponse) => void,
+  position?: ClientRequest['position'],
+) => void;
 
 /** Pending requests of one client. More are refused with `overloaded`. */
 const openMax = 65_536;
@@ -48,17 +52,18 @@ export function serveStream(
       if (frames.isClientKeepalive(frame)) return true;
       const request = frames.decodeClientRequest(frame, payloads);
       if (request === undefined) return false;
-      const { ticket, payload } = request;
+      const { ticket, payload, position } = request;
       if (openCount >= openMax) say(ticket, { type: 'not-done', reason: 'overloaded', leader: '' });
       else {
         const isQuery = payload.type === 'query';
         openCount++;
         if (isQuery) openQueryCount++;
-        serve(payload, (response) => {
+        const respond = (response: ClientResponse): void => {
           openCount--;
           if (isQuery) openQueryCount--;
           say(ticket, response);
-        });
+        };
+        serve(payload, respond, position);
       }
       return true;
     },
@@ -71,6 +76,7 @@ export function serveStream(
       announceStore();
       const sent = servers.join(' ');
       if (sent === sentServers) return;
+      if (sentServers === undefined) responses.frame(frames.writeReadsPositions);
       sentServers = sent;
       responses.frame((writer) => frames.writeServers(writer, servers));
     },

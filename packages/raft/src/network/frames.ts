@@ -131,10 +131,14 @@ interface ClientQuery {
 export interface ClientRequest {
   readonly ticket: number;
   readonly payload: Command | ClientQuery | { readonly type: 'register' };
+  /** For a command with a request id: an index that was committed before its first attempt. It stays outside the log. */
+  readonly position?: LogIndex | undefined;
 }
 
 /** Marks a query. No payload kind has this number. */
 const queryKind = 64;
+/** Marks a position before a payload. Only for servers that have announced that they read one. */
+const positionKind = 65;
 
 /** Why a request was not executed. The order must not change, because it gives the numbers on the wire. */
 const clientRefusals = [
@@ -173,6 +177,7 @@ export const finalReasons = {
   answerLost: 'applied-but-answer-lost',
   version: 'version-unavailable',
   full: 'state-full',
+  forgotten: 'id-forgotten',
 } as const;
 
 const responseTypes = ['done', 'session-refused', 'not-done', 'unknown'] as const;
@@ -222,26 +227,34 @@ export function isClientKeepalive(frame: Uint8Array): boolean {
 
 export function writeClientRequest(
   writer: ByteWriter,
-  { ticket, payload }: ClientRequest,
+  { ticket, payload, position }: ClientRequest,
   payloads: PayloadCodec,
 ): void {
-  if (payload.type !== 'query') writer.varint(ticket).raw(payloads.encode(payload));
-  else
-    writer
-      .varint(ticket)
-      .varint(queryKind)
-      .varint(payload.isStale ? 1 : 0)
-      .raw(payload.query);
+  writer.varint(ticket);
+  if (payload.type === 'query') {
+    writer.varint(queryKind).varint(Number(payload.isStale)).raw(payload.query);
+    return;
+  }
+  if (position !== undefined) writer.varint(positionKind).varint(position);
+  writer.raw(payloads.encode(payload));
 }
 
 /** Undefined: the bytes are not a request. The command shares their memory, in the form that the log needs. */
 export function decodeClientRequest(bytes: Uint8Array, payloads: PayloadCodec): ClientRequest | undefined {
   const reader = new ByteReader(bytes);
   const ticket = reader.varint();
+  const position = readPosition(reader, bytes);
   const rest = reader.raw(reader.remaining);
   if (rest[0] === queryKind) return decodeQuery(ticket, rest);
   const payload = reader.isBroken ? undefined : payloads.decode(rest);
-  return payload?.type === 'command' || payload?.type === 'register' ? { ticket, payload } : undefined;
+  if (payload?.type !== 'command' && payload?.type !== 'register') return undefined;
+  return position === undefined ? { ticket, payload } : { ticket, payload, position };
+}
+
+function readPosition(reader: ByteReader, bytes: Uint8Array): LogIndex | undefined {
+  if (bytes[reader.offset] !== positionKind) return undefined;
+  reader.varint();
+  return reader.varint();
 }
 
 function decodeQuery(ticket: number, bytes: Uint8Array): ClientRequest | undefined {
@@ -295,6 +308,15 @@ export function writeStoreName(writer: ByteWriter, name: string): void {
 /** Undefined: the response is another message. */
 export function storeNameIn(ticket: number, response: ClientResponse): string | undefined {
   return ticket === keepaliveTicket && response.type === 'session-refused' ? response.reason : undefined;
+}
+
+/** Announces that this server reads positions. It is a response without a request, which clients up to 0.7.0 ignore. */
+export function writeReadsPositions(writer: ByteWriter): void {
+  writeClientResponse(writer, keepaliveTicket, { type: 'done', index: 0, answer: new Uint8Array(0) });
+}
+
+export function isReadsPositions(ticket: number, response: ClientResponse): boolean {
+  return ticket === keepaliveTicket && response.type === 'done';
 }
 
 /**

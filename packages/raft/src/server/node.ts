@@ -120,7 +120,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
   onError: openChecks.onError,
 };
 
-const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
+const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck, position: is.whole() };
 const readChecks: OptionChecks<ReadOptions> = { ...waitChecks, mode: is.oneOf('read-index', 'lease') };
 
 export const eventNames: readonly RaftEvent['type'][] = [
@@ -231,7 +231,7 @@ class RaftNode implements Raft {
       disconnected: (peer) => replica.disconnected(peer),
       heard: (peer, heard) => this.#events.emit({ type: 'heard', peer, address: heard }),
       onStranger: (called) => this.#events.emit({ type: 'called', group: called }),
-      serveClient: (payload, respond) => serveClient(serving, payload, respond),
+      serveClient: (payload, respond, position) => serveClient(serving, payload, respond, position),
     });
     const replica = new Replica({
       machine,
@@ -338,14 +338,14 @@ class RaftNode implements Raft {
     checkLength(commandBytes(command), this.#commandBytesMax);
     const { id = 0, sequence = 0, acknowledged = 0 } = wait.session ?? {};
     const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
-    const { answer } = await this.#ended(wait, (replica, done) =>
+    const { answer } = await this.#ended(wait, (replica, done) => {
       // Copies the response, because the state machine may reuse its buffer, and a session may keep it.
-      (this.#options.budget ?? replica).propose(payload, (ended) =>
+      const copy = (ended: Proposed): void =>
         done(
           ended.type === 'done' && ended.answer.length > 0 ? { ...ended, answer: copyOfBytes(ended.answer) } : ended,
-        ),
-      ),
-    );
+        );
+      (this.#options.budget ?? replica).propose(payload, copy, wait.position);
+    });
     if (answer === lostResult) throw answerLost(new TypeError('apply has returned no Uint8Array'));
     return answer;
   }

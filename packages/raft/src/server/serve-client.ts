@@ -7,14 +7,14 @@ import type { ClientPayload } from '../protocol/effects.ts';
 import { finalReasons, isClientRefusal, type ClientRequest, type ClientResponse } from '../network/frames.ts';
 import type { Replica } from './replica.ts';
 import type { StateMachine } from '../state/state-machine.ts';
-import type { ServerId } from '../protocol/types.ts';
+import type { LogIndex, ServerId } from '../protocol/types.ts';
 
 /** A server, as its clients need it. */
 export interface Serving {
   readonly id: ServerId;
   readonly replica: Replica;
   /** The replica, or the budget before it. */
-  readonly proposer: { propose(payload: ClientPayload, done: (ended: Proposed) => void): void };
+  readonly proposer: { propose(payload: ClientPayload, done: (ended: Proposed) => void, position?: LogIndex): void };
   readonly stateMachine: StateMachine;
   /** The option `clients`. */
   readonly clients: boolean;
@@ -32,6 +32,7 @@ export function serveClient(
   server: Serving,
   payload: ClientRequest['payload'],
   respond: (response: ClientResponse) => void,
+  position?: LogIndex,
 ): void {
   const { replica, stateMachine, commandBytesMax } = server;
   if (!server.mayServe()) return respond(refusal(server, 'stopped'));
@@ -42,7 +43,7 @@ export function serveClient(
   }
   if (payload.type === 'command' && payload.command.length > commandBytesMax)
     return respond({ type: 'session-refused', reason: `${finalReasons.tooLong}:${commandBytesMax}` });
-  if (payload.type !== 'query') return proposeAdmitted(server, payload, respond);
+  if (payload.type !== 'query') return proposeAdmitted(server, payload, respond, position);
   if (server.mayRead?.() === false) return respond(refusal(server, 'not-leader', replica.status().leader));
   if (stateMachine.query === undefined) return respond(refusal(server, 'no-queries'));
   if (payload.isStale) return respond(queried(server, payload.query));
@@ -53,15 +54,20 @@ export function serveClient(
   );
 }
 
-function proposeAdmitted(server: Serving, payload: ClientPayload, respond: (response: ClientResponse) => void): void {
+function proposeAdmitted(
+  server: Serving,
+  payload: ClientPayload,
+  respond: (response: ClientResponse) => void,
+  position: LogIndex | undefined,
+): void {
   const { replica, proposer } = server;
   const done = (ended: Proposed): void => respond(responseTo(server, ended));
   const admission = payload.type === 'command' ? server.admit?.(payload.command) : undefined;
-  if (admission === undefined) return proposer.propose(payload, done);
+  if (admission === undefined) return proposer.propose(payload, done, position);
   admission.then(
     (problem) =>
       problem === undefined
-        ? proposer.propose(payload, done)
+        ? proposer.propose(payload, done, position)
         : respond({ type: 'session-refused', reason: `${finalReasons.version}:${problem}` }),
     () => respond(refusal(server, 'not-leader', replica.status().leader)),
   );
