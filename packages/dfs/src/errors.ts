@@ -56,7 +56,7 @@ const errorOf = defineErrors({
   DFS_TIMEOUT: {
     kind: 'unreachable',
     message: '$call did not end within $timeoutMs ms.',
-    hint: 'A put or removal may still take effect: repeat it with the same request id. Otherwise, try again and allow more time.',
+    hint: 'A put or removal may still take effect: repeat it with the same request id, which the store remembers for 65,536 writes (dfs.limits.requestsMax). Otherwise, try again and allow more time.',
   },
   DFS_FULL: {
     kind: 'failure',

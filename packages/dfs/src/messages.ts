@@ -116,6 +116,8 @@ export const requestShape = union({
       restoredVersion: optional(uint(19)),
       /** With it, `keep` counts only in a bucket without versioning. */
       ifBucket: optional(nested(20, bucketShape)),
+      /** A position from before the first attempt. The response can then be `too-old`. Leaders up to 0.7.0 ignore it. */
+      since: optional(uint(21)),
     }),
   ],
   /** A put will never commit this blob. It gets a tombstone, and its replicas are deleted. */
@@ -153,6 +155,8 @@ export const requestShape = union({
       /** As in `commit-put`. With it, also a file that does not exist gets a deletion marker. */
       restoredVersion: optional(uint(8)),
       ifBucket: optional(nested(9, bucketShape)),
+      /** As in `commit-put`. */
+      since: optional(uint(10)),
     }),
   ],
   stat: [9, message({ name: text(1) })],
@@ -348,12 +352,15 @@ export const replyShape = union({
    */
   placement: [1, message({ blob: hex(1), epoch: uint(2), targets: list(3, serverShape), writeQuorum: uint(4) })],
   /** If `serversChangedAt` is above the epoch of the client's view, its view of the servers is out of date. */
-  committed: [2, message({ version: uint(1), holders: texts(2), serversChangedAt: uint(3) })],
+  committed: [
+    2,
+    message({ version: uint(1), holders: texts(2), serversChangedAt: uint(3), position: optional(uint(4)) }),
+  ],
   /**
    * `ifVersion` or `ifAbsent` did not hold. `version`: the newest one at that time, or 0 if the file does not exist.
    * `deleted`: that version is a deletion marker.
    */
-  conflict: [3, message({ version: uint(1), deleted: bool(2) })],
+  conflict: [3, message({ version: uint(1), deleted: bool(2), position: optional(uint(3)) })],
   /**
    * Too few acknowledgements have a current incarnation. Get more from further servers, and commit again. Those of the
    * servers in `valid` still count.
@@ -380,7 +387,7 @@ export const replyShape = union({
     message({ manifest: nested(1, manifestShape), holders: list(2, serverShape), content: optional(blob(3)) }),
   ],
   /** `deletedAt`: the version of the deletion marker, if the file was removed. */
-  'not-found': [9, message({ deletedAt: optional(uint(1)) })],
+  'not-found': [9, message({ deletedAt: optional(uint(1)), position: optional(uint(2)) })],
   listed: [10, message({ files: list(1, summaryShape), more: bool(2) })],
   /** Newest first, deletion markers included. */
   'versions-listed': [11, message({ versions: list(1, manifestShape) })],
@@ -419,6 +426,11 @@ export const replyShape = union({
   ],
   /** The replicas of the blobs in `corruptOf` that the master knows to be corrupt or missing. */
   'corrupt-listed': [21, message({ replicas: list(1, message({ blob: hex(1), node: text(2) })) })],
+  /**
+   * The log may have forgotten ids after `since`, so this attempt has changed nothing. If no other one can have taken effect,
+   * repeat it with `position`. The final replies to a request with `since` have a `position`, too.
+   */
+  'too-old': [22, message({ position: uint(1) })],
 });
 
 /** A reply of the metadata service. */

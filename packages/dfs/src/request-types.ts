@@ -101,6 +101,7 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   requestId: isText,
   restoredVersion: isCount,
   sha256: isString,
+  since: isCount,
   storesInline: isBoolean,
   through: isString,
   version: isCount,

@@ -31,6 +31,15 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
   }
 }
 
+/** The failure of a write that may have taken effect, and that the store must not get again. */
+export function forgotten(timeoutMs: number): Failure {
+  const problem =
+    'the outcome is unknown, because the response was lost, and the store no longer remembers the request';
+  const hint =
+    'The write may have taken effect, and a later one may have replaced it. Read the file before you write it again.';
+  return { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem }, hint };
+}
+
 /** The error of a request that was repeated in vain. @param last the last reply; undefined: no node has responded */
 export function unansweredError(last: MetaReply | undefined, timeoutMs: number): GrpError {
   const failure = last?.kind === 'failed' ? last : undefined;

@@ -12,7 +12,7 @@ import { replicasMax } from '../codec.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { BucketCondition, MetaReply, RequestOf, Conditions, MetaRequest } from '../messages.ts';
 import { placeReplicas } from '../placement.ts';
-import { finalFailure, type Failure } from './failure.ts';
+import { finalFailure, forgotten, type Failure } from './failure.ts';
 import { PutStreams, type StreamProblem } from './put-streams.ts';
 import type { ClientConfig } from '../config.ts';
 
@@ -253,6 +253,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #onReply(reply: MetaReply): void {
     this.#awaited = 0;
     if (this.#phase === 'settling') return this.#onSettled(reply);
+    if (reply.kind === 'too-old') return this.#failUnknown();
     const epochBefore = this.#phase === 'inline' ? this.#inlineEpoch : this.#epoch;
     if (this.#now >= this.#inDoubtAt && isForgotten(reply, epochBefore)) return this.#failUnknown();
 
@@ -476,11 +477,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #failUnknown(): void {
-    const problem =
-      'the outcome is unknown, because the response was lost, and the store no longer remembers the request';
-    const hint = 'The put may have created a version that is deleted by now. Read the file before you put it again.';
-    const timeoutMs = Math.round(this.#now - this.#progressAt);
-    this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem }, hint });
+    this.#fail(forgotten(Math.round(this.#now - this.#progressAt)));
   }
 
   #fail(failure: Failure): void {

@@ -29,6 +29,8 @@ export class RequestTable {
   #first = 0;
   /** Changes with each write of a client. It is not replicated. */
   addedCount = 0;
+  /** The snapshot that has filled this table may lack outcomes up to this position, also if the limit is higher now. */
+  forgottenInSnapshot = 0;
 
   /** @param max how many outcomes are kept */
   constructor(max: number) {

@@ -178,7 +178,9 @@ export class SnapshotRestorer {
   /** @throws GrpError DFS_SNAPSHOT_INVALID */
   finish(): MetaState {
     if (!this.#hasBegun || this.#rest.length > 0) throw invalid('its bytes are no snapshot');
-    this.#state.names.resumeOrder();
+    const { names, requests, position } = this.#state;
+    names.resumeOrder();
+    requests.forgottenInSnapshot = position - requests.size;
     return this.#state;
   }
 }

@@ -11,6 +11,7 @@ import { type Ack, type BlobId, type ServerId, type ServerView, blobIdFrom } fro
 import { placeReplicas } from '../placement.ts';
 import { requestProblem } from '../codec.ts';
 import { hasDetails } from './levels.ts';
+import { insteadOfSettled, isPositioned, settledAs, withPosition, type Settled } from './once.ts';
 import type { LogFailure, RequestEffect, RequestInput, MasterRequest } from './requests.ts';
 import { isAllowed, lockOf, refusalCommand, refused, withVersioning, type WriteLock } from './write-rules.ts';
 
@@ -47,6 +48,8 @@ interface Waiter {
   readonly refusal?: MetaReply;
   readonly lock?: WriteLock | undefined;
   readonly wallMs?: number;
+  /** The outcome of a write that must not be proposed. The command only holds its place. */
+  readonly settled?: Settled;
 }
 
 interface Reader {
@@ -268,25 +271,38 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
    * How many of the first `max` waiting commands can be decided now.
    *
    * Invariant: no pending command changes what a decision reads. Example: versioning is being turned on. A put into this
-   * bucket waits until that entry is applied, and then keeps all versions.
+   * bucket waits until that entry is applied, and then keeps all versions. A copy of a pending write waits in the same way.
    */
   #decidableCount(max: number): number {
     const held = new Map<string, WriteLock>();
-    for (const waiters of this.#entries.values()) for (const { lock } of waiters) if (lock) held.set(lock.name, lock);
+    const pendingIds = new Set<string>();
+    const hold = ({ lock, request }: Waiter): void => {
+      if (lock !== undefined) held.set(lock.name, lock);
+      if (request?.kind === 'commit-put' || request?.kind === 'remove') pendingIds.add(request.requestId);
+    };
+    const mustWait = ({ lock, request }: Waiter): boolean => {
+      const isInDoubt = this.#inDoubtTo !== undefined;
+      if (isPositioned(request) && (isInDoubt || pendingIds.has(request.requestId))) return true;
+      if (lock === undefined) return false;
+      const other = held.get(lock.name);
+      return isInDoubt || (other !== undefined && (other.isExclusive || lock.isExclusive));
+    };
+    for (const waiters of this.#entries.values()) waiters.forEach(hold);
 
     for (let count = 0; count < max; count++) {
-      const { lock } = this.#waiting[count] as Waiter;
-      if (lock === undefined) continue;
-      if (this.#inDoubtTo !== undefined) return count;
-      const other = held.get(lock.name);
-      if (other !== undefined && (other.isExclusive || lock.isExclusive)) return count;
-      held.set(lock.name, lock);
+      const waiter = this.#waiting[count] as Waiter;
+      if (mustWait(waiter)) return count;
+      hold(waiter);
     }
     return max;
   }
 
   #decide(waiter: Waiter): Waiter {
     const { request, command, lock } = waiter;
+    if (isPositioned(request)) {
+      const settled = settledAs(this.#state, request);
+      if (settled !== undefined) return { ...waiter, settled, command: insteadOfSettled(request) };
+    }
     if (request === undefined || lock === undefined) return waiter;
     if (isAllowed(this.#state, request)) return { ...waiter, command: withVersioning(this.#state, request, command) };
     return { ...waiter, command: refused(command), refusal: { kind: 'conflict', version: 0, deleted: false } };
@@ -343,23 +359,32 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return waiters;
   }
 
-  #finish({ ticket, request, refusal, wallMs = 0 }: Waiter, result: Result | undefined, failure: LogFailure): void {
-    if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result });
+  #finish(waiter: Waiter, applied: Result | undefined, failure: LogFailure): void {
+    const { ticket, request, refusal, settled, wallMs = 0 } = waiter;
+    if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result: applied });
     this.waitingCount--;
     if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
       this.#overLimit.delete(request.blob);
       // An earlier attempt was before the refusal in the log, so its result counts.
-      if (this.#isRepeated(request)) return this.#onInlinePut(ticket, request, wallMs, false);
+      if (settled === undefined && this.#isRepeated(request)) return this.#onInlinePut(ticket, request, wallMs, false);
     }
-    if (result !== undefined && isIdOfOtherFile(this.#state, request))
-      return this.#give(ticket, failed('DFS_REQUEST_INVALID', 'its requestId was already used for another name'));
+    if (applied === undefined) return this.#give(ticket, failureReply(failure, this.#leadership.leader));
 
-    const reply = result === undefined ? undefined : replyOf(request, result, this.#state, () => this.#view());
-    const { serversChangedAt, forgottenTo } = this.#state;
-    if (reply?.kind === 'committed') this.#give(ticket, { ...reply, serversChangedAt });
-    else if (result?.kind === 'conflict' && refusal !== undefined) this.#give(ticket, refusal);
-    else if (reply?.kind === 'tombstoned' && forgottenTo !== undefined) this.#give(ticket, { ...reply, forgottenTo });
-    else this.#give(ticket, reply ?? failureReply(failure, this.#leadership.leader));
+    const reply = this.#replyTo(request, settled ?? applied, settled === undefined ? refusal : undefined);
+    this.#give(ticket, isPositioned(request) ? withPosition(reply, this.#state.position) : reply);
+  }
+
+  #replyTo(request: MetaRequest, result: Settled, refusal: MetaReply | undefined): MetaReply {
+    const { serversChangedAt, forgottenTo, position } = this.#state;
+    if (result.kind === 'too-old') return { kind: 'too-old', position };
+    if (isIdOfOtherFile(this.#state, request)) {
+      return failed('DFS_REQUEST_INVALID', 'its requestId was already used for another name');
+    }
+    if (result.kind === 'conflict' && refusal !== undefined) return refusal;
+
+    const reply = replyOf(request, result, this.#state, () => this.#view());
+    if (reply.kind === 'committed') return { ...reply, serversChangedAt };
+    return reply.kind === 'tombstoned' && forgottenTo !== undefined ? { ...reply, forgottenTo } : reply;
   }
 
   #onBarrier(barrier: number, failure: LogFailure | undefined): void {

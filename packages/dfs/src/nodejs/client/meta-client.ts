@@ -26,7 +26,8 @@ import type { BlobStore } from '../store/blob-store.ts';
 import type { FrameBuffers } from '../store/frame-buffers.ts';
 import type { Waits } from './waits.ts';
 import type { YoungGarbage } from './young-garbage.ts';
-import { finalFailure, unansweredError, type Failure } from '../../client/failure.ts';
+import { finalFailure, forgotten, unansweredError, type Failure } from '../../client/failure.ts';
+import { KnownPosition, WriteAttempts } from '../../client/positions.ts';
 import { dfsError } from '../../errors.ts';
 
 /** What the parts of a client share. */
@@ -54,6 +55,13 @@ export interface ClientContext {
   readonly onFatal: (cause: unknown) => void;
 }
 
+interface Attempting {
+  readonly write: WriteAttempts | undefined;
+  /** Aborts when the call has ended. */
+  readonly over: AbortSignal;
+  readonly onProgress: (() => void) | undefined;
+}
+
 const localAddress = '';
 /** Metadata comes from memory, and elections are short, so a client does not wait long for one node. */
 const timings = { hedgeMs: 100, backoffMinMs: failoverDefaults.backoffMinMs, backoffMaxMs: 250 };
@@ -61,7 +69,7 @@ const noResponse = new Error('no node responded');
 
 /**
  * Sends requests to the metadata service, like all clients of grp with failover. Requests can be repeated safely,
- * because every change has a request id.
+ * because every change has a request id, and a write also names a position.
  */
 export class MetaClient {
   readonly #context: ClientContext;
@@ -72,6 +80,9 @@ export class MetaClient {
   readonly #closed = sharedAbortController();
   /** The leader, according to another node. Forgotten when it does not respond. */
   #leader: string | undefined;
+  readonly #position = new KnownPosition();
+  /** The requests for a position, by address. Writes that start together share one. */
+  readonly #fetching = new Map<string, Promise<MetaReply | Setback>>();
 
   constructor(context: ClientContext) {
     const { servers, local, random, clock, logger } = context;
@@ -86,8 +97,15 @@ export class MetaClient {
    * Returns any reply except `not-leader`. Undefined: no node has responded in time, `signal` was aborted, or the
    * client is closed.
    */
-  ask(request: MetaRequest, signal?: AbortSignal): Promise<MetaReply | undefined> {
-    return this.#call(request, (address, _signal, advanced) => this.#askAt(address, request, advanced), signal);
+  ask(request: MetaRequest, signal?: AbortSignal, write?: WriteAttempts): Promise<MetaReply | undefined> {
+    const attempt: FailoverAttempt<MetaReply> = (address, over, onProgress) =>
+      this.#attempt(address, request, { write, over, onProgress });
+    return this.#call(request, attempt, signal);
+  }
+
+  /** Pass the result with each request of one put. */
+  beginWrite(): WriteAttempts {
+    return new WriteAttempts(this.#position);
   }
 
   /**
@@ -95,16 +113,21 @@ export class MetaClient {
    * because a second copy would only queue up behind the first.
    * @param onProgress is called from then on
    */
-  async askWhileMoving(request: MetaRequest, onProgress: () => void): Promise<MetaReply | undefined> {
+  async askWhileMoving(
+    request: MetaRequest,
+    onProgress: () => void,
+    write?: WriteAttempts,
+  ): Promise<MetaReply | undefined> {
     const { clock, transfer } = this.#context;
     let moving: { readonly attempt: Promise<MetaReply | Setback>; readonly at: number } | undefined;
     let isOverdue = false;
-    const reply = await this.#call(request, (address, _signal, advanced) => {
-      const attempt = this.#askAt(address, request, () => {
+    const reply = await this.#call(request, (address, over, advanced) => {
+      const moved = (): void => {
         moving = { attempt, at: clock.now() };
         if (isOverdue) onProgress();
         else advanced?.();
-      });
+      };
+      const attempt: Promise<MetaReply | Setback> = this.#attempt(address, request, { write, over, onProgress: moved });
       return attempt;
     });
     if (reply !== undefined || moving === undefined || clock.now() - moving.at > transfer.requestMs / 2) return reply;
@@ -151,11 +174,13 @@ export class MetaClient {
     const { requestMs: timeoutMs } = transfer;
     const until = clock.now() + timeoutMs;
     const name = 'name' in request ? request.name : undefined;
+    const write = this.beginWrite();
     for (const backoff = new FailoverBackoff({ firstMs: config.retryMs, maxMs: config.retryMaxMs }); ;) {
-      const reply = await this.ask(request, signal);
+      const reply = await this.ask(request, signal, write);
       if (signal?.aborted === true || this.#closed.signal.aborted)
         throw failureOf({ code: 'DFS_ABORTED', context: {} }, name, signal);
       if (reply?.kind === kind) return reply as Extract<MetaReply, { kind: Kind }>;
+      if (reply?.kind === 'too-old') throw failureOf(forgotten(Math.round(clock.now() - until + timeoutMs)), name);
       const final = reply && finalFailure(reply);
       if (final !== undefined) throw failureOf(final, name);
       const pauseMs = backoff.next();
@@ -200,6 +225,40 @@ export class MetaClient {
     this.#closed.abort();
   }
 
+  #attempt(address: string, request: MetaRequest, how: Attempting): Promise<MetaReply | Setback> {
+    const { write, onProgress } = how;
+    const isWrite = request.kind === 'commit-put' || request.kind === 'remove';
+    if (write === undefined || !isWrite) return this.#askAt(address, request, onProgress);
+    return this.#writeAt(address, request, { ...how, write });
+  }
+
+  /** The position comes from the same server, so a write is not sent to one that has just gone. */
+  async #writeAt(
+    address: string,
+    request: MetaRequest,
+    { write, over, onProgress }: Attempting & { readonly write: WriteAttempts },
+  ): Promise<MetaReply | Setback> {
+    if (write.needsPosition(request, this.#context.clock.now())) {
+      const listed = await this.#fetchPosition(address);
+      if (!('kind' in listed)) return listed;
+    }
+    while (!over.aborted) {
+      const sent = write.begin(request);
+      const result = await this.#askAt(address, sent, onProgress);
+      if (!write.end(sent, replyIn(result))) return result;
+    }
+    return { type: 'setback', outcome: 'unreached', problem: 'the call has ended' };
+  }
+
+  #fetchPosition(address: string): Promise<MetaReply | Setback> {
+    let listed = this.#fetching.get(address);
+    if (listed === undefined) {
+      listed = this.#askAt(address, { kind: 'servers' }).finally(() => this.#fetching.delete(address));
+      this.#fetching.set(address, listed);
+    }
+    return listed;
+  }
+
   async #askAt(address: string, request: MetaRequest, onProgress?: () => void): Promise<MetaReply | Setback> {
     const { local, peers, waits } = this.#context;
     const server = address || 'this node';
@@ -213,6 +272,7 @@ export class MetaClient {
       // Otherwise, it cannot be reached.
       isOtherStore = cause instanceof GrpError && cause.context['problem'] === `${address}: ${otherStore}`;
     }
+    this.#position.note(reply, this.#context.clock.now());
     // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
@@ -230,6 +290,12 @@ export class MetaClient {
     if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem };
     return { type: 'setback', outcome: 'refused', problem, leader: reply.leader };
   }
+}
+
+/** Undefined: the server has not responded. */
+function replyIn(result: MetaReply | Setback): MetaReply | undefined {
+  if ('kind' in result) return result;
+  return result.outcome === 'refused' ? { kind: 'not-leader' } : undefined;
 }
 
 /**

@@ -59,6 +59,7 @@ export class PutRun {
   readonly #taken = new Map<number, number>();
   readonly #onAbort = (): void => void this.#driver.push({ type: 'abort' });
   #sourceCause: unknown;
+  #attempts: ReturnType<MetaClient['beginWrite']> | undefined;
   #frameCount = 0;
   #sourceBytes = 0;
   #isFailed = false;
@@ -152,9 +153,10 @@ export class PutRun {
   }
 
   async #ask({ call, request }: Extract<PutEffect, { type: 'request' }>): Promise<void> {
-    const reply = await this.#options.meta.askWhileMoving(request, () =>
-      this.#advanced({ type: 'request-advanced', call }),
-    );
+    const { meta } = this.#options;
+    this.#attempts ??= meta.beginWrite();
+    const onProgress = (): void => this.#advanced({ type: 'request-advanced', call });
+    const reply = await meta.askWhileMoving(request, onProgress, this.#attempts);
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
 
