@@ -5,9 +5,8 @@ export { contentOfParts, Discarded, recordsBefore, savedVersions } from './backu
 export type { Corruption, FileFacts, MissingVersion, PartFacts, SavedVersion } from './backup-format.ts';
 export type { RestoreLookup, StoreFacts, StoreRecord, VersionFacts } from './backup-format.ts';
 export type { BlobRecord, FileRecord, VersionRecord } from './meta/records.ts';
-export { KnownPosition, WriteAttempts } from './client/positions.ts';
 export { keptMs } from './nodejs/net/readers.ts';
-export { decodeCommands, decodeResults, encodeCommands, type Command } from './meta/commands.ts';
+export { decodeResults, encodeCommands, type Command } from './meta/commands.ts';
 export { withGate, type ClusterName } from './nodejs/net/cluster.ts';
 export { putReplica } from './nodejs/net/put-replica.ts';
 export { versionsPerRecord } from './meta/file-table.ts';

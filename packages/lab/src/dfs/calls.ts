@@ -1,8 +1,10 @@
 import { chance, pick, type Address, type Millis } from '@grp/core';
-import type { Ack, BlobId, MasterConfig, MetaReply, MetaRequest } from '@grp/dfs';
+import type { Ack, BlobId, MasterConfig, MetaConfig, MetaReply, MetaRequest } from '@grp/dfs';
 import {
   decodeReply,
   encodeRequest,
+  KnownPosition,
+  WriteAttempts,
   type CopyOrder,
   type CopyProblem,
   type DeletionOrder,
@@ -78,6 +80,8 @@ export interface StoreSettings {
   /** Instead of `replicas`: each put takes one of these replication factors. */
   readonly factors?: readonly number[] | undefined;
   readonly master: Partial<MasterConfig>;
+  /** The limits of the metadata (default: those of production). */
+  readonly limits?: Partial<MetaConfig> | undefined;
   /** How far a server is with its retirement (default: none retires). `closed`: it expects no more puts. */
   readonly retirement?: ((name: string) => 'moving' | 'closed' | undefined) | undefined;
   /** Rules that a deliberately broken store follows. */
@@ -126,6 +130,13 @@ export interface LogFaults {
   readonly silence: number;
 }
 
+/** A request to the metadata service, with all its attempts. */
+interface Asking {
+  readonly request: MetaRequest;
+  readonly write: WriteAttempts | undefined;
+  readonly done: (reply: MetaReply | undefined) => void;
+}
+
 const attemptMs = 120;
 const attemptsMax = 8;
 
@@ -139,6 +150,7 @@ export class Calls {
   #number: number;
   /** The node that is asked for metadata. */
   #target: string | undefined;
+  readonly #position = new KnownPosition();
 
   constructor(host: Host, store: Store, handlers: () => Handlers = () => ({})) {
     this.#host = host;
@@ -171,11 +183,19 @@ export class Calls {
    * Asks the metadata service. It follows the leader, and tries another node after a timeout. After some attempts, it
    * calls `done` without a reply.
    */
-  request(request: MetaRequest, done: (reply: MetaReply | undefined) => void = () => {}): void {
-    this.#attempt(encodeRequest(request), 1, done);
+  request(request: MetaRequest, done: Asking['done'] = () => {}, write?: WriteAttempts): void {
+    const ask = (): void => this.#attempt({ request, write, done }, 1);
+    if (write?.needsPosition(request, this.#host.clock.now()) === true) this.request({ kind: 'servers' }, ask);
+    else ask();
   }
 
-  #attempt(request: Uint8Array, count: number, done: (reply: MetaReply | undefined) => void): void {
+  /** Pass the result with each request of one put or removal. */
+  beginWrite(): WriteAttempts {
+    return new WriteAttempts(this.#position);
+  }
+
+  #attempt(asking: Asking, count: number): void {
+    const { request, write, done } = asking;
     const { clock, random } = this.#host;
     const { servers, address } = this.#store;
     if (count > attemptsMax) return done(undefined);
@@ -183,14 +203,17 @@ export class Calls {
     if (this.#target === undefined || chance(random, 0.2)) this.#target = pick(random, servers);
     const again = (target: string | undefined, ms: number): void => {
       this.#target = target;
-      clock.wakeAt(clock.now() + ms, () => this.#attempt(request, count + 1, done));
+      clock.wakeAt(clock.now() + ms, () => this.#attempt(asking, count + 1));
     };
-    const call = this.ask(address(this.#target as string), 'meta', request, (response) => {
+    const sent = write?.begin(request) ?? request;
+    const call = this.ask(address(this.#target as string), 'meta', encodeRequest(sent), (response) => {
       const reply = decodeReply(response);
       if (reply === undefined) return;
       call.end();
       stopWaiting();
-      if (reply.kind === 'not-leader') again(reply.leader, reply.leader === undefined ? 40 : 1);
+      this.#position.note(reply, clock.now());
+      if (write?.end(sent, reply) === true) again(this.#target, 0);
+      else if (reply.kind === 'not-leader') again(reply.leader, reply.leader === undefined ? 40 : 1);
       else done(reply);
     });
     const stopWaiting = clock.wakeAt(clock.now() + attemptMs, () => {

@@ -101,10 +101,17 @@ export function dfsChaosRun(options: DfsChaosOptions): DfsRunReport {
   return run.finish();
 }
 
-/** Zones and replication factors that differ from seed to seed. */
-export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'factors'> {
+/** The smallest tables that the settings allow. A pause or a lost response outlasts them. */
+const tinyLimits = { requestsMax: 16, tombstonesMax: 16 };
+
+/** Zones, replication factors and limits that differ from seed to seed. Every third seed has tiny tables. */
+export function chooseLayout(seed: number): Pick<DfsRunOptions, 'zoneCount' | 'factors' | 'limits'> {
   const random = seededRandom(seed).fork('layout');
-  return { zoneCount: 1 + below(random, 3), factors: pick(random, [undefined, [2, 3], [1, 2, 3, 4]]) };
+  return {
+    zoneCount: 1 + below(random, 3),
+    factors: pick(random, [undefined, [2, 3], [1, 2, 3, 4]]),
+    limits: seed % 3 === 0 ? tinyLimits : undefined,
+  };
 }
 
 /**

@@ -13,6 +13,8 @@ export type DfsObservation =
       readonly digest: string;
       readonly by: 'get' | 'put';
     }
+  /** The log has responded to a put or a removal with this version. */
+  | { readonly type: 'committed'; readonly requestId: string; readonly version: number }
   /** The good replicas of an acknowledged version that the log still has. */
   | { readonly type: 'left'; readonly name: string; readonly version: number; readonly goodCopies: number };
 
@@ -43,6 +45,19 @@ export function versionsOnlyGrow(): Checker<DfsObservation> {
     if (event.by === 'get' && event.version < floor)
       findings.add(`${event.client} got version ${event.version} of ${event.name} after ${floor} had been seen.`);
     newest.set(event.name, Math.max(newest.get(event.name) ?? 0, event.version));
+  });
+}
+
+/** A put or a removal makes at most one version, however often the log has it. */
+export function oneEffectPerRequest(): Checker<DfsObservation> {
+  const findings = new Findings('one effect per request');
+  const versions = new Map<string, number>();
+  return findings.checker((event) => {
+    if (event.type !== 'committed') return;
+    const first = versions.get(event.requestId) ?? event.version;
+    versions.set(event.requestId, first);
+    if (first === event.version) return;
+    findings.add(`the request ${event.requestId} has made version ${first}, and then version ${event.version}.`);
   });
 }
 

@@ -10,6 +10,7 @@ import {
   type PutEffect,
   type PutInput,
   type PutOptions,
+  type WriteAttempts,
 } from '@grp/dfs/protocol';
 import type { Host } from '@grp/sim';
 import { digestOf } from './blob-disk.ts';
@@ -145,12 +146,13 @@ export class DfsClient {
     const operation = history.begin({ process: client, f: 'write', key: name });
     observe({ type: 'began', client, name });
     const requestId = `${client}-${incarnation}-rm-${++this.#number}`;
-    this.#calls.request({ kind: 'remove', name, requestId }, (reply) => {
+    const done = (reply: MetaReply | undefined): void => {
       if (reply?.kind === 'committed' || reply?.kind === 'not-found') operation.ok();
       else operation.info();
       this.#seen.delete(name);
       this.#end();
-    });
+    };
+    this.#calls.request({ kind: 'remove', name, requestId }, done, this.#calls.beginWrite());
   }
 
   /** Asks for the list of servers, so that later puts can choose servers themselves. */
@@ -169,6 +171,7 @@ export class DfsClient {
   ): void {
     const { clock, random, name } = this.#host;
     const streams = new Map<number, Call>();
+    const write = this.#calls.beginWrite();
     const open = ({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void => {
       const call = this.#calls.ask(to.address, 'put', { blob, epoch, content }, (response) => {
         if (typeof response === 'string') driver.push({ type: 'stream-failed', stream, problem: response });
@@ -187,7 +190,7 @@ export class DfsClient {
       wait(1);
     };
     const perform = (effect: PutEffect): void => {
-      if (effect.type === 'request') this.#request(effect, driver);
+      if (effect.type === 'request') this.#request(effect, driver, write);
       else if (effect.type === 'open-stream') open(effect);
       else if (effect.type === 'close-stream') {
         streams.get(effect.stream)?.end();
@@ -267,9 +270,10 @@ export class DfsClient {
       | { readonly type: 'unanswered'; readonly call: number }
       | { readonly type: 'reply'; readonly call: number; readonly reply: MetaReply }
     >,
+    write?: WriteAttempts,
   ): void {
-    this.#calls.request(request, (reply) =>
-      driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply }),
-    );
+    const done = (reply: MetaReply | undefined): void =>
+      void driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
+    this.#calls.request(request, done, write);
   }
 }

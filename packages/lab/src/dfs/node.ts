@@ -35,8 +35,8 @@ export class DfsNode {
     this.#host = host;
     this.#store = store;
     const { clock, random, name } = host;
-    const { rules, master } = store.settings;
-    this.meta = new DfsMeta({}, rules);
+    const { rules, master, limits } = store.settings;
+    this.meta = new DfsMeta(limits, rules);
     this.ports = this.#ports();
     this.#machines = new MetaMachines(
       {

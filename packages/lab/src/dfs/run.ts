@@ -1,6 +1,7 @@
 import { GrpError, type Address, type Millis, type Random } from '@grp/core';
 import { equalBytes } from '@grp/core/wire';
 import { DfsMeta, type MasterConfig } from '@grp/dfs/portable';
+import { decodeCommands, decodeResults } from '@grp/dfs/protocol';
 import { raftConfig } from '@grp/raft/portable';
 import { createWorld, OperationHistory, TypedMessages, type World } from '@grp/sim';
 import type { RaftEvent } from '@grp/sim/checkers';
@@ -10,7 +11,13 @@ import { RaftGroup } from '../raft/server.ts';
 import { smallLimits } from '../raft/run.ts';
 import { BlobDisk } from './blob-disk.ts';
 import { dfsPort, sizeOf, type DfsMessage, type LogFaults, type Store, type StoreSettings } from './calls.ts';
-import { acknowledgedIsKept, oneDigestPerVersion, versionsOnlyGrow, type DfsObservation } from './checkers.ts';
+import {
+  acknowledgedIsKept,
+  oneDigestPerVersion,
+  oneEffectPerRequest,
+  versionsOnlyGrow,
+  type DfsObservation,
+} from './checkers.ts';
 import { DfsClient } from './client.ts';
 import { formerLog, type FormerLog } from './former-log.ts';
 import { Losses } from './losses.ts';
@@ -81,6 +88,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
   readonly #history: OperationHistory;
   protected readonly checkers = [
     oneDigestPerVersion(),
+    oneEffectPerRequest(),
     versionsOnlyGrow(),
     acknowledgedIsKept(),
     leaseExcludesOthers(),
@@ -96,7 +104,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     this.world = createWorld<DfsApp>({ seed, network, trace });
     this.#random = this.world.random.fork('run');
     const { world } = this;
-    this.truth = new DfsMeta({}, options.rules ?? {});
+    this.truth = new DfsMeta(options.limits, options.rules ?? {});
     this.#raft = new RaftGroup({
       world,
       servers: this.servers,
@@ -128,6 +136,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
       reads = 'lease',
       rules = {},
       master,
+      limits,
       retirement,
     } = this.#options;
     const bus = new TypedMessages<DfsMessage>({ sizeOf });
@@ -140,6 +149,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
         reports,
         reads,
         rules,
+        limits,
         retirement,
         master: { ...quickMaster, ...master },
       },
@@ -292,6 +302,7 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     const known = this.#results.get(index) ?? this.truth.apply(entry, index);
     if (!this.#results.has(index)) {
       this.count('entries');
+      this.#observeCommits(entry, known);
       for (const problem of this.losses.judgeDrops(entry, position, this.world.now))
         this.violate('acknowledged is kept', problem);
     }
@@ -299,6 +310,15 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     this.#lastIndex = Math.max(this.#lastIndex, index);
     if (!equalBytes(result, known))
       this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
+  }
+
+  #observeCommits(entry: Uint8Array, response: Uint8Array): void {
+    const results = decodeResults(response) ?? [];
+    for (const [at, command] of (decodeCommands(entry) ?? []).entries()) {
+      const result = results[at];
+      if (!('requestId' in command) || result?.kind !== 'committed') continue;
+      this.observe({ type: 'committed', requestId: command.requestId, version: result.version });
+    }
   }
 
   #onFatal(name: string, cause: unknown): void {
