@@ -8,6 +8,7 @@ export { blobIdFrom, type Departure } from './model.ts';
 export { decodeReply, decodeRequest, encodeReply, encodeRequest, messageBytesMax } from './codec.ts';
 export { finalFailure, unansweredError, type Failure } from './client/failure.ts';
 export { GetMachine, type GetEffect, type GetInput, type GetOptions, type ReadProblem } from './client/get-machine.ts';
+export { KnownPosition, WriteAttempts } from './client/positions.ts';
 export {
   PutMachine,
   type PutEffect,
@@ -21,7 +22,7 @@ export type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } 
 export type { MasterEffect, MasterInput, MasterOptions } from './master/context.ts';
 export type { FoundReply, HeldBlob, MetaReply, MetaRequest } from './messages.ts';
 export { declareAllDown } from './meta/meta.ts';
-export { describeEntry } from './meta/commands.ts';
+export { decodeCommands, decodeResults, describeEntry } from './meta/commands.ts';
 export { inlineBytesMax } from './meta/inline-content.ts';
 export { answerLocally, inlineFor, type InlineBlob } from './meta/reads.ts';
 export { keepsAll, safeRules, writeQuorumOf, type MetaRules } from './meta/records.ts';

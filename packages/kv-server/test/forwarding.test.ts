@@ -19,6 +19,7 @@ async function forward() {
     serving: true,
     consistency: { check: {} },
     raft,
+    server: { current: raft, isEmpty: true },
     servers: () => servers,
     on() {},
   };

@@ -10,7 +10,7 @@ export const slowFiles: readonly string[] = [
   'packages/kv/test/faults.test.ts',
   'packages/storage/test/crash.test.ts',
   'packages/chat/test/access-model.test.ts',
-  'scripts/test/state-machines.test.ts',
+  'scripts/test/{state-machines,kv-once}.test.ts',
   'packages/{messenger,ordering}/test/endings.test.ts',
   'packages/messenger/test/{slow-line,crowd}.test.ts',
   'packages/tracker/test/restored.test.ts',

@@ -1,0 +1,114 @@
+// The parts of a server and of a client in applying a write once. `scripts/test/kv-once.test.ts` runs them together.
+import { GrpError, systemClock } from '@grp/core';
+import { create } from '@grp/core/wire';
+import { expect, test } from 'vitest';
+import { encodeCommand } from '../src/codec.ts';
+import { connectKv, kvError, KvMachine, KvService, type ExecuteOptions, type KvTransport } from '../src/index.ts';
+import { LeaseKeepAliveRequest } from '../src/messages.ts';
+import { put } from './support.ts';
+
+const idOf = (number: number) => new Uint8Array(16).fill(number);
+
+test('the store knows up to which entry it has forgotten ids, also after a snapshot', () => {
+  const machine = new KvMachine({ requestsMax: 16 });
+  const write = (to: KvMachine, index: number) => to.apply(encodeCommand(put('a', ''), idOf(index)), index);
+  for (let index = 2; index <= 32; index += 2) write(machine, index);
+  expect(machine.sized.requests?.forgottenThrough(33)).toBe(0);
+  write(machine, 34);
+  expect(machine.sized.requests?.forgottenThrough(34)).toBe(2);
+
+  const restored = new KvMachine({ requestsMax: 16 });
+  restored.restore(Buffer.concat([...machine.snapshot()]), { isFirst: true, isLast: true });
+  expect(restored.sized.requests?.forgottenThrough(34)).toBe(34 - 16);
+  write(restored, 35);
+  expect(restored.sized.requests?.forgottenThrough(35)).toBe(35 - 16);
+});
+
+const tooOld = kvError('KV_POSITION_TOO_OLD', { context: { position: 900 } });
+const noLeader = new GrpError({ code: 'RAFT_NO_LEADER', kind: 'no-quorum', message: 'no leader' });
+const lost = new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message: 'unknown' });
+const renewal = { case: 'leaseKeepAlive', value: create(LeaseKeepAliveRequest, { ID: 1n }) } as const;
+
+/** Returns the positions of a server's attempts, and how the call ends. The replica advances with each attempt. */
+async function atServer(failures: readonly Error[], options: ExecuteOptions, request = put('a', '')) {
+  const machine = new KvMachine();
+  const positions: (number | undefined)[] = [];
+  const log = {
+    async propose(command: Uint8Array, { position }: { readonly position?: number | undefined }) {
+      const failure = failures[positions.push(position) - 1];
+      if (failure !== undefined) throw failure;
+      return machine.apply(command);
+    },
+    position: () => 100 + positions.length,
+    readBarrier: async () => {},
+    leading: false,
+    serving: true,
+  };
+  const service = new KvService({ machine, log, clock: systemClock(), config: { retryMs: 1 } });
+  const outcome = await service.execute(request, options).then(
+    () => 'done',
+    ({ code }: GrpError) => code,
+  );
+  service.close();
+  return [positions, outcome];
+}
+
+test.each([
+  ['renews the position of its own write', [noLeader, tooOld], {}, [100, 101, 900], 'done'],
+  ['keeps it after an unknown outcome', [lost, noLeader], {}, [100, 100, 100], 'done'],
+  ['then ends a refused write as unknown', [lost, tooOld], {}, [100, 100], 'KV_UNAVAILABLE'],
+  ['lets a caller with an id retry', [noLeader, tooOld], { requestId: idOf(1) }, [100, 100], 'KV_UNAVAILABLE'],
+  ['passes a refusal on to its client', [tooOld], { requestId: idOf(1), position: 5 }, [5], 'KV_POSITION_TOO_OLD'],
+  ['tells its client of its own doubt', [lost, tooOld], { requestId: idOf(1), position: 5 }, [5, 5], 'KV_UNAVAILABLE'],
+])('a server %s', async (_, failures, options, positions, outcome) => {
+  expect(await atServer(failures, options)).toEqual([positions, outcome]);
+});
+
+test('the renewal of a lease names no position', async () => {
+  const [positions] = await atServer([lost], { requestId: idOf(1) }, renewal as never);
+  expect(positions).toEqual([undefined, undefined]);
+});
+
+const systemError = (code: string) => Object.assign(new Error(code), { code });
+const refusal = { isTooOld: true, position: 900 };
+
+/** Returns the positions of a client's attempts at one put, and how it ends. */
+async function atClient(status: object, responses: readonly object[]) {
+  const positions: (number | undefined)[] = [];
+  const respond = async (response: object) => {
+    if (response instanceof Error) throw response;
+    return (async function* line() {
+      yield JSON.stringify(response);
+    })();
+  };
+  const transport: KvTransport = {
+    post: (_server, _path, _body, { position }) => respond(responses[positions.push(position) - 1] ?? { revision: 2 }),
+    get: () => respond(status),
+  };
+  await using kv = connectKv({ servers: ['one:1', 'two:1'], transport });
+  const outcome = await kv.put('a', '', { timeoutMs: 60_000 }).catch(({ code }: GrpError) => code);
+  return [positions, outcome];
+}
+
+test.each([
+  ['repeats a refused write with the new position', { position: 7 }, [refusal], [7, 900], 2],
+  ['does so after a refused connection', { position: 7 }, [systemError('ECONNREFUSED'), refusal], [7, 7, 900], 2],
+  [
+    'gives up after a broken connection',
+    { position: 7 },
+    [systemError('ECONNRESET'), refusal],
+    [7, 7],
+    'KV_UNAVAILABLE',
+  ],
+  [
+    'gives up after the doubt of a server',
+    { position: 7 },
+    [kvError('KV_UNAVAILABLE'), refusal],
+    [7, 7],
+    'KV_UNAVAILABLE',
+  ],
+  ['names no position to a server of 0.7.0', {}, [], [undefined], 2],
+  ['writes although its transport has no status', new TypeError('no get'), [refusal], [0, 900], 2],
+])('a client %s', async (_, status, responses, positions, outcome) => {
+  expect(await atClient(status, responses)).toEqual([positions, outcome]);
+});
