@@ -150,7 +150,7 @@ test('a port that another program uses is named, with what to do', async () => {
   const options = { name: 'taken', dataDir: join(dir, 'taken'), http: '127.0.0.1:0' };
   await expect(openNode(options, { s3: `127.0.0.1:${portOf(0)}` })).rejects.toMatchObject({
     code: 'NODE_PORT_IN_USE',
-    hint: expect.stringContaining('--s3'),
+    hint: expect.stringContaining('`s3`'),
   });
 });
 

@@ -20,7 +20,7 @@ const errorOf = defineErrors({
   DFS_NO_SERVERS: {
     kind: 'no-quorum',
     message: 'To store $file, $needed file servers with free space are needed; $usable of $known are available.',
-    hint: 'Start more nodes with the role dfs, free some space, or use a lower --replicas. Start a node that stays alone with --dfs-replicas 1.',
+    hint: 'Start more nodes with the role dfs, free some space, or lower the option replicas (--replicas). Give a node that stays alone dfsReplicas: 1 (--dfs-replicas 1).',
   },
   DFS_NO_QUORUM: {
     kind: 'no-quorum',
@@ -40,7 +40,7 @@ const errorOf = defineErrors({
   DFS_UNREADABLE: {
     kind: 'unreachable',
     message: 'Cannot read version $version of $file from any server that has it: $problem.',
-    hint: 'Start the file servers that are down. If all run, the content may be gone: "grp dfs repair" shows that, and what to do. You can read an older version with --version.',
+    hint: 'Start the file servers that are down. If all run, the content may be gone: "grp dfs repair" shows that, and what to do. You can read an older version with the option version (--version).',
   },
   DFS_CORRUPT: {
     kind: 'violated',

@@ -37,7 +37,8 @@ export { HttpStreams, jsonLines, serverSentEvents, streamsOf } from './http/stre
 export type { HttpReply, HttpRequest, Router } from './http/router.ts';
 export { bucketBounds, byLabel, Histogram, Registry, type Sample } from '@grp/core/metrics';
 export { healthTraits, notReadyCodes, warningCodes, type NotReadyCode } from './health/codes.ts';
-export { portOfRole } from './network/ports.ts';
+export { readsFlags, withOptionNames } from './options/option-names.ts';
+export { httpOffset, portOfRole } from './network/ports.ts';
 export { raftApi, raftStatusText } from './raft/api.ts';
 export type { RetireDocument, StopCheckDocument, StopObstacle } from './raft/departure.ts';
 export type { RaftStatusDocument } from './raft/raft-requests.ts';

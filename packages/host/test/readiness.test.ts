@@ -105,3 +105,19 @@ test('a node whose roles take long to open is not called slow', async () => {
   ready.stop();
   expect(ready.warnings()).toEqual([]);
 });
+
+test('a start whose roles become ready one after the other logs no warning', async () => {
+  const { ready, world, clock, logger } = readiness();
+  world.reasons = { swim: 'no seed', raft: 'no group' };
+  ready.watch();
+  for (const role of ['swim', 'raft']) {
+    await clock.advance(10_000);
+    world.reasons[role] = undefined;
+  }
+  await clock.advance(10_000);
+  ready.stop();
+
+  expect(logger.lines.at(-2)).toMatchObject({ event: 'node.not-ready', reason: 'raft: no group' });
+  expect(logger.lines.at(-1)).toEqual({ level: 'info', event: 'node.ready' });
+  expect(logger.lines.filter(({ level }) => level !== 'info')).toEqual([]);
+});

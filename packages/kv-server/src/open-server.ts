@@ -2,6 +2,7 @@
 import { defineErrors, GrpError, systemClock, type Clock } from '@grp/core';
 import { guardedLogger, is, Stalls, type Stall, opening, type Check } from '@grp/core/edge';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
+import { withOptionNames } from '@grp/host/api';
 import { httpOffset, isRoleList, isWaitMs, splitOptions, withDefault } from '@grp/host/internal';
 import type { Kv, KvService } from '@grp/kv';
 import { swim } from '@grp/swim-server';
@@ -139,7 +140,8 @@ async function buildServer(options: HostOptions, timeoutMs: number, clock: Clock
   const service = host.service(kv)?.backend as KvService;
   const sayWhy = (): void => {
     const { notReady } = host.status();
-    const { reason } = notReady.find(({ role }) => role === 'kv') ?? { reason: 'no majority of the servers responds' };
+    const problem = notReady.find(({ role }) => role === 'kv');
+    const reason = withOptionNames(problem?.reason ?? 'no majority of the servers responds');
     const text = `The store at ${options.bind ?? defaultBind} is not open yet, because ${reason}.`;
     warnOf(options, { code: 'KV_WAITING', text, event: 'kv.waiting', reason });
   };
@@ -170,7 +172,9 @@ function warnOfOutages(host: Host, { logger, bind = defaultBind }: HostOptions, 
   const stalls = new Stalls(clock, logger, 'kv.stalled');
   const describe = (): Stall | undefined => {
     const problem = host.status().notReady.find(({ role }) => role === 'kv');
-    return problem && { what: `The store at ${bind}`, waitsFor: `its servers, because ${problem.reason}` };
+    return (
+      problem && { what: `The store at ${bind}`, waitsFor: `its servers, because ${withOptionNames(problem.reason)}` }
+    );
   };
   stalls.set(describe, !host.status().ready);
   host.on('not-ready', () => stalls.set(describe, true));

@@ -43,7 +43,7 @@ test('a cluster gets its key host by host, keeps its data, and accepts no plaint
   const { folder, restart, stop, nodes, logged } = await openCluster();
   await restart('a', { keyring });
   await writeAtLeader(nodes('b', 'c'), 'one has the key');
-  await expect.poll(() => JSON.stringify(logged('network.unsealed'))).toContain('--raft-plaintext accept');
+  await expect.poll(() => JSON.stringify(logged('network.unsealed'))).toContain('`raftPlaintext` accept');
 
   // A lost file does not make a log look like that of a preview.
   await stop('b');

@@ -9,7 +9,7 @@ export const swimError = defineErrors({
   SWIM_NAME_TAKEN: {
     kind: 'conflict',
     message: 'A running member at $address already has the name $name.',
-    hint: 'Give this node another --name, or stop the other one first.',
+    hint: 'Give this node another name, or stop the other one first.',
   },
   SWIM_JOIN_FAILED: {
     kind: 'unreachable',
@@ -47,7 +47,7 @@ export const swimError = defineErrors({
   SWIM_NO_KEYRING: {
     kind: 'usage',
     message: 'This member has no keyring, so there are no keys to manage.',
-    hint: 'Start every member with --key-file to encrypt the traffic.',
+    hint: 'To encrypt the traffic, give every member `keys`, or every node a key file.',
   },
   SWIM_BUSY: { kind: 'failure', message: 'Too many $what are waiting.', hint: 'Wait for some of them to end.' },
 });

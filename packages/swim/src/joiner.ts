@@ -248,7 +248,9 @@ export class Joiner {
         this.#options.onFatal(cause);
         return false;
       }
-      logger.log(seeds.length > 0 && !isRepeated ? 'warn' : 'info', `${logPrefix}.join-failed`, {
+      // The owner of this joiner warns once of seeds that do not respond.
+      const isSilence = cause instanceof GrpError && cause.code === 'SWIM_JOIN_FAILED';
+      logger.log(seeds.length > 0 && !isRepeated && !isSilence ? 'warn' : 'info', `${logPrefix}.join-failed`, {
         attempt,
         message: causeText(cause),
       });

@@ -204,12 +204,15 @@ test.each([true, false])(
   },
 );
 
-test('an absent seed gives one warning', async () => {
+test.each([
+  ['leaves the warning for an absent seed to its owner', unreachable, 'info'],
+  ['warns once of another failure', new Error('no buffer space'), 'warn'],
+])('a joiner %s', async (_, failure, level) => {
   const { joiner, swim, clock, logger } = setUp(['a:1']);
-  swim.onJoin = () => Promise.reject(unreachable);
+  swim.onJoin = () => Promise.reject(failure);
   await joiner.start();
   await clock.advance(2_000);
-  expect(logger.lines.map(({ level }) => level)).toEqual(['warn', 'info', 'info', 'info']);
+  expect(logger.lines.map(({ level }) => level)).toEqual([level, 'info', 'info', 'info']);
   joiner.stop();
 });
 

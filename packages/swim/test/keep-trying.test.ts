@@ -42,7 +42,7 @@ test('a join waits for its seed, says so once, and finds the seed again after it
   const joining = bob.join([seed], { keepTrying });
   expect(await outcome(joining, 30_000)).toBe('waits');
   expect(stalls).toEqual([expect.stringContaining(`It waits for a response from ${seed}.`)]);
-  expect(warnings.toSorted()).toEqual(['swim.join-failed', 'swim.stalled']);
+  expect(warnings).toEqual(['swim.stalled']);
   world.restart('ann');
   expect(await outcome(joining, 11_000)).toMatchObject({ contacted: [seed] });
   await outcome(world.node('ann').leave(), 6_000);

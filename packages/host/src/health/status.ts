@@ -206,6 +206,7 @@ export class Readiness {
   /** The roles that were not ready in the last event, and in the last log line. */
   #reported: string | undefined;
   #logged: { readonly roles: string; readonly level: 'info' | 'warn' } | undefined;
+  #wasReady = false;
   /** For each problem: since when, in ISO 8601. */
   readonly #since = { missing: new Map<string, string>(), warnings: new Map<string, string>() };
   #cancel: Cancel = () => {};
@@ -310,8 +311,10 @@ export class Readiness {
     const isBrief = ({ code, since }: NotReady): boolean =>
       code === 'no-leader' && Math.abs(clock.wallMs() - Date.parse(since)) < electionMs;
     if (roles === this.#logged?.roles || (!isReady && missing.every(isBrief))) return;
-    // Shortly after the start, this is normal. Later, a log with only the warnings also has the end of each problem.
-    const level = this.#logged === undefined ? 'info' : isReady ? this.#logged.level : 'warn';
+    // Until the node is ready for the first time, this is normal. Later, a log with only the warnings also has the end of each problem.
+    const problemLevel = this.#wasReady ? 'warn' : 'info';
+    const level = isReady ? (this.#logged?.level ?? 'info') : problemLevel;
+    this.#wasReady ||= isReady;
     if (isReady) logger.log(level, 'node.ready');
     else logger.log(level, 'node.not-ready', { reason: missing.map((one) => `${one.role}: ${one.reason}`).join('; ') });
     this.#logged = { roles, level };

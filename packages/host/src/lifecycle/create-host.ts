@@ -1,11 +1,13 @@
 import { isRecord, parseAddress, systemClock, systemRandom } from '@grp/core';
 import { guardedLogger, opening, settlesWithin } from '@grp/core/edge';
+import { asPassed } from '@grp/core/internal';
 import { injectFaults, nodeAead, openNetwork, resolveSeeds } from '@grp/transport-udp';
 import { forbiddenIn, openDataDir } from '../data/data-dir.ts';
 import { DataDisk } from '../data/data-disk.ts';
 import { History } from '../data/history.ts';
 import { contentFoldersOf } from '../data/layout.ts';
 import { checkHostOptions } from '../options/host-options.ts';
+import { errorWithOptionNames, loggerWithOptionNames, readsFlags } from '../options/option-names.ts';
 import type { Host, HostOptions } from '../host.ts';
 import { keepSpareBase } from '../network/base-port.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
@@ -30,7 +32,16 @@ import { arrangeRoles, isReplicated, listedRoles } from '../roles/role-list.ts';
  */
 export async function createHost(options: HostOptions): Promise<Host> {
   const given = checkHostOptions(options);
-  return opening(given.signal, () => assembleHost(given, realParts()));
+  const isCommand = given.logger !== undefined && readsFlags in asPassed(given.logger);
+  if (isCommand) return opening(given.signal, () => assembleHost(given, realParts()));
+
+  try {
+    return await opening(given.signal, () =>
+      assembleHost(given, { ...realParts(), wrapLogger: loggerWithOptionNames }),
+    );
+  } catch (cause) {
+    throw errorWithOptionNames(cause);
+  }
 }
 
 /** The parts of a host that is not in a test. */

@@ -1,4 +1,4 @@
-import { tryParseAddress, type Aead, type Clock, type HostPort, type Random } from '@grp/core';
+import { tryParseAddress, type Aead, type Clock, type HostPort, type Logger, type Random } from '@grp/core';
 import type { FaultOptions, Faults, Network, NetworkOptions, SeedsResult } from '@grp/transport-udp';
 
 /** The port of a role. */
@@ -67,6 +67,8 @@ export interface HostParts {
   openNetwork(options: NetworkOptions): Promise<Network>;
   injectFaults(network: Network, options: FaultOptions): FaultyNetwork;
   resolveSeeds(seeds: readonly string[], options: { readonly defaultPort: number }): Promise<SeedsResult>;
+  /** Changes the lines on their way to the given logger. */
+  readonly wrapLogger?: (logger: Logger) => Logger;
 }
 
 /** How a role stops. */

@@ -27,13 +27,14 @@ import { readKeyFile, readTokens } from './secrets.ts';
 /** Checks everything that can be checked before a socket is opened. @throws GrpError naming the option */
 export async function resolveOptions(
   asked: HostOptions,
-  parts: Pick<HostParts, 'aead' | 'random'>,
+  parts: Pick<HostParts, 'aead' | 'random' | 'wrapLogger'>,
 ): Promise<ResolvedOptions<Role>> {
   const roles = arrangeRoles(asked.roles);
   const ports = collectPorts(roles);
   const seeds = checkSeeds(asked.join ?? []);
   await checkSettings(hostSettings, { ...asked });
-  const logger = guardedLogger(asked.logger);
+  const guarded = guardedLogger(asked.logger);
+  const logger = parts.wrapLogger?.(guarded) ?? guarded;
   const listed = await readCluster(asked);
   const { cluster, listenAt, advertiseReason, ...reachable } = await reachableAddresses(asked, listed, logger);
   const given = { ...asked, ...reachable, ...(asked.logger && { logger: asPassed(asked.logger) }) };

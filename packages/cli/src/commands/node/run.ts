@@ -3,6 +3,7 @@ import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
+import { readsFlags } from '@grp/host/api';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
 import { makeFolder } from '../cluster/state.ts';
 import { consoleFolder } from '../console/page.ts';
@@ -103,7 +104,7 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
     const extraRoles = await Promise.all((spec.ownRoles ?? []).map(makeRole));
     const { createNode, createLogger } = await import('@grp/node');
     const log = createLogger({ format: spec.logFormat, level: spec.logLevel ?? usualLevel, file: spec.logFile });
-    const logger = view === undefined ? log : shownIn(view, log);
+    const logger = Object.assign(view === undefined ? log : shownIn(view, log), { [readsFlags]: true });
     // The log has each error that `onError` gets.
     const options = { console: consoleFolder(), ...spec.options, extraRoles, logger, onError: () => {} };
     const retryOptions = { timeoutMs: spec.joinTimeoutMs, signal: interruption.signal, clock: systemClock(), logger };
