@@ -33,6 +33,15 @@ test('keys are written, read, compared and deleted', async () => {
   expect(await kv('get', 'colour')).toMatchObject({ code: 3 });
 });
 
+test('a transaction comes from stdin, and an error says where its JSON is wrong', async () => {
+  const [node = '', ...args] = grpCommand;
+  const input = '{"do":[{"put":"piped","value":"yes"}]}';
+
+  expect(spawnSync(node, [...args, 'kv', 'txn', '-', '--dir', dir], { input }).status).toBe(0);
+  expect(await kv('get', 'piped')).toMatchObject({ documents: [{ entries: [{ value: 'yes' }] }] });
+  expect(() => parseTransaction('{"do":[],}')).toThrow(/not JSON .*position 9/);
+});
+
 test('a command under a lock has the token, and its exit code passes through', async () => {
   const script = 'test "$GRP_LOCK_TOKEN" -gt 0 && exit 7';
   expect(await kv('lock', 'job', '--', 'sh', '-c', script)).toMatchObject({ code: 7 });

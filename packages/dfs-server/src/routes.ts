@@ -142,7 +142,7 @@ Removing a file also creates a version. To save several: grp dfs get-versions NA
     answer: (dfs: DfsRequests, input) => dfs.store(input),
     text: ({ node, bytes, freeBytes, files, others }, { table }) => {
       const rest = others === 0 ? '' : `, and ${others} blobs of no version`;
-      const head = `${sanitizeText(node)} holds ${files.length} versions, ${bytesText(bytes)}${rest}; ${bytesText(freeBytes)} free`;
+      const head = `${sanitizeText(node)} holds ${plural(files.length, 'version')}, ${bytesText(bytes)}${rest}; ${bytesText(freeBytes)} free`;
       if (files.length === 0) return head;
       const rows = table(files, [
         { title: 'NAME', text: (file) => file.name },

@@ -1,7 +1,7 @@
 // Finds out what listens at an address, and why a connection has failed. The clients of all protocols use this.
 import { connect } from 'node:net';
 import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
-import { healthTraits } from '@grp/host/api';
+import { healthTraits, httpOffset } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
 import { probeRefusal, speaksTls, tlsNeeded, tlsProblem, type TlsMaterial, type TlsProblem } from './tls.ts';
@@ -91,11 +91,21 @@ export async function explainFailure(attempt: Attempt, cause: Error): Promise<Gr
   return cliError('CLI_NODE_UNREACHABLE', { context: { url, reason, isConnected: true }, hint, cause });
 }
 
+const addHttpApi = 'add httpApi() of @grp/http-server to its roles, or use @grp/node.';
+
 const portHints: Readonly<Record<Protocol, string>> = {
-  http: "Give --node the node's host, or its address in --join.",
+  http: `Give --node the node's host, or its address in --join. If a program runs there, it may have no HTTP API: ${addHttpApi}`,
   chat: "Give --node the node's host, or its address in --join.",
   tracker: "Give --tracker the tracker's host, and its port if that is not 7949.",
 };
+
+/** For a URL that has refused the connection. Undefined: nothing listens at the base port of its node either. */
+export async function missingApiHint(url: string): Promise<string | undefined> {
+  const { host, port } = parsePlace(url);
+  const base = { host, port: port - httpOffset };
+  if (base.port < 1 || (await isClosed(base))) return undefined;
+  return `Port ${base.port} is open, so a program may run there without the HTTP API: ${addHttpApi}`;
+}
 
 /** No other host can guess a port such as 8001. */
 export const clusterPortsHint = 'For the servers of a cluster file, give --cluster-config FILE.';

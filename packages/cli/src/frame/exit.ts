@@ -79,7 +79,7 @@ interface ParserError extends Error {
   readonly flags?: readonly string[];
   readonly args?: readonly { readonly name: string }[];
   readonly parse?: {
-    readonly input?: { readonly flags?: Record<string, { readonly delimiter?: string }> };
+    readonly input?: { readonly flags?: Record<string, { readonly delimiter?: string }>; readonly strict?: boolean };
     readonly output?: { readonly raw?: readonly { readonly flag?: string; readonly input: string }[] };
   };
 }
@@ -171,7 +171,11 @@ function unknownFlags(error: ParserError): GrpError {
     known.map((name) => `--${name}`),
   );
   const isText = !/^--?[a-z][\w-]*(?:=|$)/i.test(first);
-  const other = isText ? 'If this is a text or a name, write all flags first, then --, and then the text.' : undefined;
+  const takesRest = error.parse?.input?.strict === false;
+  const restHint = takesRest
+    ? 'If it belongs to a command or a text that you pass, write -- before that. Otherwise, see --help.'
+    : undefined;
+  const other = isText ? 'If this is a text or a name, write all flags first, then --, and then the text.' : restHint;
   return cliError('CLI_UNKNOWN_FLAG', {
     context: { flags: given.join(', ') },
     hint: hintForForeignFlag(first, known) ?? (near === undefined ? other : `Did you mean ${near}?`),

@@ -21,6 +21,7 @@ import {
   isExpectedStore,
   isFinalName,
   otherStoreProblem,
+  portHint,
   type KnownStore,
 } from '@grp/core/internal';
 import { create } from '@grp/core/wire';
@@ -109,6 +110,8 @@ interface RequestKind {
 const silentMs = failoverDefaults.silentMs;
 const silentMsMax = 16_000;
 const learnEveryMs = 10_000;
+/** The distance of a node's HTTP API from its base port. */
+const httpOffset = 7;
 /** A store that has no final id yet is asked again after this time. */
 const foundingMs = 500;
 /** A read or a write takes some milliseconds, a change of leaders some hundred. */
@@ -161,6 +164,8 @@ export class KvHttpClient implements KvBackend {
   readonly #queues: Readonly<Record<Lane, RequestQueue>>;
   readonly #watches: WatchStreams;
   readonly #options: KvHttpOptions;
+  /** Empty once a server has responded. */
+  #portHint: string;
   #learntAt = -Infinity;
   /** The servers that have been asked since `#learntAt`. */
   readonly #learntFrom = new Set<string>();
@@ -174,6 +179,7 @@ export class KvHttpClient implements KvBackend {
     const { servers, clock = systemClock(), random = systemRandom(), timeoutMs = timeoutMsDefault } = options;
     this.#options = options;
     this.#servers = new FailoverServers({ servers, random });
+    this.#portHint = portHint(servers, httpOffset);
     if (options.first !== undefined) this.#servers.worked(options.first);
     this.#store = new ClientStore(options.store ?? { given: servers }, {
       clock,
@@ -447,6 +453,7 @@ export class KvHttpClient implements KvBackend {
       asked++;
       try {
         const response = await ask(server, over, onProgress);
+        this.#portHint = '';
         if (!over.aborted) this.#failovers.succeeded(server);
         return response;
       } catch (cause) {
@@ -483,7 +490,7 @@ export class KvHttpClient implements KvBackend {
       errorOf: ({ problem, reason }) =>
         kvError('KV_UNAVAILABLE', {
           context: { problem: (otherStore ?? problem) === problem ? problem : `${problem}, and ${otherStore}` },
-          hint: hint ?? (reason === 'no-quorum' ? undefined : unreached),
+          hint: hint ?? (reason === 'no-quorum' ? undefined : unreached + this.#portHint),
         }),
     });
     return this.#stalls.during(call, stall);

@@ -43,6 +43,7 @@ import {
   FailoverLog,
   isExpectedStore,
   otherStoreProblem,
+  portHint,
   SlowServers,
   stillMoving,
 } from '@grp/core/internal';
@@ -186,6 +187,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** The last server of another store, until a request succeeds. */
   #refused: Address | undefined;
   readonly #failovers: FailoverLog;
+  #hasReachedServer = false;
   readonly #backoff: FailoverBackoff;
   readonly #group: string;
   readonly #label: string | undefined;
@@ -433,7 +435,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       { group: this.#group, label: this.#label, checksStore: this.#store.id !== undefined },
       {
         settle: (asked, response) => this.#settle(asked, response, address),
-        learn: (servers) => this.#servers.learn(servers),
+        learn: (servers) => {
+          this.#hasReachedServer = true;
+          this.#servers.learn(servers);
+        },
         named: (connection) => this.#checkStore(connection),
         opened: () => this.#emit('connected', address),
         gone: (connection, wasOpen) => {
@@ -608,7 +613,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #stall = (): Stall => ({
     what: `A request to the Raft group ${this.#group}`,
     waitsFor: `a leader among ${this.#servers.all.join(', ')}`,
-    hint: 'Check that a majority of these servers runs, and that the network reaches them.',
+    hint: `Check that a majority of these servers runs, and that the network reaches them.${this.#portHint()}`,
   });
 
   /** The request has timed out. */
@@ -620,9 +625,18 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #noLeaderError(): GrpError {
     const refused = this.#refused === undefined ? '' : ` (${otherStoreProblem(this.#refused)})`;
     const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')}${refused} and`;
-    return raftError('RAFT_NO_LEADER', { context: { id } });
+    const error = raftError('RAFT_NO_LEADER', { context: { id } });
+    return raftError('RAFT_NO_LEADER', { context: { id }, hint: `${error.hint}${this.#portHint()}` });
+  }
+
+  /** A client inside a server has its addresses from the group. */
+  #portHint(): string {
+    return this.#hasReachedServer || this.#ports.leader !== undefined ? '' : portHint(this.#store.given, raftOffset);
   }
 }
+
+/** The distance of a node's Raft port from its base port. */
+const raftOffset = 4;
 
 /** Refusals that end a request. */
 const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[0]>> = {

@@ -1,12 +1,12 @@
 import { once } from 'node:events';
 import { buffer } from 'node:stream/consumers';
 import { hostname } from 'node:os';
-import { GrpError, isRecord, type Millis } from '@grp/core';
+import { causeText, GrpError, isRecord, type Millis, sanitizeText } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
-import { reworded } from '../../client/failure.ts';
+import { missingApiHint, reworded } from '../../client/failure.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
@@ -21,7 +21,7 @@ import {
   verbatim,
   whole,
 } from '../../frame/flags.ts';
-import { isPlainFile, openTokenFile } from '../../frame/input.ts';
+import { isPlainFile, openTokenFile, readStdin } from '../../frame/input.ts';
 import { parseWhole } from '../../frame/values.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { scanLimitText, startGuarded } from '../../frame/guarded-command.ts';
@@ -49,8 +49,8 @@ export function parseTransaction(text: string): KvTransaction {
   let value: unknown;
   try {
     value = JSON.parse(text);
-  } catch {
-    throw wrong('it is not JSON');
+  } catch (cause) {
+    throw wrong(`it is not JSON (${sanitizeText(causeText(cause))})`);
   }
   if (!isRecord(value)) throw wrong('it is not an object');
   const unknown = Object.keys(value).find((key) => !['if', 'do', 'else'].includes(key));
@@ -172,8 +172,11 @@ async function explainFailure(
   const failure =
     failures.find(({ context }) => context['isTls'] === true || context['reason'] === undefined) ?? failures[0];
   if (failure?.kind !== 'unreachable' || failure.context['isTls'] === true) return failure;
+  const isRefused = failure.context['reason'] === 'connection refused';
+  const apiHint = isRefused ? await missingApiHint(String(failure.context['url'])) : undefined;
+  const advice = apiHint === undefined ? failure.hint : `${apiHint} ${failure.hint}`;
   // A node that is down now may have received the request before.
-  const hint = mayHaveSent ? `${failure.hint} A write without a response may still take effect.` : failure.hint;
+  const hint = mayHaveSent ? `${advice} A write without a response may still take effect.` : advice;
   if (failure.code !== 'CLI_NODE_TIMEOUT') return reworded(failure, { hint });
   return cliError('CLI_NODE_TIMEOUT', { context: { ...failure.context, timeoutMs }, hint });
 }
@@ -350,7 +353,8 @@ const readFlags = {
 function removeCommand(verb: 'rm' | 'del') {
   return command(KvCommand, {
     summary: 'Delete a key, or all keys with a prefix',
-    description: 'Prints how many keys there were. It is not an error if the key does not exist.',
+    description:
+      'Prints how many keys there were. It is not an error if the key does not exist. An empty prefix deletes every key, without asking.',
     hidden: verb === 'del',
     examples: { 'One key': `grp kv ${verb} colour`, 'All keys with a prefix': `grp kv ${verb} host/ --prefix` },
     args: { key: argument('the key') },
@@ -482,10 +486,10 @@ export const kvCommands = {
       'Change a value if nobody else has': `grp kv txn '{"if":[{"key":"colour","value":"blue"}],"do":[{"put":"colour","value":"green"}]}'`,
       'Create a key only if it does not exist': `grp kv txn '{"if":[{"key":"owner","exists":false}],"do":[{"put":"owner","value":"ann"}]}'`,
     },
-    args: { json: argument('the transaction') },
+    args: { json: argument('the transaction; - reads it from stdin') },
     flags: kvFlags,
     async run({ args, flags }) {
-      const transaction = parseTransaction(args.json);
+      const transaction = parseTransaction(args.json === '-' ? await readStdin() : args.json);
       const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
       if (!succeeded) process.exitCode = 6;
       const fields = results.map(({ entries, deleted }) => ({ entries: entries.map(entryFields), deleted }));

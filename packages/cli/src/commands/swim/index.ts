@@ -184,7 +184,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
   'swim:tags': command(GrpCommand, {
     summary: swimApi.tags.summary,
     description:
-      'Changes reach all lists. All tags together can have 512 bytes. A file server uses a new zone only after a restart.',
+      'Changes reach all lists, and last until the node stops; to keep a tag, start the node with --tag. All tags together can have 512 bytes. A file server uses a new zone only after a restart.',
     examples: {
       'Show them': 'grp swim tags',
       'Set two and drop one': 'grp swim tags --set rack=a,zone=west --delete old',

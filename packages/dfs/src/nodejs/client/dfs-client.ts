@@ -178,7 +178,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const memory = { buffers: new FrameBuffers(), garbage: new YoungGarbage() };
     // An idle client must not keep the process alive.
     const idleClock = options.clock ?? systemClock({ keepsAlive: false });
-    const waits = new Waits(idleClock, options.logger);
+    const waits = new Waits(idleClock, options.logger, options.local === undefined ? servers : []);
     this.#context = { peers, waits, ...memory, servers, ...here, clock, random, config, transfer, logger, onFatal };
     this.#report = report;
     this.#events = new Events((cause) => report(callbackError('A listener', cause)), ['servers']);

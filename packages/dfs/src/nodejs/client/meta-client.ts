@@ -273,6 +273,7 @@ export class MetaClient {
       isOtherStore = cause instanceof GrpError && cause.context['problem'] === `${address}: ${otherStore}`;
     }
     this.#position.note(reply, this.#context.clock.now());
+    if (reply !== undefined || isOtherStore) waits.noteReached();
     // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
     if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
