@@ -1,4 +1,5 @@
 // In Node.js, the main entry of a protocol has its opener. released-packages.e2e.test.ts tries the tarballs.
+import { readFileSync } from 'node:fs';
 import { basename, join } from 'node:path';
 import { expect, test } from 'vitest';
 import { readPrograms } from '../release/readme-programs.ts';
@@ -39,4 +40,14 @@ test.each(seven.folders)('the example of %s imports only the main entry, and tha
   const imported = example?.code.match(/(?<=from ')@grp\/[^']+/g);
 
   expect(imported).toEqual(name === 'dfs' ? ['@grp/dfs', '@grp/dfs-server'] : [`@grp/${name}`]);
+});
+
+test.each(seven.folders)('the calls of %s include each method of grp that its example calls', (name) => {
+  const file = join(root, 'packages', name, 'README.md');
+  const [calls = ''] = /^## Calls\n.*?^## /ms.exec(readFileSync(file, 'utf8')) ?? [];
+  const called = readPrograms(file)[0]?.code.match(/(?<=\.|await )\w+(?=\()/g) ?? [];
+  const notOfGrp = ['all', 'entries', 'from', 'get', 'log', 'map', 'set', 'text'];
+
+  expect(called).not.toEqual([]);
+  expect(called.filter((method) => !notOfGrp.includes(method) && !calls.includes(`${method}(`))).toEqual([]);
 });
