@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { GrpError, parseAddress, sanitizeText } from '@grp/core';
-import type { ClusterOverview } from '@grp/node/api';
+import { withoutGroupAdvice, type ClusterOverview } from '@grp/node/api';
 import { withTokenFile } from '../../client/failure.ts';
 import type { NodeStatusDocument } from '../../client/http-client.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
@@ -210,7 +210,8 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   }
   const { name, ready, roles, notReady = [] } = status;
   const runs = `The node ${name} runs${flags.node === undefined ? ' here' : ''}`;
-  const reasons = notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ') || `it is ${status.state}`;
+  const reasons =
+    notReady.map(({ role, reason }) => `${role}: ${withoutGroupAdvice(reason)}`).join('; ') || `it is ${status.state}`;
   const ports = Object.values(status.ports).filter((port) => port !== undefined);
   const health = roles.includes('swim')
     ? await client.get<{ readonly unreachedAt?: string }>('/v1/swim/health').catch(() => undefined)
