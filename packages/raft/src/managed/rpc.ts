@@ -8,7 +8,13 @@ import { isListOf, isOptional, isText, isWhole } from './shapes.ts';
 /** A request to one server. `group` is the name with the lineage. */
 export type GroupRequest =
   /** Requests the identity and the format levels of a server. */
-  | (PeerQuestion & LevelQuestion & { readonly ask: 'server'; readonly group: string })
+  | (PeerQuestion &
+      LevelQuestion & {
+        readonly ask: 'server';
+        readonly group: string;
+        /** With levels and checks: the final id of the sender's group. Releases up to 0.7.0 do not send it. */
+        readonly finalId?: string | undefined;
+      })
   /** Changes the servers of the group; for the leader. */
   | {
       readonly ask: 'change';
@@ -47,7 +53,7 @@ const stepsMax = 64;
 export function isGroupRequest(value: unknown): value is GroupRequest {
   if (!isRecord(value) || !isText(value['group'])) return false;
   const { ask, steps } = value;
-  if (ask === 'server') return hasValidLevels(value) && isPeerQuestion(value);
+  if (ask === 'server') return hasValidLevels(value) && isPeerQuestion(value) && isOptional(value['finalId'], isText);
   if (ask === 'transfer') return isOptional(value['to'], isText);
   const hasSteps = isListOf(steps, isStep, stepsMax) && steps.length > 0;
   return ask === 'change' && hasSteps && isOptional(value['timeoutMs'], isWhole);

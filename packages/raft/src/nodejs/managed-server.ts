@@ -309,7 +309,7 @@ export class ManagedServer {
   /** The facts of this server, and what it knows about the one that asks. */
   factsFor(request: Omit<Extract<GroupRequest, { ask: 'server' }>, 'ask' | 'group'>): GroupResponses['server'] {
     const { name: node, address: peer } = this.#options;
-    const levels = this.consistency.answer(request);
+    const levels = this.#isOtherGroup(request.finalId) ? undefined : this.consistency.answer(request);
     if (levels !== undefined) return { ...this.#described(this.manager.answer(request)), ...levels };
     // Without an id, the peer asks again. It sends no entries until the directory has the mark of its format level.
     return this.#described({ node, peer, id: null, wantsIn: false, hasRemovedYou: false, formatLevel: newestLevel });
@@ -384,7 +384,7 @@ export class ManagedServer {
   }
 
   #newConsistency(): ReplicaConsistency {
-    const { clock, logger, network, folder, ask, onError, onFatal } = this.#ports;
+    const { clock, logger, folder, onError, onFatal } = this.#ports;
     const raft = (): Raft => this.#started(this.#conflict === undefined).raft;
     const group = () => ({
       name: this.group,
@@ -402,10 +402,7 @@ export class ManagedServer {
         levelMax: this.#levelMax,
         isDatabase: this.#options.state.onDisk !== undefined,
         mark: folder.system.levelMark(folder.path),
-        ask: async (id, request, timeoutMs) => {
-          const address = network.addressOf(request.group, id);
-          return address === undefined ? undefined : ask(address, request, timeoutMs);
-        },
+        ask: (id, request, timeoutMs) => this.#askMember(id, request, timeoutMs),
         saveAlarm: (alarm) => folder.saveAlarm(alarm).catch(onFatal),
         onError,
         clock,
@@ -413,6 +410,23 @@ export class ManagedServer {
       },
       this.#options.state,
     );
+  }
+
+  /**
+   * Asks a server of this group about levels or its replica. Returns undefined if it has no address, or another group has it.
+   * Example: b of staging gets the address of b of production. Its digests must not quarantine the real b.
+   */
+  async #askMember(id: ServerId, request: Extract<GroupRequest, { ask: 'server' }>, timeoutMs: Millis) {
+    const address = this.#ports.network.addressOf(request.group, id);
+    if (address === undefined) return undefined;
+    const response = await this.ask(address, { ...request, finalId: this.manager.finalId }, timeoutMs);
+    const theirs = response.view?.groupId;
+    return theirs?.state === 'final' && this.#isOtherGroup(theirs.value) ? undefined : response;
+  }
+
+  #isOtherGroup(finalId: string | undefined): boolean {
+    const own = this.manager.finalId;
+    return finalId !== undefined && own !== undefined && finalId !== own;
   }
 
   #newManager(): GroupManager {
