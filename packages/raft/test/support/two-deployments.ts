@@ -2,7 +2,7 @@
 //
 // The operator does what the manual allows, and makes three mistakes: removing a running voter before a dead one, giving an
 // address of one deployment to the other, and exchanging two disks.
-import { below, GrpError, pick } from '@grp/core';
+import { below, pick, type GrpError } from '@grp/core';
 import type { MembershipStep } from '../../src/index.ts';
 import { Platform, type Flags, type GroupHost } from './group-hosts.ts';
 
@@ -29,6 +29,8 @@ export class Site {
   /** Nodes with a disk of the other deployment. Clients know their store, so they refuse these nodes. */
   readonly refused = new Set<string>();
   acknowledged: string[] = [];
+  /** How often the operator has restarted a fenced node. */
+  fencedCount = 0;
   #writeCount = 0;
   #nodeCount = 0;
 
@@ -100,12 +102,20 @@ export class Site {
     this.hosts.set(node, host);
   }
 
-  async until(what: string, holds: () => boolean, withinMs = 60_000): Promise<void> {
-    await this.platform.world.runUntil(holds, { withinMs, everyMs: 100 }).catch((cause: unknown) => {
-      if (!(cause instanceof GrpError) || cause.code !== 'SIM_TIMEOUT') throw cause;
-      const states = this.running.map((node) => `${node}: ${this.app(node).server.notReady()?.code ?? 'ready'}`);
-      throw new Violation('serves again', `${this.name} waits in vain for ${what} (${states.join(', ')})`);
-    });
+  /** Waits for up to a minute. The operator restarts a node that another group fences, so that it forgets that group. */
+  async until(what: string, holds: () => boolean): Promise<void> {
+    const { world } = this.platform;
+    for (let round = 0; round < 6; round++) {
+      const endsAt = world.now + 10_000;
+      await world.runUntil(() => holds() || world.now >= endsAt, { withinMs: 11_000, everyMs: 100 });
+      if (holds()) return;
+      for (const node of this.running.filter((one) => this.app(one).server.conflict?.isFinal === false)) {
+        this.fencedCount++;
+        this.start(node);
+      }
+    }
+    const states = this.running.map((node) => `${node}: ${this.app(node).server.notReady()?.code ?? 'ready'}`);
+    throw new Violation('serves again', `${this.name} waits in vain for ${what} (${states.join(', ')})`);
   }
 
   async untilWritten(): Promise<void> {
@@ -332,6 +342,7 @@ export async function playDeployments(seed: number, planned?: readonly Deed[]) {
       for (const one of sites) await one.settle();
       for (const one of sites) await one.checkWrites();
     }
+    for (const { fencedCount } of sites) if (fencedCount > 0) counts['fenced'] = fencedCount + (counts['fenced'] ?? 0);
   } catch (cause) {
     if (!(cause instanceof Violation)) throw cause;
     violate(cause.checker, cause.message);
