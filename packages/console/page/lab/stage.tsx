@@ -58,11 +58,15 @@ export function Stage(props: StageProps): JSX.Element {
     view.value = showing(view.value, at, endsAt);
   }, [at]);
 
+  // A render never cancels a drawing that waits: a run that plays renders in each frame, just before that drawing.
+  const isDrawingDue = useRef(false);
   useLayoutEffect(() => {
-    const element = canvas.current;
-    if (element === null) return undefined;
-    const frame = requestAnimationFrame(() => draw(element, latest.current.scene));
-    return () => cancelAnimationFrame(frame);
+    if (isDrawingDue.current) return;
+    isDrawingDue.current = true;
+    requestAnimationFrame(() => {
+      isDrawingDue.current = false;
+      if (canvas.current !== null) draw(canvas.current, latest.current.scene);
+    });
   });
 
   useEffect(() => {
