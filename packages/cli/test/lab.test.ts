@@ -238,7 +238,7 @@ describe('studies', () => {
     expect((await grp('lab', 'replay', file)).code).toBe(8);
   });
 
-  test('one with a plan is replayed with a plan of somebody else, and one without is not', async () => {
+  test('is replayed with a plan of somebody else', async () => {
     const file = join(folder, 'plan.json');
     const steps = [{ type: 'multicast', at: 0, node: 'leader', count: 1, everyMs: 1 }];
     const plan = { founders: 3, settleMs: 100, delayMs: [1, 2], steps };
@@ -246,8 +246,12 @@ describe('studies', () => {
     writeFileSync(file, JSON.stringify(recording));
     const { code, lines } = await grp('lab', 'replay', file, '--json');
     expect([code, lines[0]]).toMatchObject([0, { scenario: 'disk', verdict: 'kept' }]);
-    writeFileSync(file, JSON.stringify({ ...recording, scenario: 'suspicion', level: 'none' }));
-    expect((await grp('lab', 'replay', file)).code).toBe(2);
+    const unknown = { ...plan, steps: [{ type: 'crash', at: 5, node: 'n9' }] };
+    writeFileSync(file, JSON.stringify({ ...recording, plan: unknown }));
+    expect(await grp('lab', 'replay', file)).toMatchObject({
+      code: 0,
+      stdout: expect.stringContaining('crash: there is no n9'),
+    });
   });
 
   test('a variant that there is not is refused', async () => {

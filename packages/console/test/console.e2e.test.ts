@@ -116,9 +116,9 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     expect(await page.getByText('breaks 2 promises').count()).toBe(0);
     expect(await page.getByText('Orders of delivery').count()).toBe(0);
     expect(await seriousFindings(page)).toEqual([]);
-    await page.getByRole('button', { name: 'every promise is kept' }).click();
+    await page.getByRole('button', { name: 'every guarantee is kept' }).click();
     await page.locator('[data-guess=wrong]').waitFor();
-    await page.getByText('No, not “every promise is kept”: the colours differ.').waitFor();
+    await page.getByText('No, not “every guarantee is kept”: the colours differ.').waitFor();
     await page.getByText('Under gms2, n2 shows another colour').waitFor();
     await page.close();
   });

@@ -71,7 +71,7 @@ test('each lesson about a group has its own question, which is answered from its
   expect(answers).toEqual([
     'gms1-calm: one / one',
     'gms1-crash: none of them / all of them',
-    'gms2-crash: the colours differ / every promise is kept',
+    'gms2-crash: the colours differ / every guarantee is kept',
     'gms3-request: it is lost, and the group continues / it is delivered later',
     'gms3-loss: one has stopped before a message / the same messages',
     'gms4-takeover: of two, each has a message that the other lacks / no difference',

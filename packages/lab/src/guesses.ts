@@ -23,7 +23,7 @@ export const groupGuesses: Readonly<Record<string, GroupGuess>> = {
   },
   'gms2-crash': {
     question: 'Each message changes the colour of the process that delivers it. How do the living processes end?',
-    options: ['every promise is kept', 'the colours differ', 'the colours are the same, but a promise is broken'],
+    options: ['every guarantee is kept', 'the colours differ', 'the colours are the same, but a guarantee is broken'],
     answer: (report) => (report.violations.length === 0 ? 0 : coloursOf(report) > 1 ? 1 : 2),
   },
   'gms3-request': {

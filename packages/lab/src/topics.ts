@@ -21,7 +21,7 @@ export const chapters: readonly Chapter[] = [
     about: 'How servers agree on one log although some of them fail. Needs nothing but this page.',
     topics: [
       topic('course-1', 'The course', 'Ten questions about elections, commits and lost entries.', 30),
-      topic('raft', 'The playground', 'Stop servers or cut links at any moment, and see the effect.', 15),
+      topic('raft', 'A leader is replaced', 'An election, two writes, a crash, and the next election.', 15),
     ],
   },
   {
@@ -46,7 +46,7 @@ export const chapters: readonly Chapter[] = [
     about: 'The same events under different rules, one run below the other.',
     topics: [
       topic('order', 'An answer before its question', 'The difference between FIFO, causal and total order.', 8),
-      topic('suspicion', 'Slow or dead?', 'A fast failure detector is more often wrong.', 8),
+      topic('suspicion', 'Slow or dead?', 'How SWIM finds a crash: pings, indirect pings and suspicion.', 8),
       topic('quorum', 'How many replicas to ask', 'Why reads and writes must overlap, and why that can fail.', 8),
       topic('priority', 'Who leads next?', 'Elections by chance, and by priority.', 5),
       topic('disk', 'Slow disks', 'What is lost if servers respond before their disks have it.', 8),

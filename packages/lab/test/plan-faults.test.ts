@@ -34,6 +34,20 @@ test('a link that is cut carries nothing either way until it is repaired, and al
   }
 });
 
+test('a step that names an unknown node says so, and changes nothing else', async () => {
+  const run = (...steps: readonly Step[]) => runLevel({ ...calm, steps: [...calm.steps, ...steps] }, 'gms4', 1);
+  const troubles = ({ events }: Awaited<ReturnType<typeof run>>): readonly string[] =>
+    events.flatMap((event) => (event.type === 'mark' && event.mark === 'trouble' ? event.label : []));
+  const unknown = await run({ type: 'crash', at: 5, node: 'n9' }, { type: 'cut', at: 6, node: 'n1', peer: 'm2' });
+  expect(troubles(unknown)).toEqual(['crash: there is no n9', 'cut: there is no m2']);
+  expect(unknown.workers).toEqual((await run()).workers);
+  const known = await run(
+    { type: 'join', at: 5, node: 'n9', contact: 'leader' },
+    { type: 'crash', at: 200, node: 'n9' },
+  );
+  expect(troubles(known)).toEqual([]);
+});
+
 test('a lossy link loses its share, and no other link does', async () => {
   const steps: readonly Step[] = [{ type: 'link-loss', at: 0, ...link, share: 0.5 }];
   const lossy = await between(steps, 'n1', 'n2');
@@ -67,7 +81,7 @@ test('who is not there is no fault, and a group has no disks', async () => {
     1,
   );
   const reported = events.flatMap((event) => (event.type === 'mark' && event.mark === 'trouble' ? [event.label] : []));
-  expect(reported).toEqual(['no restart of n2: a group keeps nothing on disks']);
+  expect(reported).toEqual(['cut: there is no n77', 'no restart of n2: a group keeps nothing on disks']);
 });
 
 test.each<[Step | object, boolean]>([

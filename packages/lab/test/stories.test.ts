@@ -32,6 +32,35 @@ test.each(runs)('%s under %s takes every fault, and runs the same again', async 
   expect((await story.run(variant, seed, changed)).traceHash).toBe(first.traceHash);
 });
 
+test('in the study of SWIM, a reader can crash a member, and sees pings, indirect pings and suspicion', async () => {
+  const swim = study('suspicion');
+  const steps: readonly Step[] = [{ type: 'crash', at: 3_000, node: 'n2' }];
+  const { trace, facts, violations } = await swim.run('suspicion', swim.seed, { ...swim.plan, steps });
+  const after = trace.events.filter(({ at }) => at > 3_000 && at < 7_000);
+  const shown = after.flatMap((event) =>
+    event.type === 'departure' && !swim.hidden.includes(event.kind) ? event.kind : [],
+  );
+  expect(new Set(shown)).toEqual(new Set(['ping', 'relay-ping', 'suspect']));
+  expect(after).toContainEqual(expect.objectContaining({ lane: 'n1', label: 'n2 down' }));
+  for (const name of ['n2', 'n5']) {
+    expect(facts).toContainEqual({ what: `all lists without ${name}`, value: expect.stringMatching(/^\d{4} ms$/) });
+  }
+  expect(violations).toEqual([]);
+});
+
+test.each([['n3'], ['n5'], ['n1', 'n2', 'n3', 'n4', 'n5']])(
+  'the study of SWIM continues after an early crash: %s',
+  async (...nodes) => {
+    const swim = study('suspicion');
+    const steps = nodes.map((node): Step => ({ type: 'crash', at: 100, node }));
+    const { trace } = await swim.run('suspicion', swim.seed, { ...swim.plan, steps });
+    const crashed = trace.events.flatMap((event) =>
+      event.type === 'mark' && event.mark === 'crash' ? event.lane : [],
+    );
+    expect(crashed).toEqual([...new Set([...nodes, 'n5'])]);
+  },
+);
+
 test('what breaks an order is said with the names and the times of the diagram', async () => {
   const order = study('order');
   const { violations, trace } = await order.run('fifo', order.seed);

@@ -24,13 +24,38 @@ export interface PlannedSystem {
   trouble(label: string): void;
 }
 
-/** Lets the steps of a plan happen from now on, and returns after how many ms the last one is over. */
+/**
+ * Lets the steps of a plan happen from now on, and returns after how many ms the last one is over. A step that names a
+ * node which never exists says so in the trace.
+ */
 export function runPlan({ steps }: Plan, system: PlannedSystem, random: Random): Millis {
   const { world } = system;
   const beganAt = world.now;
-  for (const step of steps) world.at(beganAt + step.at, () => takeStep(system, step, random));
+  const known = new Set([
+    'leader',
+    ...world.names,
+    ...steps.flatMap((step) => (step.type === 'join' ? step.node : [])),
+  ]);
+  for (const step of steps) {
+    world.at(beganAt + step.at, () => {
+      const unknown = namesIn(step).filter((name) => !known.has(name));
+      if (unknown.length > 0) system.trouble(`${step.type}: there is no ${unknown.join(', no ')}`);
+      takeStep(system, step, random);
+    });
+  }
   const ends = steps.map((step) => step.at + (step.type === 'multicast' ? step.count * step.everyMs : 0));
   return Math.max(0, ...ends);
+}
+
+/** The nodes that a step names. */
+function namesIn(step: Step): readonly string[] {
+  return [
+    ...('node' in step ? [step.node] : []),
+    ...('peer' in step ? [step.peer] : []),
+    ...('contact' in step ? [step.contact] : []),
+    ...(step.type === 'suspect' ? step.by : []),
+    ...(step.type === 'partition' ? step.sides.flat() : []),
+  ];
 }
 
 function takeStep(system: PlannedSystem, step: Step, random: Random): void {

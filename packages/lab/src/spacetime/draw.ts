@@ -216,10 +216,15 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
   }
   const endsAt = events.at(-1)?.at ?? 0;
   const rows: SpaceTimeRow[] = [];
+  const crashed = new Set<string>();
   for (const event of events) {
+    if (event.type === 'mark' && event.mark === 'crash') crashed.add(event.lane);
+    else crashed.delete(event.lane);
     if (event.type === 'departure') {
       if (hidden.includes(event.kind)) continue;
-      addDeparture(rows, event, event.at < endsAt - lateMs && !arrived.has(event.serial));
+      const isLost = event.at < endsAt - lateMs && !arrived.has(event.serial);
+      // It is no news that a crashed process receives nothing.
+      addDeparture(rows, event, { isLost, isKey: isLost && !crashed.has(event.to) });
     } else if (event.type === 'mark') {
       addMark(rows, event, alwaysKey.includes(event.mark) || isKey(event));
     } else {
@@ -232,12 +237,16 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
   return rows;
 }
 
-function addDeparture(rows: SpaceTimeRow[], { at, lane, to, label }: Departure, isLost: boolean): void {
+function addDeparture(
+  rows: SpaceTimeRow[],
+  { at, lane, to, label }: Departure,
+  { isLost, isKey }: { readonly isLost: boolean; readonly isKey: boolean },
+): void {
   const last = rows.at(-1);
   const target = { lane: to, isLost };
   if (last?.type === 'arrow' && last.at === at && last.lane === lane && last.label === label)
-    rows[rows.length - 1] = { ...last, targets: [...last.targets, target], isKey: last.isKey || isLost };
-  else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey: isLost });
+    rows[rows.length - 1] = { ...last, targets: [...last.targets, target], isKey: last.isKey || isKey };
+  else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey });
 }
 
 function addMark(rows: SpaceTimeRow[], mark: MarkRow['marks'][number], isKey: boolean): void {

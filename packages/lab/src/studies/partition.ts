@@ -33,12 +33,12 @@ export const partitionStudy: LabStudy = {
   seed: 1,
   variant: 'swim',
   variants: {
-    swim: 'a membership: both sides continue',
-    gms: 'a group: the majority continues',
-    raft: 'a log: the majority continues',
+    swim: 'a membership list',
+    gms: 'a group with views',
+    raft: 'a replicated log',
   },
   expect: { swim: [], gms: [], raft: [] },
-  hidden: ['ack', 'nack', 'ping', 'relay-ping', 'heartbeat', 'alive', 'compound', 'link', 'vote', 'other'],
+  hidden: ['ack', 'nack', 'ping', 'relay-ping', 'heartbeat', 'alive', 'suspect', 'dead', 'link', 'vote', 'other'],
   plan: storyPlan,
   isStory: true,
   run: (variant, seed, plan = storyPlan) =>

@@ -356,7 +356,8 @@ function stateOf(world: Watched['run']['world'], node: string, startsAt: number)
     text: decodeValue(entry) ?? entry.payload.type,
   }));
   const timerAt = timerMs === undefined ? undefined : Math.round(world.now - startsAt + timerMs);
-  return { node, role, term, vote, votes, log, durable, commit, timerAt };
+  // A server that has lost an election still knows the votes that it got.
+  return { node, role, term, vote, votes: role === 'follower' ? [] : votes, log, durable, commit, timerAt };
 }
 
 /** Starts a new server. It gets the log as a learner first, and a vote when it is up to date. */

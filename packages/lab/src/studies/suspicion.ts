@@ -1,9 +1,12 @@
 import type { SwimConfig } from '@grp/swim';
-import { factOf, firstMark, type LabStudy, type StudyReport } from '../engine/study.ts';
+import { addFaults, storyPlan } from '../engine/story.ts';
+import { factOf, firstMark, type LabStudy, type StudyFact, type StudyReport } from '../engine/study.ts';
 import { WatchedSwim } from '../swim/watch.ts';
 
 const nodeCount = 5;
 const stallMs = 1_500;
+/** The default delay of the simulator's links. */
+const linkMs = { minMs: 0.2, maxMs: 1 };
 /** Members are declared down at once, as in SWIM before §4.2 of its paper. */
 const noSuspicion: Partial<SwimConfig> = {
   suspicionMinMs: 20,
@@ -17,7 +20,7 @@ const noSuspicion: Partial<SwimConfig> = {
 export const suspicionStudy: LabStudy = {
   name: 'suspicion',
   question:
-    'n3 stands still for 1.5 s, for example because of garbage collection, and then continues. Later n5 loses its power. A failure detector that believes the first missing response is faster. What is the disadvantage?',
+    'In SWIM, each member pings one other member at a time. Without a response, it asks three others for an indirect ping (relay-ping). n3 stands still for 1.5 s, for example because of garbage collection, and then continues. Later n5 loses its power. A failure detector that believes the first missing response is faster. What is the disadvantage?',
   explanation:
     'Without suspicion, all others declare n3 down although it runs. Programs that use the list have then replaced n3 for nothing, and n3 must join again. With suspicion, the others first only suspect n3. It hears this as soon as it continues, and objects with a greater incarnation number. The disadvantage shows in the real crash: n5 stays in the lists about a second longer.',
   guess: {
@@ -36,30 +39,37 @@ export const suspicionStudy: LabStudy = {
     none: 'a missed probe is a verdict',
   },
   expect: { suspicion: [], none: ['accuracy'] },
-  hidden: ['ack', 'nack', 'alive', 'ping', 'compound', 'other'],
+  hidden: ['ack', 'nack', 'alive', 'dead', 'other'],
+  plan: storyPlan,
+  isStory: true,
   run,
 };
 
-function run(variant: string, seed: number): StudyReport {
+function run(variant: string, seed: number, plan = storyPlan): StudyReport {
   const swim = new WatchedSwim({ seed, nodeCount, ...(variant === 'none' && { config: noSuspicion }) });
   const { world, tap, verdicts } = swim;
   swim.converge(30_000);
   world.runFor(5_000); // until round trips have been measured
   verdicts.length = 0;
   const startsAt = world.now;
+  const crashedAt = new Map<string, number>();
+  const crash = (name: string): void => {
+    crashedAt.set(name, world.now);
+    world.crash(name, 'host');
+  };
+  addFaults(plan, { world, tap, delay: () => linkMs, crash });
   tap.trouble(`n3 stands still for ${stallMs} ms`);
   world.pause('n3');
   world.runFor(stallMs);
-  tap.trouble('n3 continues');
+  if (world.state('n3') === 'paused') tap.trouble('n3 continues');
   world.resume('n3');
   world.runFor(6_000);
-  const wrong = verdicts.filter(({ type, isRunning }) => type === 'down' && isRunning);
-  const diedAt = world.now;
-  swim.crash('n5');
+  if (!crashedAt.has('n5')) {
+    tap.mark('n5', 'crash', 'crash');
+    crash('n5');
+  }
   world.runFor(12_000);
-  const right = verdicts.filter(({ at, type, name }) => type === 'down' && name === 'n5' && at >= diedAt);
-  const after = (index: number): string =>
-    right.length === nodeCount - 1 ? `${Math.round((right.at(index)?.at ?? 0) - diedAt)} ms` : 'never';
+  const wrong = verdicts.filter(({ type, isRunning }) => type === 'down' && isRunning);
   return {
     variant,
     seed,
@@ -73,11 +83,24 @@ function run(variant: string, seed: number): StudyReport {
     facts: [
       { what: 'lists that suspected n3', value: String(distinct(verdicts, 'suspect')) },
       { what: 'lists that declared n3 down', value: String(distinct(verdicts, 'down')) },
-      { what: 'first list without n5, after its crash', value: after(0) },
-      { what: 'all lists without n5', value: after(-1) },
+      ...[...crashedAt].flatMap(([name, at]) => removalFacts(swim, name, at)),
     ],
     trace: tap.trace(`suspicion, ${variant}, seed ${seed}`, startsAt),
   };
+}
+
+/** How long after its crash a member was removed from the lists of the survivors. */
+function removalFacts({ world, verdicts }: WatchedSwim, name: string, crashedAt: number): readonly StudyFact[] {
+  const survivors = world.names.filter((one) => world.state(one) !== 'crashed');
+  const delaysMs = survivors.map((observer) => {
+    const last = verdicts.findLast((one) => one.observer === observer && one.name === name);
+    return last?.type === 'down' ? Math.max(0, last.at - crashedAt) : Infinity;
+  });
+  const text = (ms: number): string => (Number.isFinite(ms) ? `${Math.round(ms)} ms` : 'never');
+  return [
+    { what: `first list without ${name}, after its crash`, value: text(Math.min(...delaysMs)) },
+    { what: `all lists without ${name}`, value: text(Math.max(...delaysMs)) },
+  ];
 }
 
 function distinct(verdicts: WatchedSwim['verdicts'], type: string): number {

@@ -47,11 +47,6 @@ export class WatchedSwim {
     return world.now - startedAt;
   }
 
-  crash(name: string): void {
-    this.tap.mark(name, 'crash', 'crash');
-    this.world.crash(name, 'host');
-  }
-
   /** Names that this member lists as living. */
   listOf(name: string): string {
     return liveNames(this.world.node(name)).join(' ');
@@ -69,9 +64,13 @@ const names: Readonly<Record<number, string>> = {
   11: 'nack',
 };
 
+/** A datagram with only gossip begins with this type and four bytes of checksum. */
+const crcType = 12;
+
 /** memberlist's message types, by their first byte (`@grp/swim`, PROTOCOL.md); of several in one datagram, the first. */
 function describe(bytes: Uint8Array): Described {
   const [first = -1, count = 0] = bytes;
+  if (first === crcType) return describe(bytes.subarray(5));
   const inner = first === 7 ? bytes[2 + 2 * count] : first;
   const kind = names[inner ?? -1] ?? 'other';
   return { kind, label: first === 7 ? `${kind} +${count - 1}` : kind };

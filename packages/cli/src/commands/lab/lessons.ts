@@ -44,7 +44,7 @@ import { swatch } from '../gms/wall/terminal.ts';
 
 /**
  * `kept`: no check was violated. `expected`: a check was violated, as the lesson says. `unshown`: this level breaks a
- * promise in this lesson, but not with this seed. `violated`: a check was violated that must hold.
+ * guarantee in this lesson, but not with this seed. `violated`: a check was violated that must hold.
  */
 type Verdict = 'kept' | 'expected' | 'unshown' | 'violated';
 
@@ -316,7 +316,7 @@ function othersText(
   const next = right[0] ?? others[0];
   const kept = right.length === 0 ? 'No other level keeps' : `These levels keep`;
   return colours.dim(
-    `${kept} every promise here${right.length === 0 ? '' : `: ${right.join(', ')}`}. Compare: ${invocation()} lab run ${scenario} --level ${next}`,
+    `${kept} every guarantee here${right.length === 0 ? '' : `: ${right.join(', ')}`}. Compare: ${invocation()} lab run ${scenario} --level ${next}`,
   );
 }
 
