@@ -7,6 +7,7 @@ import './style.css';
 import { createTheme } from './browser.ts';
 import { Logo, StateSign } from './icons.tsx';
 import type { Lab } from './lab/index.tsx';
+import { NotLoaded } from './lab/not-loaded.tsx';
 import { LivePage } from './live/live-page.tsx';
 import { type Connection, LiveStore } from './live/store.ts';
 
@@ -55,7 +56,7 @@ function App(): JSX.Element {
         {route.value.page === 'live' ? (
           <LivePage store={live} theme={theme.value} job={route.value.job} />
         ) : (
-          (lab.value?.(theme.value) ?? <p class="empty">Loading the simulator.</p>)
+          (lab.value?.(theme.value) ?? <NotLoaded hasFailed={hasLabFailed.value} />)
         )}
       </main>
     </>
@@ -71,6 +72,7 @@ const live = new LiveStore(token);
 const { theme, toggle } = createTheme();
 /** The lab, as soon as it is loaded. */
 const lab = signal<Lab['show'] | undefined>(undefined);
+const hasLabFailed = signal(false);
 let made: Promise<Lab> | undefined;
 
 // The lab is loaded on demand, because it is ten times as large as the live console.
@@ -89,7 +91,7 @@ addEventListener('hashchange', () => {
   if (location.hash === '#main') return;
   route.value = parseRoute(location.hash);
 });
-effect(() => void openLab());
+effect(() => void openLab().catch(() => (hasLabFailed.value = true)));
 effect(() => {
   // `grp lab open` has no cluster to show at its bare address.
   if (live.connection.value === 'none' && location.hash === '') location.replace('#/lab');

@@ -68,6 +68,11 @@ export function formatRoute(route: Route): string {
   return `#/lab${scenario === '' ? '' : `/${scenario}`}${query === '' ? '' : `?${query}`}`;
 }
 
+/** The URL of a lesson of the lab; without a name, that of the list. */
+export function linkTo(name: string): string {
+  return formatRoute({ page: 'lab', scenario: name });
+}
+
 /** Removes a token from a fragment, `#token=…&/` or `#/?token=…`. Returns the rest and the token. */
 export function takeToken(hash: string): { readonly hash: string; readonly token: string | undefined } {
   const match = /[#?&]token=([\u0021-\u0025\u0027-\u007E]{1,1024})/.exec(hash);

@@ -88,7 +88,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     await page.keyboard.press('ArrowRight');
     await expect.poll(() => page.getByLabel('Virtual time').inputValue()).not.toBe('0');
     await page.getByRole('radio', { name: 'gms3' }).check();
-    await page.getByText('gms3 keeps every promise in this run.').waitFor();
+    await page.getByText('gms3 keeps every guarantee in this run.').waitFor();
     await page.getByRole('button', { name: 'Compare' }).click();
     await page.getByText('Both runs are the same, event by event.').waitFor();
     await page.getByRole('group', { name: 'Link' }).getByRole('button', { name: 'cut', exact: true }).click();
@@ -97,7 +97,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     expect(await page.locator('canvas').count()).toBe(2);
     await expect.poll(() => page.url()).toMatch(/#\/lab\/gms2-crash\?level=gms3&seed=1&t=[\d.]+&plan=.+&beside=/);
     const plan = parsePlanText(new URLSearchParams(page.url().split('?')[1]).get('plan') ?? undefined);
-    // The process that broke the promise is still chosen.
+    // The process that broke the guarantee is still chosen.
     expect(plan?.steps.at(-1)).toMatchObject({ type: 'cut', node: 'n3', peer: 'n2' });
     const { traceHash } = await runLevel(plan as Plan, 'gms3', 1);
     expect(await page.locator('code[data-hash]').getAttribute('data-hash')).toBe(traceHash);
@@ -113,7 +113,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
   test('a reader says what comes before the end is shown', async () => {
     const page = await open(`${urls[0]}/#/lab/gms2-crash`);
     await page.getByText('How do the living processes end').waitFor();
-    expect(await page.getByText('breaks 2 promises').count()).toBe(0);
+    expect(await page.getByText('breaks 2 guarantees').count()).toBe(0);
     expect(await page.getByText('Orders of delivery').count()).toBe(0);
     expect(await seriousFindings(page)).toEqual([]);
     await page.getByRole('button', { name: 'every guarantee is kept' }).click();

@@ -9,6 +9,7 @@ import { promisify } from 'node:util';
 import type { Browser } from 'playwright-core';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { course, nameOfStep } from '../src/lab/course.ts';
+import { allTopics } from '../src/lab/topics.ts';
 import { noBrowser, openBrowser } from '@grp/testkit/browser';
 
 const why = noBrowser === undefined ? '' : ` (skipped: ${noBrowser})`;
@@ -146,6 +147,51 @@ describe.skipIf(noBrowser !== undefined)(`the lab as a static site${why}`, () =>
     await page.goto(`${url}#/lab/gms2-crash`);
     await page.locator('[data-question=gms2-crash] fieldset.guess:enabled').waitFor();
     expect(await endOf('fieldset.guess')).toBeLessThan(height * 0.7);
+    await page.close();
+  });
+
+  test('question, diagram and Play of each lesson fit into 1366 × 768, before and after the answer', async () => {
+    const page = await browser.newPage({ viewport: { width: 1_366, height: 768 }, reducedMotion: 'reduce' });
+    const outside = `['.lesson .question', '.guess, [data-guess]', 'canvas', '[aria-label=Play]'].filter((part) => {
+      const { bottom, right } = document.querySelector(part).getBoundingClientRect();
+      return bottom + scrollY > innerHeight || right > innerWidth;
+    })`;
+    for (const name of new Set([
+      ...course.map((_, index) => nameOfStep(index)),
+      ...allTopics.map((topic) => topic.name),
+    ])) {
+      await page.goto(`${url}#/lab/${name}`);
+      await page.locator(`[data-question="${name}"] fieldset.guess:enabled`).waitFor();
+      expect([name, await page.evaluate(outside)]).toEqual([name, []]);
+      await page.locator('.guess button').first().click();
+      await page.locator('[data-guess]').waitFor();
+      expect([name, await page.evaluate(outside)]).toEqual([name, []]);
+    }
+    await page.close();
+  });
+
+  test('while a question is open, the run plays only as far as the question', async () => {
+    const page = await browser.newPage();
+    await page.goto(`${url}#/lab/course-1`);
+    await page.getByRole('button', { name: 'To the beginning' }).click();
+    await page.getByRole('button', { name: 'Play', exact: true }).click();
+    await page.locator('output', { hasText: '100.0 ms' }).waitFor();
+    await page.getByRole('button', { name: 'Play', exact: true }).waitFor();
+    for (const key of ['ArrowRight', 'PageDown', 'End']) await page.locator('canvas').press(key);
+    expect(await page.locator('output').innerText()).toBe('100.0 ms');
+    await page.close();
+  });
+
+  test('the lesson after a comparison asks its question, and the sheet names the rule of the answer', async () => {
+    const page = await browser.newPage();
+    await page.goto(`${url}#/lab/gms2-crash?t=0`);
+    await page.getByRole('button', { name: 'Compare' }).click();
+    await page.getByRole('link', { name: 'Next lesson' }).click();
+    await page.locator('[data-question=gms3-request] fieldset.guess').waitFor();
+    await page.goto(`${url}#/lab/order?level=total`);
+    await page.getByRole('button', { name: 'one row for all' }).click();
+    await page.goto(`${url}#/lab/answers`);
+    expect(await page.locator('.answers li').innerText()).toMatch(/Rule: total\. .*✓ .*one row for all/s);
     await page.close();
   });
 

@@ -36,6 +36,7 @@ test.each(course.map((step, index) => [step.title, index] as const))(
     const { violations, servers, askAt, options, answer, explanation, question } = await run(title);
     expect(violations).toEqual([]);
     expect(servers.at(-1)?.at).toBeGreaterThan(askAt + 50);
+    expect(servers.filter(({ role, votes }) => role === 'follower' && votes.length > 0)).toEqual([]);
     expect(options[answer]).toBeDefined();
     expect(question).toMatch(/\?$/);
     expect(explanation).toMatch(/§\d/);

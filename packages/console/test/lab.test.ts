@@ -327,7 +327,7 @@ test('gms2-crash: the question stands at the crash, and a guess is answered', as
   expect(askAt(diagram, result.toldAt)).toBe(crash?.at);
   const { options } = lessonOf(catalogue, 'gms2-crash').guess;
   expect(sayTo(options, 1, result.answer)).toBe('Yes: the colours differ.');
-  expect(sayTo(options, 0, result.answer)).toBe('No, not “every promise is kept”: the colours differ.');
+  expect(sayTo(options, 0, result.answer)).toBe('No, not “every guarantee is kept”: the colours differ.');
 });
 
 test('disk: who died had confirmed something else than those who live', async () => {

@@ -2,6 +2,7 @@ import { chapters, labLessons } from '@grp/lab';
 import { expect, test } from 'vitest';
 import { course } from '../src/lab/course.ts';
 import {
+  type Answer,
   classMax,
   classText,
   edition,
@@ -91,6 +92,29 @@ test('an answer from an older release is shown with the options that it was chos
   const today = { ...old, edition };
   expect([...options(old), ...options(today)]).toEqual(['the colours differ', 'only some of these four']);
   expect(withAnswer({ student: '', answers: [old] }, today).answers).toEqual([old]);
+});
+
+test('a sheet names the rule and the seed of the first choice, and no rule if it has none', () => {
+  const textOf = (...given: readonly Answer[]): string | undefined => {
+    const [answer] = parseSheet(sheetText(given.reduce(withAnswer, emptySheet)))?.answers ?? [];
+    return questionFor(answer as Answer, makeCatalogue())?.text;
+  };
+  const choice = { question: 'order', chosen: 2, right: 2, edition };
+  expect(textOf({ ...choice, level: 'total', seed: 4 }, { ...choice, level: 'fifo', seed: 9 })).toMatch(
+    /^Rule: total\. ann/,
+  );
+  expect(textOf({ ...choice, level: 'total', seed: 9 })).toMatch(/^Rule: total, seed 9\. ann/);
+  expect(textOf(choice)).toMatch(/^ann asks/);
+});
+
+test('a student who hands in twice counts once, and two students with one name count twice', () => {
+  const first = { student: 'Ann', answers: [{ question: 'order', chosen: 1, right: 2 }] };
+  const fuller = withAnswer(first, { question: 'disk', chosen: 0, right: 1 });
+  const explained = withAnswer(fuller, { question: 'disk', words: 'Because.' });
+  expect(withSheets([first], [fuller, explained, first])).toEqual([explained]);
+  const namesake = { student: 'Ann', answers: [{ question: 'order', chosen: 2, right: 2 }] };
+  const nameless = [first, fuller].map((sheet) => ({ ...sheet, student: '' }));
+  expect(withSheets([first], [namesake, ...nameless])).toEqual([first, namesake, ...nameless]);
 });
 
 test('a class has each sheet once, and no more than its limit', () => {

@@ -1,5 +1,5 @@
 // The pages beside the runs: the list of all lessons, and the answers of students.
-import { plural } from '@grp/core';
+import { defined, plural } from '@grp/core';
 import { signal } from '@preact/signals';
 import type { JSX } from 'preact';
 import { chapters } from '@grp/lab';
@@ -16,8 +16,10 @@ import {
 } from '../../src/lab/sheet.ts';
 import type { Catalogue } from '../../src/lab/catalogue.ts';
 import { allTopics, questionFor, questionsOf, type Question } from '../../src/lab/topics.ts';
-import { formatRoute } from '../../src/route.ts';
+import { formatRoute, linkTo } from '../../src/route.ts';
+import type { Theme } from '../browser.ts';
 import { Panel } from '../panel.tsx';
+import { Intro } from './intro.tsx';
 import type { LabStore } from './store.ts';
 
 interface PageProps {
@@ -30,13 +32,8 @@ const printed = signal<{ readonly title: string; readonly questions: readonly Qu
   questions: [],
 });
 
-/** The URL of a lesson. */
-export function linkTo(name: string): string {
-  return formatRoute({ page: 'lab', scenario: name });
-}
-
-/** The first page: what each lesson teaches, and how long it takes. */
-export function LessonsPage({ store }: PageProps): JSX.Element {
+/** The first page: a run that plays, what each lesson teaches, and how long it takes. */
+export function LessonsPage({ store, theme }: PageProps & { readonly theme: Theme }): JSX.Element {
   const given = new Set(store.sheet.value.answers.map(({ question }) => question));
   const show = (title: string, questions: readonly Question[]): void => {
     printed.value = { title, questions };
@@ -45,10 +42,7 @@ export function LessonsPage({ store }: PageProps): JSX.Element {
   };
   return (
     <div class="lessons">
-      <p class="question">
-        Each lesson runs the real protocols in this page and asks what happens next. Your answers are kept in this
-        browser: <a href={linkTo('answers')}>see them, or hand them in</a>.
-      </p>
+      <Intro store={store} theme={theme} />
       {chapters.map(({ title, about, topics }, index) => (
         <Panel
           key={title}
@@ -229,11 +223,11 @@ function AnswerList({ answers, catalogue, onWords }: ListProps): JSX.Element {
   return (
     <ol class="answers">
       {answers.map((answer) => {
-        const { question, chosen, right, words, run } = answer;
+        const { question, chosen, right, words, run, level, seed } = answer;
         const { title, text, options } = questionFor(answer, catalogue) ?? { title: question };
         return (
           <li key={question}>
-            <a href={linkTo(question)}>{title}</a>
+            <a href={formatRoute({ page: 'lab', scenario: question, ...defined({ level, seed }) })}>{title}</a>
             <p class="faint">{text}</p>
             {chosen !== undefined && right !== undefined && (
               <p class={chosen === right ? 'tone-good' : 'tone-bad'}>
@@ -285,7 +279,7 @@ function ClassTable({ sheets, catalogue }: AnswersProps & { readonly sheets: rea
               <tr key={row}>
                 <th scope="row">{student || 'no name'}</th>
                 {asked.map(({ name }) => (
-                  <Mark key={name} answer={answers.find(({ question }) => question === name)} />
+                  <Mark key={name} catalogue={catalogue} answer={answers.find(({ question }) => question === name)} />
                 ))}
                 <td>{scoreText(answers)}</td>
               </tr>
@@ -306,7 +300,15 @@ function ClassTable({ sheets, catalogue }: AnswersProps & { readonly sheets: rea
   );
 }
 
-function Mark({ answer }: { readonly answer: Answer | undefined }): JSX.Element {
+/** Right or wrong, with the rule if the student has chosen another one than that of the lesson. */
+function Mark({ answer, catalogue }: AnswersProps & { readonly answer: Answer | undefined }): JSX.Element {
   if (answer?.chosen === undefined) return <td class="faint">–</td>;
-  return answer.chosen === answer.right ? <td class="tone-good">✓</td> : <td class="tone-bad">✗</td>;
+  const { question, chosen, right, level } = answer;
+  const isOtherRule = level !== undefined && level !== catalogue.find(({ name }) => name === question)?.level;
+  return (
+    <td class={chosen === right ? 'tone-good' : 'tone-bad'}>
+      {chosen === right ? '✓' : '✗'}
+      {isOtherRule && <span class="faint"> {level}</span>}
+    </td>
+  );
 }

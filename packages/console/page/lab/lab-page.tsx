@@ -3,16 +3,20 @@ import { useComputed } from '@preact/signals';
 import type { JSX } from 'preact';
 import { coneOf, type Diagram, firstFrom, type MessageLine } from '../../src/lab/diagram.ts';
 import { narrate, type Line } from '../../src/lab/compare.ts';
+import { cutOffAt } from '../../src/lab/faults.ts';
+import type { Shown } from '../../src/lab/shown.ts';
 import type { Theme } from '../browser.ts';
 import { ToneMark } from '../icons.tsx';
 import { VirtualRows } from '../virtual-rows.tsx';
-import { ChecksPanel, ComparePanel, FactsPanel, OrdersPanel, requestText, ServersPanel, WallPanel } from './panels.tsx';
+import { ChecksPanel, ComparePanel, FactsPanel, OrdersPanel, requestText, WallPanel } from './panels.tsx';
 import { AnswersPage, LessonsPage } from './class.tsx';
 import { CoursePanel, Lesson } from './lesson.tsx';
-import { handleKey, Legend, PlanPanel, Transport } from './transport.tsx';
+import { PlanPanel } from './plan.tsx';
+import { ServersPanel } from './servers.tsx';
+import { handleKey, Legend, Transport } from './transport.tsx';
 import type { Scene } from './scene.ts';
 import { Stage } from './stage.tsx';
-import type { LabStore, Shown } from './store.ts';
+import type { LabStore } from './store.ts';
 import { Panel } from '../panel.tsx';
 
 interface ShownProps {
@@ -28,38 +32,38 @@ interface PageProps {
 
 /** The lab: a lesson and its run, the list of all lessons, or answers of students. */
 export function LabPage({ store, theme }: PageProps): JSX.Element {
-  if (store.place.value === 'lessons') return <LessonsPage store={store} />;
+  if (store.place.value === 'lessons') return <LessonsPage store={store} theme={theme} />;
   if (store.place.value === 'answers') return <AnswersPage store={store} />;
   return (
-    <>
+    <div class="lab">
       {store.step.value === undefined ? (
         <Lesson store={store} />
       ) : (
         <CoursePanel store={store} step={store.step.value} />
       )}
       <RunView store={store} theme={theme} />
-    </>
+    </div>
   );
 }
 
 /** A run with its diagram and all panels. */
 export function RunView({ store, theme }: PageProps): JSX.Element {
   const shown = store.shown.value;
+  const problem = store.problem.value;
   return (
-    <>
-      {store.problem.value !== '' && (
+    <div class="run-view">
+      {problem !== '' && (
         <p class="sentence" role="alert">
-          {store.problem.value}
+          {problem} {store.isFromNodes && <button onClick={() => store.askNodesAgain()}>Try again</button>}
         </p>
       )}
-      {shown === undefined ? (
-        <p class="empty panel">Running.</p>
-      ) : (
+      {shown === undefined && problem === '' && (
+        <p class="empty panel">{store.isFromNodes ? 'Asking the nodes.' : 'Running.'}</p>
+      )}
+      {shown !== undefined && (
         <>
-          {shown.result.servers !== undefined && (
-            <ServersPanel store={store} servers={shown.result.servers} lanes={shown.diagram.lanes} />
-          )}
           <Diagrams store={store} shown={shown} theme={theme} />
+          {shown.result.servers !== undefined && <ServersPanel store={store} shown={shown} />}
           {!store.isAsking.value && (
             <div class="benches">
               <Benches store={store} shown={shown} />
@@ -67,7 +71,7 @@ export function RunView({ store, theme }: PageProps): JSX.Element {
           )}
         </>
       )}
-    </>
+    </div>
   );
 }
 
@@ -86,7 +90,7 @@ function Diagrams({ store, shown, theme }: ShownProps): JSX.Element {
           </>
         )}
         <RunStage store={store} shown={shown} run={shown} theme={theme} isMain />
-        {!isAsking && <Transport store={store} shown={shown} />}
+        <Transport store={store} shown={shown} />
         <Legend store={store} shown={shown} theme={theme} />
       </section>
       {kept !== undefined && !isAsking && <ComparePanel store={store} kept={kept} shown={shown} />}
@@ -106,7 +110,7 @@ function RunTitle({ store, run: { request, result }, name }: RunProps & { readon
     <p class="run">
       <b>{name}</b> <span class="mono">{requestText(request, own)}</span>{' '}
       <span class={broken === 0 ? 'tone-good' : 'tone-bad'}>
-        {broken === 0 ? 'keeps every promise' : `breaks ${plural(broken, 'promise')}`}
+        {broken === 0 ? 'keeps every guarantee' : `breaks ${plural(broken, 'guarantee')}`}
       </span>
     </p>
   );
@@ -119,7 +123,8 @@ function RunStage({
   theme,
   isMain = false,
 }: RunProps & ShownProps & { readonly isMain?: boolean }): JSX.Element {
-  const { diagram } = run;
+  const { diagram, result } = run;
+  const { plan } = run.request;
   const lane = diagram.lanes.indexOf(store.selected.value ?? '');
   const isAsking = store.isAsking.value;
   const cone = store.showsCone.value && lane >= 0 && !isAsking ? coneOf(diagram, lane, store.at.value) : undefined;
@@ -131,18 +136,18 @@ function RunStage({
       endsAt={Math.max(shown.diagram.endsAt, other)}
       at={store.at.value}
       until={shown.until}
+      isPlaying={store.isPlaying.value}
       hidesFuture={isAsking}
       hidden={store.hidden.value}
       alarms={alarmsOf(run)}
       breaks={breaksOf(run)}
+      cutOff={plan !== undefined && result.servers !== undefined ? cutOffAt(plan, store.at.value) : []}
       selected={store.selected.value}
       cone={cone}
       theme={theme}
-      onAt={(at) => {
-        if (!isAsking) store.at.value = at;
-      }}
+      onAt={(at) => store.seek(at)}
       onSelect={(name) => (store.selected.value = name)}
-      isSmall={run.result.servers !== undefined}
+      isSmall={run.result.servers !== undefined || store.beside.value !== undefined}
       {...(isMain && {
         onMessage: (message: MessageLine) => {
           store.selected.value = diagram.lanes[message.from];
@@ -150,9 +155,7 @@ function RunStage({
           store.message.value = message;
         },
       })}
-      onKey={(event) => {
-        if (!isAsking) handleKey(event, store, shown);
-      }}
+      onKey={(event) => handleKey(event, store, shown)}
       label={`Space-time diagram of ${plural(diagram.lanes.length, 'process', 'processes')} and ${diagram.messages.length} messages${isMain ? '' : ', the run that was kept'}. Arrow keys step, plus and minus zoom; the list of events below says the same in words.`}
     />
   );
@@ -161,18 +164,15 @@ function RunStage({
 /** The panels below the diagram. A recording has no checkers, and a study without a plan cannot be changed. */
 function Benches({ store, shown }: Omit<ShownProps, 'theme'>): JSX.Element {
   const isRun = store.recording.value === '';
+  const { checkers, violations } = shown.result;
   return (
     <>
       <div class="column">
         {isRun && store.lesson.value.kind === 'group' && <WallPanel store={store} shown={shown} />}
         <FactsPanel shown={shown} />
         {shown.orders.length > 0 && <OrdersPanel store={store} shown={shown} />}
+        {checkers.length + violations.length > 0 && <ChecksPanel store={store} shown={shown} />}
       </div>
-      {shown.result.checkers.length > 0 && (
-        <div class="column">
-          <ChecksPanel store={store} shown={shown} />
-        </div>
-      )}
       <div class="column">
         {isRun && <PlanPanel store={store} shown={shown} />}
         <Words store={store} diagram={shown.diagram} />

@@ -1,51 +1,66 @@
-import { plural } from '@grp/core';
+import { listText, plural } from '@grp/core';
 import type { JSX } from 'preact';
 import { useEffect, useRef } from 'preact/hooks';
+import { playgroundName } from '../../src/lab/catalogue.ts';
 import { course, nameOfStep, type CourseStep } from '../../src/lab/course.ts';
 import { sayTo } from '../../src/lab/diagram.ts';
 import { positionOf } from '../../src/lab/topics.ts';
+import type { Shown } from '../../src/lab/shown.ts';
+import { linkTo } from '../../src/route.ts';
 import { Verdict } from '../icons.tsx';
-import { linkTo } from './class.tsx';
-import type { LabStore, Shown } from './store.ts';
+import type { LabStore } from './store.ts';
 
 /** A lesson: its title, its question, and its answer once the reader may have it. */
 export function Lesson({ store }: { readonly store: LabStore }): JSX.Element {
   const lesson = store.lesson.value;
   const recording = store.recording.value;
-  const { title, place, previous, next } = positionOf(lesson.name);
-  const isLesson = recording === '';
+  const { title, place } = positionOf(lesson.name);
+  const isPlayground = recording === '' && store.isPlayground.value;
+  const isLesson = recording === '' && !isPlayground;
   const isAsking = isLesson && store.isAsking.value;
   const heading = useRef<HTMLHeadingElement>(null);
-  useEffect(() => heading.current?.focus(), [lesson.name]);
+  useEffect(() => heading.current?.focus(), [lesson.name, isPlayground]);
   return (
     <section class="panel lesson" aria-labelledby="lesson-title" data-question={lesson.name} data-asking={isAsking}>
       <header>
         <div>
           {isLesson && <p class="faint">{place}</p>}
           <h2 id="lesson-title" ref={heading} tabIndex={-1}>
-            {isLesson ? title : 'A recording'}
+            {isLesson ? title : isPlayground ? 'The playground' : 'A recording'}
           </h2>
         </div>
       </header>
-      <p class="question">{isLesson ? lesson.question : `What nodes recorded: ${recording}`}</p>
-      {isLesson && store.shown.value !== undefined && (isAsking ? <Guess store={store} /> : <Answer store={store} />)}
-      <nav class="choose way" aria-label="Lessons">
-        {isLesson && previous !== undefined && (
-          <a class="button" href={linkTo(previous.name)} title={previous.title}>
-            Previous
-          </a>
-        )}
-        <a class="button" href={linkTo('')}>
-          All lessons
-        </a>
-        {isLesson && (
-          <a class={isAsking ? 'button' : 'button primary'} href={linkTo(next?.name ?? 'answers')} title={next?.title}>
-            {next === undefined ? 'Your answers' : 'Next lesson'}
-          </a>
-        )}
-      </nav>
+      <p class="question">{recording === '' ? lesson.question : `What nodes recorded: ${recording}`}</p>
+      {isPlayground && <p>Press Play. At any moment, stop a server, cut it off, or send it a write.</p>}
+      {recording === '' &&
+        store.shown.value !== undefined &&
+        (isAsking ? <Guess store={store} /> : <Answer store={store} />)}
+      <Links name={isLesson ? lesson.name : undefined} isAsking={isAsking} />
       <Settings store={store} />
+      {isLesson && lesson.name === 'raft' && <a href={linkTo(playgroundName)}>Open the playground</a>}
     </section>
+  );
+}
+
+/** The links to the lessons around one. Without a name, there is only the link to the list. */
+function Links({ name, isAsking }: { readonly name: string | undefined; readonly isAsking: boolean }): JSX.Element {
+  const { previous, next } = positionOf(name ?? '');
+  return (
+    <nav class="choose way" aria-label="Lessons">
+      {previous !== undefined && (
+        <a class="button" href={linkTo(previous.name)} title={previous.title}>
+          Previous
+        </a>
+      )}
+      <a class="button" href={linkTo('')}>
+        All lessons
+      </a>
+      {name !== undefined && (
+        <a class={isAsking ? 'button' : 'button primary'} href={linkTo(next?.name ?? 'answers')} title={next?.title}>
+          {next === undefined ? 'Your answers' : 'Next lesson'}
+        </a>
+      )}
+    </nav>
   );
 }
 
@@ -103,7 +118,6 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
   const { level } = store.request.value;
   const shown = store.shown.value;
   const broken = [...new Set(shown?.result.violations.map(({ checker }) => checker))];
-  const count = plural(shown?.diagram.messages.length ?? 0, 'message');
   const answer = useRef<HTMLDivElement>(null);
   // The button of the guess has gone with its focus.
   useEffect(() => {
@@ -114,10 +128,10 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
       <span class="verdict" data-verdict={broken.length === 0 ? 'kept' : 'broken'}>
         <Verdict kind={broken.length === 0 ? 'well' : 'broken'} />
         {broken.length === 0
-          ? `${level} keeps every promise in this run.`
-          : `${level} breaks ${plural(broken.length, 'promise')} in this run${isExpected(shown, broken) ? ', as the lesson says' : ''}.`}
+          ? `${level} keeps every guarantee in this run.`
+          : `${level} breaks ${plural(broken.length, 'guarantee')} in this run${isExpected(shown, broken) ? ', as the lesson says' : ''}: ${listText(broken)}.`}
       </span>
-      <span class="faint">{shown === undefined ? '' : count}</span>
+      <Explanation store={store} />
       <label class="check">
         <input
           type="checkbox"
@@ -132,7 +146,6 @@ function Answer({ store }: { readonly store: LabStore }): JSX.Element {
       <span role="status" class="faint">
         {store.said.value}
       </span>
-      <Explanation store={store} />
     </div>
   );
 }
@@ -172,7 +185,7 @@ function Guess({ store }: { readonly store: LabStore }): JSX.Element {
       <button class="plain" onClick={() => store.reveal(undefined)}>
         just show me
       </button>
-      <span class="faint">The run stands at {store.at.value.toFixed(1)} ms. What do you expect?</span>
+      <span class="faint">The run stops at {store.endsAt.value.toFixed(1)} ms. What do you expect?</span>
     </fieldset>
   );
 }
@@ -248,7 +261,7 @@ function CourseAnswer({ store, step }: CourseProps): JSX.Element {
             {sayTo(options, guessed, answer)}
           </p>
         )}
-        <p class="question">{explanation}</p>
+        <p class="explanation">{explanation}</p>
       </div>
       <div class="choose">
         <button

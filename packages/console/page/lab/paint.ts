@@ -198,6 +198,12 @@ function paintNames(context: CanvasRenderingContext2D, scene: Scene): void {
       context.fillStyle = colourOf('--amber');
       crown(context, 16 + context.measureText(name).width + 3, y - 5, 12);
     }
+    if (scene.cutOff.includes(name)) {
+      context.fillStyle = colourOf('--amber');
+      context.font = font(11);
+      context.fillText('cut off', 12, y + 18);
+      context.font = `650 14px ${family}`;
+    }
     if (isOver) {
       context.strokeStyle = colourOf('--red');
       context.lineWidth = 1.6;
@@ -238,7 +244,7 @@ function paintPoints(context: CanvasRenderingContext2D, scene: Scene, taken: Tak
   }
 }
 
-/** Puts a red ring around each event that broke a promise, once the cursor has reached it. */
+/** Puts a red ring around each event that broke a guarantee, once the cursor has reached it. */
 function paintBreaks(context: CanvasRenderingContext2D, scene: Scene): void {
   const { breaks, diagram, view, at: now, colourOf } = scene;
   context.strokeStyle = colourOf('--red');

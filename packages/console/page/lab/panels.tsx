@@ -1,16 +1,13 @@
 import { listText, plural } from '@grp/core';
-import type { ServerState } from '@grp/lab';
 import type { JSX } from 'preact';
-import { useMemo } from 'preact/hooks';
 import type { LabRequest } from '../../src/lab/catalogue.ts';
 import { differenceOf, type Outcome, outcomeRows } from '../../src/lab/compare.ts';
-import { firstFrom } from '../../src/lab/diagram.ts';
-import { type FaultKind, withFault } from '../../src/lab/faults.ts';
-import { atPlace, momentAt, type Orders, rulesOf, type WorkerAt } from '../../src/lab/moment.ts';
+import { atPlace, momentAt, type Orders, type WorkerAt } from '../../src/lab/moment.ts';
 import { checksAt } from '../../src/lab/simulation.ts';
+import type { Shown } from '../../src/lab/shown.ts';
 import { Crown, Verdict } from '../icons.tsx';
 import { Columns, Panel } from '../panel.tsx';
-import type { LabStore, Shown } from './store.ts';
+import type { LabStore } from './store.ts';
 
 export interface PanelProps {
   readonly store: LabStore;
@@ -158,22 +155,26 @@ function placesOf({ rows, length }: Orders, at: number, parts: number | undefine
   return parts < first ? [parts, ...places] : [...places, parts];
 }
 
-/** Every checker, green or red at the cursor. */
+/** Every guarantee, green or red at the cursor. It is folded until the reader asks for it. */
 export function ChecksPanel({ store, shown: { result, diagram } }: PanelProps): JSX.Element {
   const { violations } = result;
   const checks = checksAt(result.checkers, violations, { at: store.at.value, endsAt: diagram.endsAt });
   const rank = { broken: 0, ahead: 1, holds: 2 };
   const sorted = checks.toSorted((a, b) => rank[a.state] - rank[b.state]);
   return (
-    <Panel
-      id="checks"
-      title="Invariants"
-      note={
-        violations.length === 0
-          ? 'all hold to the end'
-          : `${checks.filter(({ state }) => state !== 'holds').length} do not hold`
-      }
+    <details
+      class="panel"
+      open={store.showsChecks.value}
+      onToggle={({ currentTarget }) => (store.showsChecks.value = currentTarget.open)}
     >
+      <summary>
+        <b>Guarantees</b>{' '}
+        <span class="faint">
+          {violations.length === 0
+            ? 'all hold to the end'
+            : `${checks.filter(({ state }) => state !== 'holds').length} broken`}
+        </span>
+      </summary>
       <ul class="checks">
         {sorted.map(({ name, state, at, message }) => (
           <li key={name} data-check={name} data-state={state}>
@@ -200,7 +201,7 @@ export function ChecksPanel({ store, shown: { result, diagram } }: PanelProps): 
           </li>
         ))}
       </ul>
-    </Panel>
+    </details>
   );
 }
 
@@ -275,135 +276,4 @@ function outcomeOf({ result, timeline, diagram }: Shown): Outcome {
     broken: [...new Set(result.violations.map(({ checker }) => checker))],
     facts: [...shows, ...result.facts, messages],
   };
-}
-
-interface ServersProps {
-  readonly store: LabStore;
-  readonly servers: readonly ServerState[];
-  readonly lanes: readonly string[];
-}
-
-const entriesShown = 8;
-const rulesShown = 4;
-const longestTimerMs = 300;
-
-/** The servers of a replicated log at the cursor, with buttons that stop, restart, or cut them off. */
-export function ServersPanel({ store, servers, lanes }: ServersProps): JSX.Element {
-  const at = store.at.value;
-  const isFixed = store.isAsking.value;
-  const rules = useMemo(() => rulesOf(servers), [servers]);
-  // States are recorded each millisecond, so the state after an event may be recorded up to 1 ms later.
-  const past = servers.slice(
-    0,
-    firstFrom(servers, at + 1, (state) => state.at),
-  );
-  const passed = firstFrom(rules, at + 1, (rule) => rule.at);
-  const act = (kind: FaultKind, node: string): void => {
-    const { plan } = store.request.value;
-    if (plan === undefined) return;
-    const isPlaying = store.isPlaying.value;
-    store.ask({ plan: withFault(plan, { kind, node, peer: '', at, lanes }) }, at);
-    store.isPlaying.value = isPlaying;
-  };
-  return (
-    <Panel
-      id="servers"
-      title="Servers"
-      class="servers-panel"
-      note={`${at.toFixed(0)} ms`}
-      end={
-        !isFixed && (
-          <button class="end" onClick={() => act('heal', lanes[0] ?? '')}>
-            Repair the network
-          </button>
-        )
-      }
-    >
-      <ul class="servers">
-        {lanes.map((lane) => {
-          const state = past.findLast(({ node }) => node === lane);
-          return state === undefined ? null : (
-            <Server key={lane} state={state} at={at} act={isFixed ? undefined : act} />
-          );
-        })}
-      </ul>
-      {/* While a question is asked, the servers and the diagram need the room. */}
-      {!isFixed && (
-        <ol class="rules" aria-label="The last steps and their rules">
-          {rules
-            .slice(Math.max(0, passed - rulesShown), passed)
-            .toReversed()
-            .map((rule) => (
-              <li key={`${rule.at} ${rule.words}`}>
-                <span class="mono">{rule.at.toFixed(0)} ms</span> {rule.words}
-              </li>
-            ))}
-        </ol>
-      )}
-    </Panel>
-  );
-}
-
-interface ServerProps {
-  readonly state: ServerState;
-  readonly at: number;
-  /** Undefined: the run cannot be changed now. */
-  readonly act: ((kind: FaultKind, node: string) => void) | undefined;
-}
-
-function Server({ state, at, act }: ServerProps): JSX.Element {
-  const { node, role, term, vote, votes } = state;
-  const isStopped = role === 'stopped';
-  return (
-    <li data-server={node} data-role={role}>
-      <h3>
-        {node} {role === 'leader' && <Crown label="leads" />}
-        <span>{isStopped ? 'stopped' : `${role}, term ${term}`}</span>
-      </h3>
-      {!isStopped && (
-        <>
-          <p>
-            {vote === undefined ? 'no vote in this term' : `voted for ${vote === node ? 'itself' : vote}`}
-            {votes.length > 0 && `; has the votes of ${votes.join(', ')}`}
-          </p>
-          <Timer state={state} at={at} />
-          <Log state={state} />
-        </>
-      )}
-      {act !== undefined && (
-        <div class="tools">
-          <button onClick={() => act(isStopped ? 'restart' : 'crash', node)}>{isStopped ? 'Restart' : 'Stop'}</button>
-          {!isStopped && <button onClick={() => act('multicast', node)}>Write</button>}
-          {!isStopped && <button onClick={() => act('isolate', node)}>Cut off</button>}
-        </div>
-      )}
-    </li>
-  );
-}
-
-function Timer({ state: { node, role, timerAt }, at }: Pick<ServerProps, 'state' | 'at'>): JSX.Element | null {
-  if (timerAt === undefined) return null;
-  const leftMs = Math.max(0, Math.round(timerAt - at));
-  return (
-    <label class="timer">
-      <progress aria-label={`Timer of ${node}`} max={longestTimerMs} value={Math.min(leftMs, longestTimerMs)} />
-      {role === 'leader' ? 'next message' : 'election'} in {leftMs} ms
-    </label>
-  );
-}
-
-/** The last entries; the colour is that of the term, the kind of border that of the entry's state. */
-function Log({ state: { node, log, commit, durable } }: Pick<ServerProps, 'state'>): JSX.Element {
-  return (
-    <ol class="entries" aria-label={`Log of ${node}`}>
-      {log.slice(-entriesShown).map(({ index, term, text }) => {
-        const state = index <= commit ? 'committed' : index <= durable ? 'on disk' : 'in memory';
-        return (
-          <li key={index} data-entry={state} data-term={term % 5} title={`entry ${index} of term ${term}, ${state}`}>
-            <b>{index}</b> {text} <span class="mono faint">t{term}</span>
-          </li>
-        );
-      })}
-    </ol>
-  );
 }

@@ -15,11 +15,13 @@ export interface Scene {
   readonly height: number;
   readonly colourOf: (token: string) => string;
   readonly selected: string | undefined;
+  /** The processes that are cut off at the cursor. */
+  readonly cutOff: readonly string[];
   /** The possible causes and effects of the selected instant. */
   readonly cone: Cone | undefined;
   /** Moments to mark below: crashes and violations. */
   readonly alarms: readonly number[];
-  /** The events that broke a promise. */
+  /** The events that broke a guarantee. */
   readonly breaks: readonly { readonly at: number; readonly node: string }[];
 }
 
@@ -37,10 +39,14 @@ export function laneY(scene: Pick<Scene, 'diagram' | 'height'>, lane: number): n
   return headRoom + laneGap(scene) * (lane + 0.5);
 }
 
-/** The height of a canvas for this many lanes. `isSmall` is for pages with a different main subject. */
+/**
+ * The height of a canvas for this many lanes. Lanes move closer together, so that the buttons below stay in a laptop's
+ * window. `isSmall` leaves room for another subject of the page.
+ */
 export function heightFor(lanes: number, isSmall = false): number {
-  const room = isSmall ? (lanes > 6 ? 40 : 54) : lanes > 6 ? 66 : 88;
-  return headRoom + footRoom + Math.max(isSmall ? 2 : 3, lanes) * room;
+  const [gapMax, roomMax] = isSmall ? [54, 220] : [88, 350];
+  const gap = Math.max(40, Math.min(gapMax, Math.floor(roomMax / lanes)));
+  return headRoom + footRoom + Math.max(isSmall ? 2 : 3, lanes) * gap;
 }
 
 /** Puts a cross into the path. */

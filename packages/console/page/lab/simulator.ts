@@ -19,12 +19,16 @@ export function createSimulator(): Simulator {
     if (problem === undefined) asked?.resolve(answer);
     else asked?.reject(new Error(problem));
   });
+  // The worker catches the errors of its runs, so this one means that its script has not arrived whole.
+  const failed = new Promise<never>((_resolve, reject) => {
+    worker.addEventListener('error', () => reject(new Error('The server has not sent the script of the simulator.')));
+  });
   return <Type extends WorkerRequest['type']>(request: Extract<WorkerRequest, { readonly type: Type }>) => {
     const id = ++lastId;
     const asked = Promise.withResolvers<unknown>();
     waiting.set(id, asked);
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- that is for windows
     worker.postMessage({ id, request });
-    return asked.promise as Promise<WorkerResults[Type]>;
+    return Promise.race([asked.promise, failed]) as Promise<WorkerResults[Type]>;
   };
 }

@@ -14,6 +14,7 @@ interface StageProps extends Omit<Scene, 'view' | 'height' | 'colourOf'> {
   readonly view: Signal<Viewport>;
   /** The part that is shown at first. */
   readonly until: number;
+  readonly isPlaying: boolean;
   readonly theme: Theme;
   readonly onAt: (at: number) => void;
   readonly onSelect: (lane: string) => void;
@@ -34,13 +35,17 @@ export function Stage(props: StageProps): JSX.Element {
   const height = heightFor(diagram.lanes.length, props.isSmall || matchMedia('(max-width: 640px)').matches);
   const palette = useMemo(readPalette, [theme]);
   const scene: Scene = { ...props, view: view.value, height, colourOf: palette };
-  const fit = (width: number): Viewport => fitted(width, 0, until * 1.12, endsAt);
+  const fit = (width: number): Viewport => showing(fitted(width, 0, until * 1.12, endsAt), at, endsAt);
   const latest = useRef({ scene, fit });
   latest.current = { scene, fit };
 
+  const isFitted = useRef(false);
   useLayoutEffect(() => {
     const width = widthOf(canvas.current);
-    if (width !== undefined) view.value = fit(width);
+    // A fault that is added to a playing run does not change the zoom.
+    if (width === undefined || (isFitted.current && props.isPlaying)) return;
+    isFitted.current = true;
+    view.value = fit(width);
   }, [diagram]);
 
   useLayoutEffect(() => {

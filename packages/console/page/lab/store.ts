@@ -6,14 +6,16 @@ import {
   besideText,
   type Catalogue,
   isOwnPlan,
+  isPlayground,
   type LabRequest,
   lessonOf,
+  playgroundName,
   requestOf,
   requestOfStep,
 } from '../../src/lab/catalogue.ts';
 import { course, nameOfStep, stepOfName, type CourseStep } from '../../src/lab/course.ts';
-import { askAt, type Diagram, interestingUntil, layOut, type MessageLine, neighbour } from '../../src/lab/diagram.ts';
-import { type Orders, ordersOf, type Timeline, timelineOf } from '../../src/lab/moment.ts';
+import { askAt, type MessageLine, neighbour } from '../../src/lab/diagram.ts';
+import { type Shown, shownOf } from '../../src/lab/shown.ts';
 import type { LabResult } from '../../src/lab/simulation.ts';
 import {
   classText,
@@ -30,19 +32,8 @@ import { fitted, type Viewport } from '../../src/lab/viewport.ts';
 import { clockText } from '../../src/words.ts';
 import { formatRoute, type Route } from '../../src/route.ts';
 import { forgetOrRemember, remembered } from '../browser.ts';
+import { mayPlayUnasked, play } from './play.ts';
 import type { Simulator } from './simulator.ts';
-
-/** A run and everything that was computed from it once. */
-export interface Shown {
-  /** The request of the run. For a recording, it is the last request. */
-  readonly request: LabRequest;
-  readonly result: LabResult;
-  readonly diagram: Diagram;
-  readonly timeline: Timeline;
-  readonly orders: Orders;
-  /** Where there is something to see at first. */
-  readonly until: number;
-}
 
 /** Text files of recordings. */
 type Texts = readonly { readonly name: string; readonly text: string }[];
@@ -56,6 +47,9 @@ export interface LabParts {
   readonly simulator: Simulator;
   readonly recorded?: Recorded | undefined;
 }
+
+/** After this time, the page says that the nodes are late. It still waits, because a recording can be large. */
+const lateMs = 5_000;
 
 const asksKey = 'grp-ask-first';
 const sheetKey = 'grp-lab-answers';
@@ -124,13 +118,23 @@ export class LabStore {
   readonly asksFirst = signal(remembered(asksKey) !== 'no');
   /** Whether the diagram shows the possible causes and effects of the selected instant. */
   readonly showsCone = signal(false);
+  /** Whether the list of guarantees is unfolded. */
+  readonly showsChecks = signal(false);
+  readonly isPlayground = computed(() => isPlayground(this.request.value));
+  /** The instant of the question. */
+  readonly #askedAt = signal(0);
+  /** How far the cursor can go. */
+  readonly endsAt = computed(() =>
+    this.isAsking.value ? this.#askedAt.value : (this.shown.value?.diagram.endsAt ?? 0),
+  );
   readonly isOwnPlan = computed(() => isOwnPlan(this.catalogue, this.request.value));
   readonly #simulator: Simulator;
   readonly #recorded: Recorded | undefined;
   /** The stretch of time whose recordings the nodes gave. The URL keeps naming it. */
   #stretch: Parameters<Recorded>[0] | undefined;
   #runs = 0;
-  #hiddenFor = '';
+  /** The lesson for which the speed and the hidden messages were chosen. */
+  #preparedFor = '';
   #wantedAt: number | undefined;
   #urlTimer: ReturnType<typeof setTimeout> | undefined;
   /** The fragment that this store has read or written. With another one, the reader has just followed a link. */
@@ -146,7 +150,7 @@ export class LabStore {
     this.isAsking = signal(this.step.value !== undefined);
     this.at = signal(route.at ?? 0);
     this.#wantedAt = route.at;
-    effect(() => this.#play());
+    effect(() => (this.isPlaying.value ? this.#play() : undefined));
     effect(() => {
       const state = this.#urlState();
       // Not with each picture of a run that plays: browsers limit how often a page may change its URL.
@@ -193,8 +197,11 @@ export class LabStore {
     this.#wantedAt = route.at;
     batch(() => {
       // At once, so that the answer of the next lesson is not shown while its run is computed.
-      if (wanted.scenario !== this.request.value.scenario || step !== this.step.value)
+      const isSameLesson = subjectOf(wanted) === subjectOf(this.request.value) && step === this.step.value;
+      if (!isSameLesson || wasRecording) {
         this.shown.value = this.guessed.value = undefined;
+        this.recording.value = this.problem.value = '';
+      }
       this.isPlaying.value = false;
       this.step.value = step;
       this.request.value = wanted;
@@ -229,15 +236,24 @@ export class LabStore {
   /** Shows the rest of the run. `guess` is undefined if the reader did not answer. */
   reveal(guess: number | undefined): void {
     const right = course[this.step.value ?? -1]?.answer ?? this.shown.value?.result.answer;
-    if (guess !== undefined && right !== undefined)
-      this.sheet.value = withAnswer(this.sheet.value, { question: this.#question(), chosen: guess, right, edition });
+    if (guess !== undefined && right !== undefined) {
+      // The right option is that of the run that is shown, also while another one is computed.
+      const { level, seed } = this.shown.value?.request ?? this.request.value;
+      const run = this.step.value === undefined && { level, seed };
+      this.sheet.value = withAnswer(this.sheet.value, {
+        question: this.#question(),
+        chosen: guess,
+        right,
+        edition,
+        ...run,
+      });
+    }
     batch(() => {
       this.guessed.value = guess;
       this.isAsking.value = false;
       // The course plays the answer.
-      if (this.step.value !== undefined && !matchMedia('(prefers-reduced-motion: reduce)').matches)
-        this.isPlaying.value = true;
-      else this.at.value = this.#answerAt();
+      this.isPlaying.value = this.step.value !== undefined && mayPlayUnasked();
+      this.at.value = this.isPlaying.value ? this.#askedAt.value : this.#answerAt();
     });
   }
 
@@ -290,7 +306,22 @@ export class LabStore {
 
   move(direction: 1 | -1): void {
     const diagram = this.shown.value?.diagram;
-    if (diagram !== undefined) this.at.value = neighbour(diagram, this.at.value, direction);
+    if (diagram !== undefined) this.seek(neighbour(diagram, this.at.value, direction));
+  }
+
+  seek(at: number): void {
+    this.at.value = Math.min(at, this.endsAt.value);
+  }
+
+  /** Plays or pauses the run. At its end, it begins again. */
+  togglePlay(): void {
+    if (this.at.value >= this.endsAt.value) this.at.value = 0;
+    this.isPlaying.value = !this.isPlaying.value;
+  }
+
+  /** Runs a request without showing it. */
+  async simulate(request: LabRequest): Promise<Shown> {
+    return shownOf(request, await this.#simulator({ type: 'run', request }));
   }
 
   async shrink(checker: string): Promise<void> {
@@ -306,7 +337,7 @@ export class LabStore {
 
   /** Shows recordings of nodes. */
   async openFiles(files: readonly File[]): Promise<void> {
-    this.beside.value = undefined;
+    this.beside.value = this.#stretch = undefined;
     const read = await Promise.all(files.map(async (file) => ({ name: file.name, text: await file.text() })));
     await this.#showTexts(Promise.resolve(read), read.map(({ name }) => name).join(', '));
   }
@@ -315,9 +346,40 @@ export class LabStore {
     const { from, to } = stretch;
     if (this.#stretch?.from === from && this.#stretch.to === to) return;
     this.#stretch = stretch;
-    this.beside.value = undefined;
-    const none = (): Promise<Texts> => Promise.reject(new Error('No node serves this page, so there is no recording.'));
-    await this.#showTexts((this.#recorded ?? none)(stretch), `${clockText(from)} to ${clockText(to)}`);
+    const title = `${clockText(from)} to ${clockText(to)}`;
+    batch(() => {
+      this.shown.value = this.beside.value = this.step.value = undefined;
+      this.isPlaying.value = false;
+      this.problem.value = '';
+      this.recording.value = title;
+    });
+    await this.#showTexts(this.#askNodes(stretch), title);
+  }
+
+  async #askNodes(stretch: Parameters<Recorded>[0]): Promise<Texts> {
+    if (this.#recorded === undefined) throw new Error('No node serves this page, so there is no recording.');
+    const timer = setTimeout(() => {
+      if (this.#stretch === stretch)
+        this.problem.value = 'The node has not sent the recordings yet. The page still waits.';
+    }, lateMs);
+    try {
+      return await this.#recorded(stretch);
+    } catch (cause) {
+      throw new Error(`The recordings could not be loaded: ${causeText(cause)}`, { cause });
+    } finally {
+      clearTimeout(timer);
+    }
+  }
+
+  /** Whether the page shows, or waits for, what the nodes of a cluster have recorded. */
+  get isFromNodes(): boolean {
+    return this.#stretch !== undefined;
+  }
+
+  askNodesAgain(): void {
+    const stretch = this.#stretch;
+    this.#stretch = undefined;
+    if (stretch !== undefined) void this.#openRecorded({ ...stretch });
   }
 
   async #showTexts(texts: Promise<Texts>, title: string): Promise<void> {
@@ -331,10 +393,14 @@ export class LabStore {
   /** Runs the request of a URL, and the second one that is compared with it. */
   async #begin({ beside: text }: Route & { readonly page: 'lab' }): Promise<void> {
     const beside = parseBeside(this.catalogue, this.request.value.scenario, text);
-    const other = beside === undefined ? undefined : this.#simulator({ type: 'run', request: beside });
-    await this.#run();
+    this.beside.value = undefined;
+    const run = this.#run();
+    const number = this.#runs;
+    await run;
+    if (beside === undefined) return;
     try {
-      this.beside.value = other && beside && shownOf(beside, await other);
+      const other = await this.simulate(beside);
+      if (number === this.#runs) this.beside.value = other;
     } catch (cause) {
       this.problem.value = causeText(cause);
     }
@@ -353,7 +419,6 @@ export class LabStore {
       if (number !== this.#runs) return; // something newer has been asked for
       const shown = shownOf(this.request.value, result);
       const { diagram, until } = shown;
-      const { name, hidden } = this.lesson.value;
       const step = recording === '' ? this.#stepOfRun() : undefined;
       const asks = step !== undefined || (this.asksFirst.value && this.#isUnseen(recording));
       batch(() => {
@@ -362,15 +427,14 @@ export class LabStore {
         this.shown.value = shown;
         this.isAsking.value = asks;
         this.guessed.value = undefined;
-        if (this.#hiddenFor !== name) this.hidden.value = new Set(hidden);
-        this.#hiddenFor = name;
-        this.at.value = asks
-          ? (step?.askAt ?? askAt(diagram, result.toldAt))
-          : Math.min(this.#wantedAt ?? until, diagram.endsAt);
+        this.#prepare(shown);
+        this.#askedAt.value = step?.askAt ?? askAt(diagram, result.toldAt);
+        const firstAt = recording === '' && this.isPlayground.value ? 0 : until;
+        this.at.value = asks ? this.#askedAt.value : Math.min(this.#wantedAt ?? firstAt, diagram.endsAt);
         this.#choose(diagram.lanes);
       });
     } catch (cause) {
-      this.problem.value = causeText(cause);
+      if (number === this.#runs) this.problem.value = causeText(cause);
     } finally {
       if (number === this.#runs) this.isBusy.value = false;
     }
@@ -381,25 +445,28 @@ export class LabStore {
     return recording === '' && this.#wantedAt === undefined && this.isOwnPlan.value && this.beside.value === undefined;
   }
 
+  /** Chooses the hidden messages and the speed for a lesson. They then stay as the reader sets them. */
+  #prepare({ request, diagram }: Shown): void {
+    if (this.#preparedFor === subjectOf(request)) return;
+    this.#preparedFor = subjectOf(request);
+    // In the playground, heartbeats are all that happens until the reader does something.
+    this.hidden.value = new Set(isPlayground(request) ? ['ack'] : this.lesson.value.hidden);
+    this.speed.value = diagram.endsAt > 10_000 ? 200 : 50;
+  }
+
   #choose(lanes: readonly string[]): void {
     this.message.value = undefined;
     if (!lanes.includes(this.selected.value ?? '')) this.selected.value = lanes[0];
     if (!lanes.includes(this.peer.value ?? '')) this.peer.value = lanes.find((lane) => lane !== this.selected.value);
   }
 
-  #play(): (() => void) | undefined {
-    if (!this.isPlaying.value) return undefined;
-    let last = performance.now();
-    let frame = 0;
-    const next = (now: number): void => {
-      const endsAt = this.shown.value?.diagram.endsAt ?? 0;
-      this.at.value = Math.min(endsAt, this.at.value + ((now - last) / 1_000) * this.speed.value);
-      last = now;
-      if (this.at.value >= endsAt) this.isPlaying.value = false;
-      else frame = requestAnimationFrame(next);
-    };
-    frame = requestAnimationFrame(next);
-    return () => cancelAnimationFrame(frame);
+  #play(): () => void {
+    return play({
+      at: this.at,
+      speed: () => this.speed.value,
+      endsAt: () => this.endsAt.value,
+      onEnd: () => (this.isPlaying.value = false),
+    });
   }
 
   #urlState(): UrlState {
@@ -429,16 +496,9 @@ interface UrlState {
   readonly other: LabRequest | undefined;
 }
 
-function shownOf(request: LabRequest, result: LabResult): Shown {
-  const diagram = layOut(result.events, result.lanes);
-  return {
-    request,
-    result,
-    diagram,
-    until: interestingUntil(diagram),
-    timeline: timelineOf(result.events, diagram.lanes),
-    orders: ordersOf(result.events, diagram.lanes),
-  };
+/** The lesson of a request. The playground counts as one of its own. */
+function subjectOf(request: LabRequest): string {
+  return isPlayground(request) ? playgroundName : request.scenario;
 }
 
 function withoutSizes({ quorum: _sizes, ...plan }: Plan): Plan {

@@ -32,6 +32,32 @@ export interface LabRequest {
 
 const firstLesson = 'gms2-crash';
 
+/** The name of the playground in a URL. It is the study `raft` with a plan that has only the reader's steps. */
+export const playgroundName = 'playground';
+const playgroundPlan: Plan = { founders: 5, settleMs: 3_000, delayMs: [5, 15], steps: [] };
+
+/** The run of the first page. It has its own seed, so that it answers no question of a lesson. */
+export const introRequest: LabRequest = {
+  scenario: 'raft',
+  level: 'paper',
+  seed: 7,
+  plan: {
+    founders: 5,
+    settleMs: 150,
+    delayMs: [10, 20],
+    steps: [
+      { type: 'multicast', at: 330, node: 'leader', count: 1, everyMs: 1 },
+      { type: 'crash', at: 470, node: 'leader' },
+      { type: 'multicast', at: 850, node: 'leader', count: 1, everyMs: 1 },
+    ],
+  },
+};
+
+/** Whether a run is that of the playground, with any steps. */
+export function isPlayground({ scenario, plan }: LabRequest): boolean {
+  return scenario === 'raft' && JSON.stringify({ ...plan, steps: [] }) === JSON.stringify(playgroundPlan);
+}
+
 /** The lesson with this name, or the default one if there is none. */
 export function lessonOf(catalogue: Catalogue, name: string): Lesson {
   const known = catalogue.find((one) => one.name === name) ?? catalogue.find((one) => one.name === firstLesson);
@@ -50,6 +76,9 @@ export function requestOf(
 ): LabRequest {
   const step = course[stepOfName(given.scenario) ?? -1];
   if (step !== undefined) return requestOfStep(step);
+  if (given.scenario === playgroundName) {
+    return requestOf(catalogue, { ...given, scenario: 'raft', plan: JSON.stringify(playgroundPlan) });
+  }
   const { name, level: own, levels, seed, plan } = lessonOf(catalogue, given.scenario);
   const level = given.level !== undefined && Object.hasOwn(levels, given.level) ? given.level : own;
   const wanted = plan === undefined ? undefined : (parsePlanText(given.plan) ?? plan);

@@ -154,7 +154,7 @@ function pointsOf(
     if (event.type === 'mark') {
       const { at, lane, mark: kind, label } = event;
       const colour = event.worker?.colour;
-      points.push({ at, lane: lane === '' ? -1 : laneOf(lane), kind, label, ...defined({ colour }) });
+      addPoint(points, { at, lane: lane === '' ? -1 : laneOf(lane), kind, label, ...defined({ colour }) });
     }
   for (const { to, receivedAt, kind, label } of messages)
     if (receivedAt !== undefined && kind !== 'ack')
@@ -162,6 +162,17 @@ function pointsOf(
   // At one instant a message is first received and then delivered.
   const late = ({ kind }: Point): number => (kind === 'receive' ? 0 : 1);
   return points.toSorted((a, b) => a.at - b.at || late(a) - late(b));
+}
+
+/** The cuts of one process at one instant share a point: `cut n1–n2` and `cut n1–n3` become `cut n1–n2,n3`. */
+function addPoint(points: Point[], point: Point): void {
+  const last = points.at(-1);
+  const [, start, peer] = /^(cut \w+–)(\w+)$/.exec(point.label) ?? [];
+  if (start !== undefined && last?.at === point.at && last.label.startsWith(start)) {
+    points[points.length - 1] = { ...last, label: `${last.label},${peer}` };
+  } else {
+    points.push(point);
+  }
 }
 
 function livesOf(events: readonly SpaceTimeEvent[], laneOf: (name: string) => number, endsAt: number): readonly Life[] {

@@ -1,4 +1,5 @@
 import { listText } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import type { Plan, Step } from '@grp/lab';
 
 /**
@@ -43,7 +44,8 @@ const stepsOf = {
   join: ({ at, node, newcomer }) => [{ type: 'join', at, node: newcomer, contact: node }],
   suspect: ({ at, node, others }) => [{ type: 'suspect', at, node, by: others, lastsMs: 200 }],
   'slow-disk': ({ at, node }) => [{ type: 'slow-disk', at, node, extraMs: diskMs }],
-  isolate: ({ at, node, others }) => [{ type: 'partition', at, sides: [[node], others] }],
+  // Cuts add up. A partition would replace the last one, and so reconnect a process that was cut off before.
+  isolate: ({ at, node, others }) => others.map((peer) => ({ type: 'cut', at, node, peer })),
   multicast: ({ at, node }) => [{ type: 'multicast', at, node, count: 1, everyMs: 1 }],
   cut: ({ at, node, peer }) => [{ type: 'cut', at, node, peer }],
   mend: ({ at, node, peer }) => [{ type: 'mend', at, node, peer }],
@@ -110,6 +112,28 @@ export function withFault(plan: Plan, { kind, lanes, ...place }: Fault): Plan {
   return { ...plan, steps: [...plan.steps, ...steps] };
 }
 
+/** The processes that the steps of a plan have left without a link to any other one at an instant. */
+export function cutOffAt({ founders, steps }: Plan, at: number): readonly string[] {
+  const nodes = new Set(Array.from({ length: founders }, (_, index) => `n${index + 1}`));
+  const cuts = new Set<string>();
+  let sides: readonly (readonly string[])[] = [];
+  const linkOf = (one: string, other: string): string => [one, other].toSorted().join();
+  for (const step of steps.filter((one) => one.at <= tenths(at)).toSorted((a, b) => a.at - b.at)) {
+    if (step.type === 'join') nodes.add(step.node);
+    if (step.type === 'partition') sides = step.sides.map((side) => side.filter((node) => nodes.has(node)));
+    if (step.type === 'cut' && nodes.has(step.node) && nodes.has(step.peer)) cuts.add(linkOf(step.node, step.peer));
+    if (step.type === 'mend') cuts.delete(linkOf(step.node, step.peer));
+    if (step.type === 'heal') {
+      cuts.clear();
+      sides = [];
+    }
+  }
+  const sideOf = (node: string): number => sides.findLastIndex((side) => side.includes(node));
+  const reaches = (one: string, other: string): boolean =>
+    one !== other && sideOf(one) === sideOf(other) && !cuts.has(linkOf(one, other));
+  return nodes.size < 2 ? [] : [...nodes].filter((node) => ![...nodes].some((other) => reaches(node, other)));
+}
+
 function tenths(at: number): number {
   return Math.max(0, Math.round(at * 10) / 10);
 }
@@ -152,6 +176,26 @@ const stepTexts: { readonly [Type in Step['type']]: (step: Step & { readonly typ
 /** A step in words. */
 export function stepText(step: Step): string {
   return (stepTexts[step.type] as (step: Step) => string)(step);
+}
+
+/** A line in the list of a plan's steps. */
+interface PlanLine {
+  readonly at: number;
+  readonly text: string;
+  readonly steps: readonly Step[];
+}
+
+/** The steps in words, in order of time. The cuts of one process at one instant share a line. */
+export function planLines({ steps }: Plan): readonly PlanLine[] {
+  const sorted = steps.toSorted((one, other) => one.at - other.at);
+  const groups = groupBy(sorted, (step) => (step.type === 'cut' ? `${step.at} ${step.node}` : step));
+  return [...groups.values()].map((group) => {
+    const first = group[0] as Step;
+    const peers = group.flatMap((step) => (step.type === 'cut' ? step.peer : []));
+    const isShared = first.type === 'cut' && peers.length > 1;
+    const text = isShared ? `${first.node} is cut off from ${listText(peers)}` : stepText(first);
+    return { at: first.at, text, steps: group };
+  });
 }
 
 function percent(share: number): string {

@@ -10,6 +10,9 @@ export interface Answer {
   readonly right?: number;
   /** Of the questions to which these numbers belong. Undefined: the first, in which all lessons about groups had one question. */
   readonly edition?: number;
+  /** The level or rule, and the seed, of the run that was asked about. Sheets of releases up to 0.7.0 lack them. */
+  readonly level?: string;
+  readonly seed?: number;
   /** In the student's own words. */
   readonly words?: string;
   /** A run of the student, as the fragment of its URL. */
@@ -37,7 +40,7 @@ const bytesMax = 262_144;
 /** Adds to the answer to a question. The first choice stays, because the page has told the right one since. */
 export function withAnswer({ student, answers }: Sheet, { question, ...given }: Answer): Sheet {
   const before = answers.find((one) => one.question === question);
-  const { chosen: _chosen, right: _right, edition: _edition, ...rest } = given;
+  const { chosen: _chosen, right: _right, edition: _edition, level: _level, seed: _seed, ...rest } = given;
   const after = { ...before, ...(before?.chosen === undefined ? given : rest), question };
   const list = before === undefined ? [...answers, after] : answers.map((one) => (one === before ? after : one));
   return { student, answers: list.slice(0, answersMax) };
@@ -53,12 +56,14 @@ export function parseSheet(text: string): Sheet | undefined {
   if (value?.['schema'] !== schema || !Array.isArray(value['answers'])) return undefined;
   const answers = value['answers'].slice(0, answersMax).flatMap((one): readonly Answer[] => {
     if (!isRecord(one) || typeof one['question'] !== 'string') return [];
-    const { question, chosen, right, words, run, edition: asked } = one;
+    const { question, chosen, right, words, run, edition: asked, level, seed } = one;
     return [
       {
         question: question.slice(0, nameMax),
         ...(isOption(chosen) && isOption(right) && { chosen, right }),
         ...(isOption(asked) && { edition: asked }),
+        ...(typeof level === 'string' && { level: level.slice(0, nameMax) }),
+        ...(typeof seed === 'number' && Number.isSafeInteger(seed) && { seed }),
         ...(typeof words === 'string' && { words: words.slice(0, wordsMax) }),
         // Only a run of the lab: a link to anything else is not opened.
         ...(typeof run === 'string' && run.length <= runMax && run.startsWith('#/lab/') && { run }),
@@ -69,9 +74,27 @@ export function parseSheet(text: string): Sheet | undefined {
   return { student: typeof student === 'string' ? student.slice(0, nameMax) : '', answers };
 }
 
-/** Adds sheets to those of a class, each only once, up to `classMax`. */
+/** Adds sheets to those of a class, up to `classMax`. A student who hands in twice keeps one sheet, the fuller or later one. */
 export function withSheets(sheets: readonly Sheet[], more: readonly Sheet[]): readonly Sheet[] {
-  return [...new Map([...sheets, ...more].map((sheet) => [sheetText(sheet), sheet])).values()].slice(0, classMax);
+  const all = [...sheets];
+  for (const sheet of more) {
+    const index = all.findIndex((known) => continues(sheet, known));
+    if (index >= 0) all[index] = sheet;
+    else if (!all.some((known) => continues(known, sheet))) all.push(sheet);
+  }
+  return all.slice(0, classMax);
+}
+
+/**
+ * A first choice never changes, so a student's later sheet has all choices of her earlier one. Example: two students with
+ * the name Ann who differ in one choice both stay. Sheets without a name must be equal.
+ */
+function continues(later: Sheet, earlier: Sheet): boolean {
+  if (later.student.trim() !== earlier.student.trim()) return false;
+  if (later.student.trim() === '') return sheetText(later) === sheetText(earlier);
+  return earlier.answers.every(({ question, chosen }) =>
+    later.answers.some((one) => one.question === question && (chosen === undefined || one.chosen === chosen)),
+  );
 }
 
 /** The sheets of a class, one in a line. */

@@ -1,5 +1,5 @@
 import { chapters, type Topic } from '@grp/lab';
-import { lessonOf, type Catalogue } from './catalogue.ts';
+import { lessonOf, type Catalogue, type Lesson } from './catalogue.ts';
 import { course, nameOfStep } from './course.ts';
 import type { Answer } from './sheet.ts';
 
@@ -22,19 +22,21 @@ export function questionsOf(topics: readonly Topic[], catalogue: Catalogue): rea
   });
 }
 
-/** The answer depends on the level, and on paper nothing else shows it. */
-function textOf({ kind, question, level }: Catalogue[number], guess: string): string {
-  return `${kind === 'group' ? 'Level' : 'Rule:'} ${level}. ${question} ${guess}`;
+/** The answer depends on the level and the seed, and a sheet has nothing else that shows them. */
+function textOf(lesson: Lesson, guess: string, { level, seed }: Pick<Answer, 'level' | 'seed'> = lesson): string {
+  const seedText = seed === undefined || seed === lesson.seed ? '' : `, seed ${seed}`;
+  const rule = level === undefined ? '' : `${lesson.kind === 'group' ? 'Level' : 'Rule:'} ${level}${seedText}. `;
+  return `${rule}${lesson.question} ${guess}`;
 }
 
 /** The question as it was when somebody answered it. Undefined: this release does not know it. */
-export function questionFor({ question, chosen, edition }: Answer, catalogue: Catalogue): Question | undefined {
-  const found = questionsOf(allTopics, catalogue).find(({ name }) => name === question);
-  const lesson = lessonOf(catalogue, question);
-  if (found === undefined || chosen === undefined || edition !== undefined) return found;
-  if (lesson.name !== question || lesson.kind !== 'group') return found;
-  const { guess } = lessonOf(catalogue, 'gms2-crash');
-  return { ...found, text: textOf(lesson, guess.question), options: guess.options };
+export function questionFor(answer: Answer, catalogue: Catalogue): Question | undefined {
+  const found = questionsOf(allTopics, catalogue).find(({ name }) => name === answer.question);
+  const lesson = catalogue.find(({ name }) => name === answer.question);
+  if (found === undefined || lesson === undefined || answer.chosen === undefined) return found;
+  const isOfFirstEdition = answer.edition === undefined && lesson.kind === 'group';
+  const { guess } = isOfFirstEdition ? lessonOf(catalogue, 'gms2-crash') : lesson;
+  return { ...found, text: textOf(lesson, guess.question, answer), options: guess.options };
 }
 
 /** All lessons, in the order of teaching. */

@@ -216,15 +216,12 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
   }
   const endsAt = events.at(-1)?.at ?? 0;
   const rows: SpaceTimeRow[] = [];
-  const crashed = new Set<string>();
+  const futile = sentToCrashed(events);
   for (const event of events) {
-    if (event.type === 'mark' && event.mark === 'crash') crashed.add(event.lane);
-    else crashed.delete(event.lane);
     if (event.type === 'departure') {
       if (hidden.includes(event.kind)) continue;
       const isLost = event.at < endsAt - lateMs && !arrived.has(event.serial);
-      // It is no news that a crashed process receives nothing.
-      addDeparture(rows, event, { isLost, isKey: isLost && !crashed.has(event.to) });
+      addDeparture(rows, event, { isLost, isFutile: futile.has(event.serial) });
     } else if (event.type === 'mark') {
       addMark(rows, event, alwaysKey.includes(event.mark) || isKey(event));
     } else {
@@ -237,13 +234,26 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
   return rows;
 }
 
+/** The serial numbers of the messages whose receiver had crashed when they were sent. */
+function sentToCrashed(events: readonly SpaceTimeEvent[]): ReadonlySet<number> {
+  const crashed = new Set<string>();
+  const serials = new Set<number>();
+  for (const event of events) {
+    if (event.type === 'mark' && event.mark === 'crash') crashed.add(event.lane);
+    else crashed.delete(event.lane);
+    if (event.type === 'departure' && crashed.has(event.to)) serials.add(event.serial);
+  }
+  return serials;
+}
+
 function addDeparture(
   rows: SpaceTimeRow[],
   { at, lane, to, label }: Departure,
-  { isLost, isKey }: { readonly isLost: boolean; readonly isKey: boolean },
+  { isLost, isFutile }: { readonly isLost: boolean; readonly isFutile: boolean },
 ): void {
   const last = rows.at(-1);
   const target = { lane: to, isLost };
+  const isKey = isLost && !isFutile; // it is no news that a crashed process receives nothing
   if (last?.type === 'arrow' && last.at === at && last.lane === lane && last.label === label)
     rows[rows.length - 1] = { ...last, targets: [...last.targets, target], isKey: last.isKey || isKey };
   else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey });

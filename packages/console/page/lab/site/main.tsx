@@ -1,3 +1,4 @@
+import { signal } from '@preact/signals';
 import { render, type JSX } from 'preact';
 import { formatRoute, parseRoute, type Route } from '../../../src/route.ts';
 import { Logo } from '../../icons.tsx';
@@ -5,9 +6,10 @@ import { Logo } from '../../icons.tsx';
 import '../../style.css';
 import { createTheme } from '../../browser.ts';
 import { createLab, type Lab } from '../index.tsx';
+import { NotLoaded } from '../not-loaded.tsx';
 
 /** The lab as a page of its own, for servers that only send files. It asks no node for anything. */
-function Site({ lab }: { readonly lab: Lab }): JSX.Element {
+function Site(): JSX.Element {
   return (
     <>
       <a class="skip" href="#main">
@@ -23,7 +25,7 @@ function Site({ lab }: { readonly lab: Lab }): JSX.Element {
         </button>
       </header>
       <main id="main" tabIndex={-1}>
-        {lab.show(theme.value)}
+        {lab.value?.show(theme.value) ?? <NotLoaded hasFailed={hasFailed.value} />}
       </main>
     </>
   );
@@ -39,13 +41,21 @@ function currentRoute(): Route & { readonly page: 'lab' } {
 }
 
 const { theme, toggle } = createTheme();
-const lab = await createLab(currentRoute());
+const lab = signal<Lab | undefined>(undefined);
+const hasFailed = signal(false);
 addEventListener('hashchange', () => {
-  if (location.hash !== '#main') lab.open(currentRoute());
+  if (location.hash !== '#main') lab.value?.open(currentRoute());
 });
 
 const root = document.getElementById('app');
 if (root !== null) {
   root.replaceChildren();
-  render(<Site lab={lab} />, root);
+  render(<Site />, root);
+}
+
+try {
+  lab.value = await createLab(currentRoute());
+  lab.value.open(currentRoute()); // the URL may have changed meanwhile
+} catch {
+  hasFailed.value = true;
 }

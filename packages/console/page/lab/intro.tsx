@@ -1,0 +1,108 @@
+import { causeText } from '@grp/core';
+import { useSignal, useSignalEffect } from '@preact/signals';
+import type { JSX } from 'preact';
+import { useEffect } from 'preact/hooks';
+import { introRequest, playgroundName } from '../../src/lab/catalogue.ts';
+import { nameOfStep } from '../../src/lab/course.ts';
+import { fitted } from '../../src/lab/viewport.ts';
+import type { Shown } from '../../src/lab/shown.ts';
+import { linkTo } from '../../src/route.ts';
+import type { Theme } from '../browser.ts';
+import { mayPlayUnasked, play } from './play.ts';
+import { ServerCards } from './servers.tsx';
+import { Stage } from './stage.tsx';
+import type { LabStore } from './store.ts';
+import { PlayButton } from './transport.tsx';
+
+/** Virtual ms in a real second. */
+const speed = 100;
+const hidden: ReadonlySet<string> = new Set(['ack']);
+
+/** The top of the first page: what the lab is, and a run of Raft that plays again and again. */
+export function Intro({ store, theme }: { readonly store: LabStore; readonly theme: Theme }): JSX.Element {
+  const shown = useSignal<Shown | undefined>(undefined);
+  const problem = useSignal('');
+  useEffect(() => {
+    store.simulate(introRequest).then(
+      (run) => (shown.value = run),
+      (cause: unknown) => (problem.value = causeText(cause)),
+    );
+  }, []);
+  return (
+    <div class="lab intro">
+      <section class="panel lesson" aria-labelledby="intro-title">
+        <h2 id="intro-title">Watch a protocol, and break it</h2>
+        <p class="question">
+          Five servers run Raft in this page. They elect a leader and store a write. Then the leader crashes, and the
+          others elect a new one.
+        </p>
+        <div class="choose way">
+          <a class="button primary" href={linkTo(nameOfStep(0))}>
+            Learn Raft in ten steps
+          </a>
+          <a class="button" href={linkTo(playgroundName)}>
+            Open the playground
+          </a>
+        </div>
+        <p class="faint">
+          Each lesson runs the real protocols and asks what happens next. Your answers are kept in this browser:{' '}
+          <a href={linkTo('answers')}>see them, or hand them in</a>.
+        </p>
+      </section>
+      <section class="panel stage" aria-label="A run of Raft">
+        {shown.value === undefined ? (
+          <p class="empty">{problem.value || 'Running.'}</p>
+        ) : (
+          <IntroRun shown={shown.value} theme={theme} />
+        )}
+      </section>
+    </div>
+  );
+}
+
+function IntroRun({ shown, theme }: { readonly shown: Shown; readonly theme: Theme }): JSX.Element {
+  const { diagram } = shown;
+  const { endsAt } = diagram;
+  const isPlaying = useSignal(mayPlayUnasked());
+  const at = useSignal(isPlaying.peek() ? 0 : endsAt);
+  const view = useSignal(fitted(900, 0, endsAt, endsAt));
+  useSignalEffect(() =>
+    isPlaying.value ? play({ at, speed: () => speed, endsAt: () => endsAt, onEnd: () => (at.value = 0) }) : undefined,
+  );
+  const toggle = (): void => {
+    isPlaying.value = !isPlaying.value;
+  };
+  return (
+    <>
+      <Stage
+        diagram={diagram}
+        view={view}
+        endsAt={endsAt}
+        at={at.value}
+        until={endsAt / 1.1}
+        isPlaying={isPlaying.value}
+        hidesFuture={false}
+        hidden={hidden}
+        alarms={[]}
+        breaks={[]}
+        cutOff={[]}
+        selected={undefined}
+        cone={undefined}
+        theme={theme}
+        onAt={(instant) => (at.value = instant)}
+        onSelect={() => {}}
+        onKey={(event) => {
+          if (event.key !== ' ') return;
+          event.preventDefault();
+          toggle();
+        }}
+        isSmall
+        label="Space-time diagram of five Raft servers. Space plays and pauses the run."
+      />
+      <div class="transport">
+        <PlayButton isPlaying={isPlaying.value} onClick={toggle} />
+        <ServerCards shown={shown} at={at.value} />
+      </div>
+    </>
+  );
+}

@@ -1,0 +1,221 @@
+// The plan of a run, and the buttons that change it.
+import type { Plan } from '@grp/lab';
+import { useSignal } from '@preact/signals';
+import type { JSX } from 'preact';
+import { playgroundName } from '../../src/lab/catalogue.ts';
+import { faultsOf, linkFaults, messageFaults, planLines, withFault } from '../../src/lab/faults.ts';
+import { formatRoute } from '../../src/route.ts';
+import { Panel } from '../panel.tsx';
+import type { PanelProps } from './panels.tsx';
+import type { LabStore } from './store.ts';
+
+/** The steps of the plan. More can be added at the cursor. */
+export function PlanPanel({ store, shown: { diagram, result } }: PanelProps): JSX.Element | null {
+  const { plan } = store.request.value;
+  if (plan === undefined) return null;
+  const at = store.at.value;
+  const { lanes } = diagram;
+  const node = store.selected.value ?? lanes[0] ?? 'n1';
+  const others = lanes.filter((lane) => lane !== node);
+  const peer = others.find((lane) => lane === store.peer.value) ?? others[0] ?? '';
+  const message = store.message.value;
+  const buttons = (faults: ReturnType<typeof faultsOf>, place = { node, peer, at }): JSX.Element[] =>
+    faults.map(({ kind, name }) => (
+      <button key={kind} onClick={() => store.ask({ plan: withFault(plan, { kind, lanes, ...place }) }, place.at)}>
+        {name}
+      </button>
+    ));
+  const faults = (
+    <>
+      <fieldset class="faults">
+        <legend>
+          <Choice label="Process" value={node} lanes={lanes} onChange={(lane) => (store.selected.value = lane)} />
+        </legend>
+        {buttons(faultsOf(store.lesson.value.system))}
+      </fieldset>
+      {peer !== '' && (
+        <fieldset class="faults">
+          <legend>
+            <Choice
+              label={`Link ${node} –`}
+              value={peer}
+              lanes={others}
+              onChange={(lane) => (store.peer.value = lane)}
+            />
+          </legend>
+          {buttons(linkFaults)}
+        </fieldset>
+      )}
+      <fieldset class="faults">
+        <legend>Network</legend>
+        {buttons([{ kind: 'heal', name: 'heal all cuts and splits' }])}
+      </fieldset>
+    </>
+  );
+  return (
+    <Panel id="plan" title="What happens" note={planNote(store)}>
+      {store.lesson.value.name === 'quorum' && <QuorumSizes store={store} plan={plan} />}
+      <p class="faint">
+        Add a fault at the cursor, {at.toFixed(1)} ms: the past stays, and the rest runs again. Click a lane or a
+        message to choose it.
+      </p>
+      {message !== undefined && (
+        <fieldset class="faults">
+          <legend>
+            {message.kind} {message.label}, {lanes[message.from]} → {lanes[message.to]}
+          </legend>
+          {buttons(messageFaults, {
+            node: lanes[message.from] ?? '',
+            peer: lanes[message.to] ?? '',
+            at: message.sentAt,
+          })}
+        </fieldset>
+      )}
+      {/* The cards of servers have the most important buttons already. */}
+      {result.servers === undefined ? faults : <Fold title="More faults">{faults}</Fold>}
+      <Steps store={store} plan={plan} />
+      <Recording store={store} />
+    </Panel>
+  );
+}
+
+function Fold({ title, children }: { readonly title: string; readonly children: JSX.Element }): JSX.Element {
+  return (
+    <details>
+      <summary>{title}</summary>
+      {children}
+    </details>
+  );
+}
+
+function isChanged(store: LabStore): boolean {
+  return store.isPlayground.value ? store.request.value.plan?.steps.length !== 0 : !store.isOwnPlan.value;
+}
+
+function planNote(store: LabStore): string {
+  if (isChanged(store)) return 'changed; the URL holds it';
+  return store.isPlayground.value ? 'nothing yet' : "the scenario's own plan";
+}
+
+function Steps({ store, plan }: { readonly store: LabStore; readonly plan: Plan }): JSX.Element {
+  const at = store.at.value;
+  const lines = planLines(plan);
+  const leaveOut = (index: number): void =>
+    store.ask({ plan: { ...plan, steps: lines.toSpliced(index, 1).flatMap(({ steps }) => steps) } }, at);
+  return (
+    <ol class="steps">
+      {lines.map((line, index) => (
+        <li key={`${index} ${line.text}`} class={line.at <= at ? 'past' : ''}>
+          <span class="mono">{line.at} ms</span>
+          <span>{line.text}</span>
+          <button aria-label={`Leave out: ${line.text}`} onClick={() => leaveOut(index)}>
+            ×
+          </button>
+        </li>
+      ))}
+    </ol>
+  );
+}
+
+/** The replication factor, and how many must respond. */
+function QuorumSizes({ store, plan }: { readonly store: LabStore; readonly plan: Plan }): JSX.Element {
+  const [, w = '2', r = '2'] = /^w(\d)r(\d)$/.exec(store.request.value.level) ?? [];
+  const quorum = plan.quorum ?? { w: Number(w), r: Number(r) };
+  const { founders: n } = plan;
+  const set = (change: { readonly n?: number; readonly w?: number; readonly r?: number }): void => {
+    const founders = change.n ?? n;
+    const size = { ...quorum, ...change };
+    const least = (one: number): number => Math.min(founders, Math.max(1, one));
+    store.ask({ plan: { ...plan, founders, quorum: { w: least(size.w), r: least(size.r) } } });
+  };
+  const field = (label: string, value: number, max: number, onChange: (value: number) => void): JSX.Element => (
+    <label>
+      {label}{' '}
+      <input
+        type="number"
+        min={1}
+        max={max}
+        value={value}
+        onChange={({ currentTarget: { valueAsNumber } }) => {
+          if (Number.isInteger(valueAsNumber) && valueAsNumber >= 1 && valueAsNumber <= max) onChange(valueAsNumber);
+        }}
+      />
+    </label>
+  );
+  const { w: writes, r: reads } = quorum;
+  return (
+    <fieldset class="faults sizes">
+      <legend>Sizes</legend>
+      {field('N replicas', n, 7, (value) => set({ n: value }))}
+      {field('W confirm a write', writes, n, (value) => set({ w: value }))}
+      {field('R respond to a read', reads, n, (value) => set({ r: value }))}
+      <span>
+        W + R = {writes + reads} {writes + reads > n ? '> N' : '≤ N: a read can miss the last write'}
+      </span>
+    </fieldset>
+  );
+}
+
+interface ChoiceProps {
+  readonly label: string;
+  readonly value: string;
+  readonly lanes: readonly string[];
+  readonly onChange: (lane: string) => void;
+}
+
+function Choice({ label, value, lanes, onChange }: ChoiceProps): JSX.Element {
+  return (
+    <label>
+      {label}{' '}
+      <select value={value} onChange={(event) => onChange(event.currentTarget.value)}>
+        {lanes.map((lane) => (
+          <option key={lane} value={lane}>
+            {lane}
+          </option>
+        ))}
+      </select>
+    </label>
+  );
+}
+
+function Recording({ store }: { readonly store: LabStore }): JSX.Element {
+  const said = useSignal('');
+  const { scenario, level, seed } = store.request.value;
+  const hash = store.shown.value?.result.traceHash ?? '';
+  const download = (): void => {
+    const { plan } = store.request.value;
+    const recording = { schema: 'grp.lab.recording/1', scenario, level, seed, plan, traceHash: hash };
+    const link = document.createElement('a');
+    link.href = URL.createObjectURL(new Blob([JSON.stringify(recording, undefined, 2)], { type: 'application/json' }));
+    link.download = `${scenario}-${level}-${seed}.json`;
+    link.click();
+    URL.revokeObjectURL(link.href);
+    said.value = `Replay it with: grp lab replay ${link.download}`;
+  };
+  const undo = (): void => {
+    const name = store.isPlayground.value ? playgroundName : scenario;
+    location.assign(formatRoute({ page: 'lab', scenario: name, level, seed, at: store.at.value }));
+  };
+  const copy = (): void => {
+    const { href } = store.url();
+    navigator.clipboard.writeText(href).then(
+      () => (said.value = 'The URL is copied: whoever opens it sees this moment.'),
+      () => (said.value = href),
+    );
+  };
+  return (
+    <>
+      <div class="tools share">
+        <button onClick={copy}>Copy URL</button>
+        <button onClick={download}>Save recording</button>
+        {isChanged(store) && <button onClick={undo}>Undo all changes</button>}
+      </div>
+      <Fold title="Trace hash">
+        <code data-hash={hash}>{hash.slice(0, 16)}</code>
+      </Fold>
+      <p role="status" class="faint">
+        {said.value}
+      </p>
+    </>
+  );
+}
