@@ -316,7 +316,7 @@ function othersText(
   const next = right[0] ?? others[0];
   const kept = right.length === 0 ? 'No other level keeps' : `These levels keep`;
   return colours.dim(
-    `${kept} every guarantee here${right.length === 0 ? '' : `: ${right.join(', ')}`}. Compare: ${invocation()} lab run ${scenario} --level ${next}`,
+    `${kept} every guarantee here${right.length === 0 ? '' : `: ${right.join(', ')}`}.\nCompare: ${invocation()} lab run ${scenario} --level ${next}`,
   );
 }
 
