@@ -398,18 +398,20 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#remember(undefined, () => {});
   }
 
-  #hear(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
-    const memory = this.#memory;
-    if (request.kind === 'look') {
-      this.#silentSince.set(from, response.kind === 'pending' ? this.#now : null);
-      if (memory !== undefined) return;
-      if (response.kind === 'member') return this.#finish({ type: 'found-group', through: from });
-      const peer = this.#peers.find(({ name }) => name === from);
-      const since = this.#seen.get(from)?.since ?? this.#now;
-      if (peer !== undefined && response.kind === 'candidate')
-        this.#seen.set(from, { name: from, address: peer.address, since, heardAt: this.#now });
-      return;
+  #hearLook(from: string, response: FoundingAnswer): void {
+    this.#silentSince.set(from, response.kind === 'pending' ? this.#now : null);
+    if (this.#memory !== undefined) return;
+    if (response.kind === 'member') return this.#finish({ type: 'found-group', through: from });
+    const peer = this.#peers.find(({ name }) => name === from);
+    const since = this.#seen.get(from)?.since ?? this.#now;
+    if (peer !== undefined && response.kind === 'candidate') {
+      this.#seen.set(from, { name: from, address: peer.address, since, heardAt: this.#now });
     }
+  }
+
+  #hear(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
+    if (request.kind === 'look') return this.#hearLook(from, response);
+    const memory = this.#memory;
     const id = request.kind === 'pledge' ? request.round.id : request.round;
     if (memory === undefined || memory.round.id !== id || memory.state === 'founded') return;
     if (request.kind === 'pledge') {
