@@ -108,6 +108,7 @@ test.each([
     'KV_UNAVAILABLE',
   ],
   ['names no position to a server of 0.7.0', {}, [], [undefined], 2],
+  ['writes although a proxy hangs up on the status', systemError('ECONNRESET'), [refusal], [0, 900], 2],
   ['writes although its transport has no status', new TypeError('no get'), [refusal], [0, 900], 2],
 ])('a client %s', async (_, status, responses, positions, outcome) => {
   expect(await atClient(status, responses)).toEqual([positions, outcome]);

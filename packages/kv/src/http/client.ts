@@ -334,7 +334,7 @@ export class KvHttpClient implements KvBackend {
         const post = (position?: number): Promise<Positioned> =>
           this.#exchange(server, name, body, { signal: over, timeoutMs: leftMs, onProgress, position });
         const status = (): Promise<Positioned> => this.#status(server, { signal: over, timeoutMs: leftMs });
-        return write === undefined ? post() : write({ signal: over, status, send: post });
+        return write === undefined ? post() : write({ server, signal: over, status, send: post });
       };
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
       if (response.isTooOld === true) throw forgottenError();

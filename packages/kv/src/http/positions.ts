@@ -10,6 +10,7 @@ export interface Positioned {
 
 /** One attempt at a write, at one server. */
 interface Attempt {
+  readonly server: string;
   readonly signal: AbortSignal;
   /** Asks the server for its position. */
   readonly status: () => Promise<Positioned>;
@@ -47,8 +48,10 @@ export class Positions {
     let position: number | undefined;
     /** The attempts that are under way, or have ended with an unknown outcome. */
     let doubtCount = 0;
-    return async ({ signal, status, send }) => {
-      if (doubtCount === 0 && this.#clock.now() - this.#heardAt > freshMs) await this.#fetch(status);
+    const hungUp = new Set<string>();
+    return async (attempt) => {
+      const { signal, send } = attempt;
+      if (doubtCount === 0 && this.#clock.now() - this.#heardAt > freshMs) await this.#fetch(attempt, hungUp);
       for (;;) {
         signal.throwIfAborted();
         if (doubtCount === 0) position = this.#position;
@@ -64,20 +67,29 @@ export class Positions {
     };
   }
 
-  /** A proxy or a transport may not offer the status. Then the old position serves, and a refusal brings a new one. */
-  async #fetch(status: Attempt['status']): Promise<void> {
+  /**
+   * A proxy or a transport may not offer the status. Then the old position serves, and a refusal brings a new one.
+   * @param hungUp the servers whose connection has failed once. The second time, it may be how a proxy refuses the status.
+   * @throws if the write would fail at this server, too, and then with an unknown outcome
+   */
+  async #fetch({ server, status }: Attempt, hungUp: Set<string>): Promise<void> {
     try {
       this.note(await status());
     } catch (cause) {
       if (isOutage(cause)) throw cause;
+      if (!isConnectionError(cause) || hungUp.has(server)) return;
+      hungUp.add(server);
+      throw cause;
     }
   }
 }
 
-/** The write itself would fail at this server, too, and then with an unknown outcome. */
 function isOutage(cause: unknown): boolean {
-  if (!(cause instanceof GrpError)) return typeof systemFieldsOf(cause).code === 'string';
-  return cause.kind === 'no-quorum' || cause.kind === 'unreachable' || cause.kind === 'failure';
+  return cause instanceof GrpError && ['no-quorum', 'unreachable', 'failure'].includes(cause.kind);
+}
+
+function isConnectionError(cause: unknown): boolean {
+  return !(cause instanceof GrpError) && typeof systemFieldsOf(cause).code === 'string';
 }
 
 /** Whether the request has reached no server of the store. */
