@@ -16,7 +16,7 @@ function randomOf(seed: number): Random {
 
 export class SimulatedChat {
   readonly clock = new ManualClock();
-  readonly machines = [0, 1].map(() => new ChatMachine({ sessionsPerAccountMax: 1_024 }));
+  readonly machines: readonly ChatMachine[];
   readonly servers: readonly ChatServer[];
   readonly entries: Uint8Array[] = [];
   readonly counts = { barriers: 0, lostResponses: 0, elections: 0 };
@@ -36,6 +36,9 @@ export class SimulatedChat {
 
   constructor(seed: number, { invitedOnly = false } = {}) {
     const { clock, hasher } = this;
+    // Every third seed remembers as few request ids as the settings allow.
+    const limits = { sessionsPerAccountMax: 1_024, ...(seed % 3 === 0 && { requestsMax: 16 }) };
+    this.machines = [0, 1].map(() => new ChatMachine(limits));
     const random = (this.#random = randomOf(seed));
     const options = {
       bind: '127.0.0.1:0' as Address,

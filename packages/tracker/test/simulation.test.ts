@@ -37,9 +37,12 @@ function noteView(weather: Weather, group: string, { number, members }: TrackerV
   else if (known !== text) violate(weather, 'view agreement', `${key}: ${known} and ${text}`);
 }
 
-function startTracker(host: Host): Promise<Tracker> {
+/** The smallest tables of those that drop their oldest entries. Every third seed has them. */
+const tinyTables = { noticesKeptBytesMax: 1_024, departuresMax: 1 };
+
+function startTracker(host: Host, config: Partial<typeof tinyTables>): Promise<Tracker> {
   const { clock, random, logger, disk } = host;
-  const tracker = createTracker({ streams: host.streams(trackerPort), crypto, clock, random, logger, disk });
+  const tracker = createTracker({ streams: host.streams(trackerPort), crypto, clock, random, logger, disk, config });
   tracker.onFault(({ error }) => host.exit(error.message));
   return tracker.start().then(() => tracker);
 }
@@ -91,7 +94,7 @@ function act(weather: Weather, name: string): void {
 async function run(seed: number): Promise<SeedOutcome> {
   const world = createWorld<Tracker | TrackerClient>({ seed, nodes: [] });
   const weather: Weather = { world, violations: [], views: new Map(), wishes: new Map() };
-  world.addNode('tracker', startTracker);
+  world.addNode('tracker', (host) => startTracker(host, seed % 3 === 0 ? tinyTables : {}));
   for (const name of names) world.addNode(name, (host) => startClient(host, weather));
   const kinds = [
     'loss',

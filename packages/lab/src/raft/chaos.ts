@@ -1,5 +1,6 @@
 import { below, chance, pick, sample, type Millis } from '@grp/core';
 import type { MembershipStep, RaftConfig } from '@grp/raft';
+import { sessionRules } from '@grp/raft/protocol';
 import { seededRandom } from '@grp/sim';
 import { chaos, cut, kindsOf, partition, slowLine, type Faults } from '../engine/chaos.ts';
 import { RaftRun, smallLimits, type RaftRunOptions, type RaftRunReport } from './run.ts';
@@ -43,7 +44,13 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
   const spare = kinds.includes('membership') ? 2 : 0;
   const timing = timingOf(options.seed);
   const config = { ...smallLimits, takeoverStableMs: 1_000, ...timing.config, ...options.config };
-  const run = new RaftRun({ ...options, config, nodeCount: nodeCount + spare, voterCount: nodeCount });
+  const run = new RaftRun({
+    ...sessionsOf(options.seed),
+    ...options,
+    config,
+    nodeCount: nodeCount + spare,
+    voterCount: nodeCount,
+  });
   const { world, random } = run;
   if (kinds.includes('aimed'))
     for (const moment of ['vote-sent', 'synced', 'leader-appended'] as const)
@@ -149,4 +156,9 @@ function rot(run: RaftRun): void {
   if (rotten.size >= minority || rotten.has(name)) return;
   run.crash(name, 'host');
   run.rot(name);
+}
+
+/** In every third seed, each new session closes the last one, so a pause or a delayed request outlasts its session. */
+function sessionsOf(seed: number): Pick<RaftChaosOptions, 'sessionRules'> {
+  return seed % 3 === 0 ? { sessionRules: { ...sessionRules, limits: { sessionsMax: 1, resultBytesMax: 1_024 } } } : {};
 }

@@ -57,6 +57,8 @@ const keptShare = 0.75;
 /** The rules that ensure exactly-once. Tests replace them by known mistakes. */
 export interface SessionRules {
   readonly judge: (session: Pick<Session, 'acknowledged' | 'answers'> | undefined, command: Command) => Verdict;
+  /** For simulations: a smaller table. All servers must have the same one. */
+  readonly limits?: { readonly sessionsMax: number; readonly resultBytesMax: number };
 }
 
 /**

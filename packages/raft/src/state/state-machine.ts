@@ -65,7 +65,7 @@ export class SessionedStateMachine {
 
   constructor(machine: StateMachine, rules: SessionRules = sessionRules, onDisk?: DiskState) {
     this.#machine = machine;
-    this.#sessions = new SessionTable(rules, sessionLimits, onDisk?.lostAnswer);
+    this.#sessions = new SessionTable(rules, rules.limits ?? sessionLimits, onDisk?.lostAnswer);
     this.#onDisk = onDisk;
   }
 
