@@ -79,7 +79,7 @@ function IntroRun({ shown, theme }: { readonly shown: Shown; readonly theme: The
         view={view}
         endsAt={endsAt}
         at={at.value}
-        until={endsAt / 1.1}
+        until={endsAt}
         isPlaying={isPlaying.value}
         hidesFuture={false}
         hidden={hidden}

@@ -142,7 +142,7 @@ function Timer({ state: { node, role, timerAt }, at }: Pick<ServerProps, 'state'
   return (
     <label class="timer">
       <progress aria-label={`Timer of ${node}`} max={longestTimerMs} value={Math.min(leftMs, longestTimerMs)} />
-      {role === 'leader' ? 'next message' : 'election'} in {leftMs} ms
+      {role === 'leader' ? 'message' : 'election'} in {leftMs} ms
     </label>
   );
 }
@@ -155,7 +155,7 @@ function Log({ state: { node, log, commit, durable } }: Pick<ServerProps, 'state
         const state = index <= commit ? 'committed' : index <= durable ? 'on disk' : 'in memory';
         return (
           <li key={index} data-entry={state} data-term={term % 5} title={`entry ${index} of term ${term}, ${state}`}>
-            <b>{index}</b> {text} <span class="mono faint">t{term}</span>
+            <b>{index}</b> {text === 'configuration' ? 'config' : text} <span class="mono faint">t{term}</span>
           </li>
         );
       })}
