@@ -11,6 +11,7 @@ import { chainRun } from '../../../packages/dfs/test/nodejs/simulated-chain.ts';
 import { clusterRun } from '../../../packages/dfs/test/nodejs/simulated-cluster.ts';
 import { slowServerRun } from '../../../packages/dfs/test/nodejs/simulated-slow-server.ts';
 import { storeRuns } from '../../../packages/dfs/test/nodejs/store-runs.ts';
+import { twoStoresRun } from '../../../packages/dfs/test/nodejs/two-stores.ts';
 import { simProtocols, type ScenarioOptions, type SimProtocol } from '../../../packages/lab/src/index.ts';
 import { outageScenarios, runOutage } from '../../../packages/messenger/test/support/outages.ts';
 import { powerFailures } from '../../../packages/raft/test/support/databases.ts';
@@ -68,6 +69,8 @@ const subjects: Readonly<Record<string, Subject>> = {
   'dfs-chain': { seeds: 1_000, run: chainRun },
   // One of the real file servers is slow.
   'dfs-slow': { seeds: 200, run: slowServerRun },
+  // Two file stores with the same server names get each other's disks and addresses.
+  'dfs-two-stores': { seeds: 200, run: (seed) => twoStoresRun(seed) },
 };
 
 /** @param firstOfTen of ten seeds, so many run the first scenario; the others go through all scenarios in turn */
