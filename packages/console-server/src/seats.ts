@@ -1,3 +1,4 @@
+import { roleOfGroup } from '@grp/core/judgement';
 import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from './cluster-state.ts';
 
 /** How a node takes part in a service. */
@@ -5,8 +6,8 @@ export interface Seat {
   readonly node: string;
   readonly part: 'leader' | 'voter' | 'learner' | 'member';
   /**
-   * `works`: it leads, or follows the leader. `cut`: it runs, but does not reach the leader. `waits`: it runs, and there
-   * is no leader. `down`: its process has ended. `away`: it is down or cut off. `unknown`: it reports nothing.
+   * `works`: it leads, or follows the leader. `cut`: it runs, but does not reach the leader. `waits`: it runs, and waits
+   * for a leader. `down`: its process has ended. `away`: it is down or cut off. `unknown`: it reports nothing.
    */
   readonly state: 'works' | 'cut' | 'waits' | 'down' | 'away' | 'unknown';
 }
@@ -25,8 +26,15 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
     // A node with a new disk runs another server.
     if (own === undefined && missing.includes(id) && row !== undefined && isThere(row))
       return { node, part, state: 'down' };
-    return { node, part, state: stateOf(row, leader, own && own.leader === leader) };
+    const state = stateOf(row, leader, own && own.leader === leader);
+    return { node, part, state: state === 'cut' && hasJustLostLeader(row, group.name) ? 'waits' : state };
   });
+}
+
+/** This is normal in an election, and the list of nodes does not call the node cut off. */
+function hasJustLostLeader(row: NodeRow | undefined, group: string): boolean {
+  const reason = row?.notReady.find(({ role, code }) => code === 'no-leader' && role === roleOfGroup(group));
+  return reason?.isBrief === true && row?.isCutOff !== true;
 }
 
 /** The members of a view of the role gms. */

@@ -121,6 +121,13 @@ test('nodes that have ended at different times share a headline, which says how 
   expect(lines).toContain('  grp node forget n3 --declare-dead --node 127.0.0.1:7953');
 });
 
+test('a voter that has only just lost its leader waits, and still counts', () => {
+  const notReady = [{ role: 'kv', code: 'no-leader', reason: 'it knows no leader', since: iso(1) }];
+  const model = seenFrom('n2', { sides: [['n1'], ['n2', 'n3']], hasSwim: false, status: { n1: { notReady } } });
+  expect(statesOf(model)['n1']).toBe('alive');
+  expect(summarize(model).services[0]).toMatchObject({ running: 3, seats: [{ state: 'waits' }, {}, {}] });
+});
+
 test('a finding with another cause keeps its headline', () => {
   const warnings = [{ role: 'disk', code: 'disk-low', reason: '1 % is free', since: iso(100) }];
   const model = seenFrom('n2', { sides: [['n1'], ['n2', 'n3']], status: { n1: { warnings } } });

@@ -116,6 +116,7 @@ async function livePictures(browser: Browser): Promise<void> {
   await page.locator('[data-node=server1][data-state=down]').waitFor();
   await page.setViewportSize({ width: 1280, height: 900 });
   await sleep(500);
+  await page.locator('.health li:only-child').waitFor(); // a busy machine has problems of its own
   await picture(page, 'console', true);
   await page.getByRole('button', { name: 'server2' }).click();
   await page.getByRole('button', { name: 'More charts' }).click();
