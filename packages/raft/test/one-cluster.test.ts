@@ -3,7 +3,7 @@ import { sleep } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 import { absenceLimits } from '../src/managed/group/votes.ts';
 import { Platform } from './support/group-hosts.ts';
-import { foundSite, playDeployments, Site } from './support/two-deployments.ts';
+import { foundSite, playDeployments, restartQuarantined, Site } from './support/two-deployments.ts';
 
 const production = (): Promise<Site> => foundSite(new Platform(1), 'production');
 const serversOf = (site: Site): readonly string[] => site.leaders[0]?.keeper.servers() ?? [];
@@ -33,8 +33,17 @@ describe('new nodes', () => {
 });
 
 describe('a server that stops', () => {
-  test.each(['quarantine', 'hold'] as const)('keeps its %s through the restart', async (deed) => {
-    expect((await playDeployments(1, [deed])).violations).toEqual([]);
+  test('keeps its quarantine through the restart, until it is emptied', async () => {
+    const site = await production();
+    await site.resize(4);
+    await restartQuarantined(site, 'b');
+    await site.settle();
+    await site.platform.world.run(3_000);
+    expect(site.nodes.filter((node) => site.app(node).server.consistency.check.difference)).toEqual([]);
+  });
+
+  test('keeps its hold through the restart', async () => {
+    expect((await playDeployments(1, ['hold'])).violations).toEqual([]);
   });
 
   test.each([

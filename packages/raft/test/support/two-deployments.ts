@@ -203,6 +203,22 @@ async function reuseAddress(site: Site, other: Site, node: string): Promise<void
   other.start(former);
 }
 
+/** The replica of a node differs, and the node restarts. Then the operator empties it. */
+export async function restartQuarantined(site: Site, node: string): Promise<void> {
+  const { differing, world } = site.platform;
+  differing.add(site.hostOf(node));
+  await site.until('a quarantine', () => site.app(node).server.notReady()?.code === 'differs');
+  await site.stop(node);
+  differing.clear();
+  await world.run(2_000 + site.draw(2_000));
+  site.start(node);
+  await world.run(4_000);
+  if (site.app(node).server.notReady()?.code !== 'differs') {
+    throw new Violation('quarantine', `a restart has ended that of ${node}`);
+  }
+  site.start(node, { disk: 'empty' });
+}
+
 /** What the operator does to `site`. After each deed, all nodes run. */
 export const deeds = {
   /** All nodes restart and load their state slowly. New nodes may start beside them. */
@@ -226,22 +242,9 @@ export const deeds = {
     await site.stop(node);
     site.start(node, { disk: 'empty' });
   },
-  /** A replica differs, and its node restarts. Then the operator empties it. */
   async quarantine(site) {
-    const { differing, world } = site.platform;
     await site.resize(4);
-    const node = site.any();
-    differing.add(site.hostOf(node));
-    await site.until('a quarantine', () => site.app(node).server.notReady()?.code === 'differs');
-    await site.stop(node);
-    differing.clear();
-    await world.run(2_000 + site.draw(2_000));
-    site.start(node);
-    await world.run(4_000);
-    if (site.app(node).server.notReady()?.code !== 'differs') {
-      throw new Violation('quarantine', `a restart has ended that of ${node}`);
-    }
-    site.start(node, { disk: 'empty' });
+    await restartQuarantined(site, site.any());
   },
   /** While the node with the hold restarts, a feature needs a higher format level. */
   async hold(site) {
