@@ -113,3 +113,57 @@ test.each([
 ])('a client %s', async (_, status, responses, positions, outcome) => {
   expect(await atClient(status, responses)).toEqual([positions, outcome]);
 });
+
+/** A client of the servers with these statuses. `writes` gets the server and the position of each attempt at a put. */
+function clientOf(statuses: Readonly<Record<string, object>>, writes: string[]) {
+  const transport: KvTransport = {
+    async post(server, path, _body, { position }) {
+      if (path !== '/v1/kv/range') writes.push(`${server} ${position}`);
+      return lineOf({ revision: 2, ...(path === '/v1/kv/range' && { position: 3 }) });
+    },
+    async get(server) {
+      const status = statuses[server] ?? {};
+      if (status instanceof Error) throw status;
+      return lineOf(status);
+    },
+  };
+  // With this random source, a client begins at the first server.
+  const random = { nextU32: () => 0, fork: () => random };
+  return connectKv({ servers: Object.keys(statuses), transport, random });
+}
+
+async function* lineOf(response: object): AsyncGenerator<string, void, void> {
+  yield JSON.stringify(response);
+}
+
+const starting = { position: 0, notReady: 'it reads its log' };
+
+test.each([
+  ['at a ready server', { 'one:1': { position: 7, notReady: null }, 'two:1': starting }, 'one:1 7'],
+  ['not at one that is not ready', { 'one:1': starting, 'two:1': { position: 7, notReady: null } }, 'two:1 7'],
+  ['at its only server, ready or not', { 'one:1': starting }, 'one:1 0'],
+  [
+    'with the greatest position if none is ready',
+    { 'one:1': starting, 'two:1': { position: 7, notReady: 'there is no leader' } },
+    'one:1 7',
+  ],
+  [
+    'with that position also at a server that hangs up',
+    { 'one:1': systemError('ECONNRESET'), 'two:1': { position: 7, notReady: 'there is no leader' } },
+    'one:1 7',
+  ],
+  ['at any server of 0.7.0', { 'one:1': { notReady: 'it reads its log' }, 'two:1': {} }, 'one:1 undefined'],
+])('a new client writes %s', async (_, statuses, write) => {
+  const writes: string[] = [];
+  await using kv = clientOf(statuses, writes);
+  await kv.put('a', '', { timeoutMs: 60_000 });
+  expect(writes).toEqual([write]);
+});
+
+test('a client takes no position from a local read', async () => {
+  const writes: string[] = [];
+  await using kv = clientOf({ 'one:1': { position: 7 } }, writes);
+  await kv.get('a', { local: true });
+  await kv.put('a', '', { timeoutMs: 60_000 });
+  expect(writes).toEqual(['one:1 7']);
+});

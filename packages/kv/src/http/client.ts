@@ -331,9 +331,14 @@ export class KvHttpClient implements KvBackend {
     const send = async (leftMs: Millis): Promise<object> => {
       const write = kind.isWrite === true ? this.#positions.beginWrite() : undefined;
       const ask = (server: string, over: AbortSignal, onProgress?: () => void): Promise<Positioned> => {
-        const post = (position?: number): Promise<Positioned> =>
-          this.#exchange(server, name, body, { signal: over, timeoutMs: leftMs, onProgress, position });
-        const status = (): Promise<Positioned> => this.#status(server, { signal: over, timeoutMs: leftMs });
+        const post = async (position?: number): Promise<Positioned> => {
+          const how = { signal: over, timeoutMs: leftMs, onProgress, position };
+          const response = await this.#exchange(server, name, body, how);
+          // A server without a leader responds to a local read, too, and its position can be far behind.
+          if (lane !== 'local') this.#positions.note(response);
+          return response;
+        };
+        const status = (): Promise<StatusDocument> => this.#status(server, { signal: over, timeoutMs: leftMs });
         return write === undefined ? post() : write({ server, signal: over, status, send: post });
       };
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
@@ -352,7 +357,6 @@ export class KvHttpClient implements KvBackend {
 
   async #exchange(server: string, name: string, body: object, options: TransportOptions): Promise<Positioned> {
     const response: Positioned = await jsonFrom(await this.#post(server, name, body, options));
-    this.#positions.note(response);
     this.#learn(server);
     this.#store.used();
     return response;

@@ -1,5 +1,6 @@
 // A client's part in applying a write once: all attempts of a write name a log position from before the first one.
 import { GrpError, type Clock, type Millis } from '@grp/core';
+import { kvError } from '../errors.ts';
 
 /** The fields that a server adds to its responses. Servers up to 0.7.0 have neither. */
 export interface Positioned {
@@ -8,12 +9,17 @@ export interface Positioned {
   readonly isTooOld?: boolean;
 }
 
+/** Part of a server's status. */
+interface Status extends Positioned {
+  readonly notReady?: string | null;
+}
+
 /** One attempt at a write, at one server. */
 interface Attempt {
   readonly server: string;
   readonly signal: AbortSignal;
   /** Asks the server for its position. */
-  readonly status: () => Promise<Positioned>;
+  readonly status: () => Promise<Status>;
   readonly send: (position: number | undefined) => Promise<Positioned>;
 }
 
@@ -48,10 +54,10 @@ export class Positions {
     let position: number | undefined;
     /** The attempts that are under way, or have ended with an unknown outcome. */
     let doubtCount = 0;
-    const hungUp = new Set<string>();
+    const passedOver = new Map<string, number>();
     return async (attempt) => {
       const { signal, send } = attempt;
-      if (doubtCount === 0 && this.#clock.now() - this.#heardAt > freshMs) await this.#fetch(attempt, hungUp);
+      if (doubtCount === 0 && this.#clock.now() - this.#heardAt > freshMs) await this.#fetch(attempt, passedOver);
       for (;;) {
         signal.throwIfAborted();
         if (doubtCount === 0) position = this.#position;
@@ -68,19 +74,38 @@ export class Positions {
   }
 
   /**
-   * A proxy or a transport may not offer the status. Then the old position serves, and a refusal brings a new one.
-   * @param hungUp the servers whose connection has failed once. The second time, it may be how a proxy refuses the status.
-   * @throws if the write would fail at this server, too, and then with an unknown outcome
+   * A server that is not ready would hold the write, and its position can be far behind. For example, one that reads its log
+   * names 0, and the copy for the next server would be refused with an unknown outcome. So the others are asked first.
+   * @param passedOver the servers that this write has left once, with their positions
+   * @throws if another server should be asked
    */
-  async #fetch({ server, status }: Attempt, hungUp: Set<string>): Promise<void> {
-    try {
-      this.note(await status());
-    } catch (cause) {
-      if (isOutage(cause)) throw cause;
-      if (!isConnectionError(cause) || hungUp.has(server)) return;
-      hungUp.add(server);
-      throw cause;
+  async #fetch(attempt: Attempt, passedOver: Map<string, number>): Promise<void> {
+    const status = await statusOf(attempt, passedOver);
+    if (status !== undefined) {
+      const { position, notReady } = status;
+      if (position === undefined || typeof notReady !== 'string') return this.note(status);
+      const isFirstVisit = !passedOver.has(attempt.server);
+      passedOver.set(attempt.server, position);
+      if (isFirstVisit) throw kvError('KV_UNAVAILABLE', { context: { problem: notReady } });
     }
+    const greatest = Math.max(0, ...passedOver.values());
+    if (greatest > 0) this.note({ position: greatest });
+  }
+}
+
+/**
+ * Undefined: a proxy or a transport does not offer the status. Then the old position serves, and a refusal brings a new one.
+ * If a connection fails for the second time, that may be how a proxy refuses.
+ * @throws if the write would fail at this server, too, and then with an unknown outcome
+ */
+async function statusOf({ server, status }: Attempt, passedOver: Map<string, number>): Promise<Status | undefined> {
+  try {
+    return await status();
+  } catch (cause) {
+    if (isOutage(cause)) throw cause;
+    if (!isConnectionError(cause) || passedOver.has(server)) return undefined;
+    passedOver.set(server, 0);
+    throw cause;
   }
 }
 
