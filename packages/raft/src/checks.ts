@@ -61,11 +61,7 @@ export const stepsCheck: Check = is.listOf(
   { max: 64 },
 );
 
-export const clientProposeChecks = {
-  ...waitChecks,
-  session: is.either(is.oneOf('none'), sessionCheck),
-  position: is.whole(),
-} as const;
+export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
 export const clientReadChecks = { ...waitChecks, isStale: is.flag } as const;
 
 /** How a leader hands over the leadership. */

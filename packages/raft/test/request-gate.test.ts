@@ -6,6 +6,7 @@ import { expect, test } from 'vitest';
 import { RaftClient } from '../src/index.ts';
 import { gateWaitingMax, RequestGate, type Proposed } from '../src/managed/request-gate.ts';
 import * as frames from '../src/network/frames.ts';
+import { withPosition } from '../src/position.ts';
 import { PayloadCodec } from '../src/protocol/payload.ts';
 import type { ReadEnded, Replica } from '../src/server/replica.ts';
 
@@ -96,7 +97,7 @@ test.each([
   };
   const ports = { streams: { dial } as never, clock, random: systemRandom() };
   await using client = new RaftClient(ports, { servers: ['127.0.0.1:7950'] });
-  client.propose(answer, { session: 'none', position: 42 }).catch(() => {});
+  client.propose(answer, withPosition({ session: 'none' }, 42)).catch(() => {});
   handlers.onOpen?.();
   await clock.advance(1);
 

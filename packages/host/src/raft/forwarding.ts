@@ -1,6 +1,6 @@
 import { GrpError, silentLogger, type Address, type Clock, type Random, type Streams } from '@grp/core';
 import { RaftClient } from '@grp/raft/portable';
-import { withoutTracing } from '@grp/raft/internal';
+import { withoutTracing, withPosition } from '@grp/raft/internal';
 import type { HostedGroup } from './hosted-group.ts';
 import { ownStoreOf } from './own-store.ts';
 import { overloaded, underOneLeader, type Proposing } from './replicated-log.ts';
@@ -31,7 +31,7 @@ export class Forwarding {
     const client = this.#client();
     if (client === undefined) return undefined;
     return underOneLeader(this.#parts, attemptMs, options, (wait) =>
-      client.propose(command, { ...wait, session: 'none', position: options.position }),
+      client.propose(command, withPosition({ ...wait, session: 'none' }, options.position)),
     ).catch((cause: unknown) => {
       throw cause instanceof GrpError && cause.code === 'RAFT_OVERLOADED' ? overloaded(cause) : cause;
     });

@@ -1,6 +1,7 @@
 import { GrpError, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
+import { withPosition } from '@grp/raft/internal';
 import { raftError, type GroupLevel } from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
@@ -54,10 +55,11 @@ export function replicatedLog<Leader extends string>(
     const { signal: caller, position } = how;
     const timeoutMs = Math.max(0, how.timeoutMs ?? responseTimeoutMsMax);
     if (command.length < watchedBytesMin) {
-      return group.raft.propose(command, { timeoutMs: Math.min(timeoutMs, responseTimeoutMsMax), position });
+      const wait = { timeoutMs: Math.min(timeoutMs, responseTimeoutMsMax) };
+      return group.raft.propose(command, withPosition(wait, position));
     }
     return underOneLeader({ group, clock }, responseTimeoutMsMax, { timeoutMs, caller }, (wait) =>
-      group.raft.propose(command, { ...wait, position }),
+      group.raft.propose(command, withPosition(wait, position)),
     );
   };
   const propose = (command: Uint8Array, how: Proposing, hasWaited: boolean): Promise<Uint8Array> =>

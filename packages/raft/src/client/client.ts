@@ -65,6 +65,7 @@ import { ClientSession, waitingMax, type RequestTimeout } from './client-session
 import { ClientConnection, isQuery, storeNameAt, tickMs, type Asked, type DoneResponse } from './connection.ts';
 import { answerLost, raftError, readTimedOut, sessionRefused } from '../errors.ts';
 import { dialer, type Dial, type ResolveAddress } from '../network/dial.ts';
+import { positionOf } from '../position.ts';
 import type { LogIndex } from '../protocol/types.ts';
 import { encodeValue, decodeValue } from '../state/value-machine.ts';
 import * as frames from '../network/frames.ts';
@@ -113,8 +114,6 @@ export interface RequestOptions {
   readonly signal?: AbortSignal;
   /** Longest time for the response (default: that of the client). */
   readonly timeoutMs?: Millis;
-  /** For grp's own states with request ids, and `session: 'none'`: an index that was committed before the first attempt. */
-  readonly position?: LogIndex | undefined;
 }
 
 /** How a client reads. */
@@ -264,7 +263,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
-    const { session, signal, timeoutMs, position } = checkOptions('raft.propose', options, clientProposeChecks);
+    const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
     if (this.#isClosed) throw withReleasedCode(this.#closedError());
     const timeout = this.#startTimeout(signal, timeoutMs);
@@ -276,7 +275,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
     const generation = id === 0 ? undefined : this.#store.generation;
-    return decodeValue((await this.#ask(payload, timeout, generation, position)).answer, codec, 'command') as Answer;
+    const { answer } = await this.#ask(payload, timeout, generation, positionOf(options));
+    return decodeValue(answer, codec, 'command') as Answer;
   }
 
   /**

@@ -12,6 +12,7 @@ export { encodeJson, isGroupResponse, isGroupRequest } from '../managed/rpc.ts';
 export type { GroupResponses, GroupRequest } from '../managed/rpc.ts';
 export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.ts';
 export { isListOf, isOptional, isText } from '../managed/shapes.ts';
+export { withPosition } from '../position.ts';
 export { allServers } from '../protocol/configurations.ts';
 export { indexAfterLoss } from '../server/offline.ts';
 export { isOutOfMemory } from '../state/callbacks.ts';

@@ -108,8 +108,6 @@ export interface ProposeOptions {
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number };
   /** Stops waiting and throws the signal's reason. The command may still be executed. */
   readonly signal?: AbortSignal;
-  /** For grp's own states with request ids: an index that was committed before the first attempt of the command. */
-  readonly position?: LogIndex | undefined;
 }
 
 /** How a linearizable read is confirmed, and how long it may take. */

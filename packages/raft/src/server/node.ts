@@ -67,6 +67,7 @@ import { hasOtherVoters } from '../state/disk-state.ts';
 import { SessionedStateMachine, type StateMachine } from '../state/state-machine.ts';
 import { sessionRules } from '../state/sessions.ts';
 import type { LogIndex, ServerId } from '../protocol/types.ts';
+import { positionOf } from '../position.ts';
 import type { Join, ProposeOptions, Raft, RaftEvent, RaftOptions, RaftPorts, ReadOptions } from './api.ts';
 
 export type { WaitOptions };
@@ -120,7 +121,7 @@ const optionChecks: OptionChecks<RaftOptions> = {
   onError: openChecks.onError,
 };
 
-const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck, position: is.whole() };
+const proposeChecks: OptionChecks<ProposeOptions> = { ...waitChecks, session: sessionCheck };
 const readChecks: OptionChecks<ReadOptions> = { ...waitChecks, mode: is.oneOf('read-index', 'lease') };
 
 export const eventNames: readonly RaftEvent['type'][] = [
@@ -344,7 +345,7 @@ class RaftNode implements Raft {
         done(
           ended.type === 'done' && ended.answer.length > 0 ? { ...ended, answer: copyOfBytes(ended.answer) } : ended,
         );
-      (this.#options.budget ?? replica).propose(payload, copy, wait.position);
+      (this.#options.budget ?? replica).propose(payload, copy, positionOf(options));
     });
     if (answer === lostResult) throw answerLost(new TypeError('apply has returned no Uint8Array'));
     return answer;
