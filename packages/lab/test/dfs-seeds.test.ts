@@ -1,4 +1,5 @@
-import { expect, test } from 'vitest';
+import { WriteAttempts } from '@grp/dfs/protocol';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { classicRun } from './support/classic-store.ts';
 import { dfsChaosRun, type DfsChaosKind } from '../src/dfs/chaos.ts';
 import { runDfsScenario, simProtocols } from '../src/protocols.ts';
@@ -9,6 +10,18 @@ test.each(simProtocols['dfs']?.scenarios ?? [])('%s keeps every promise', (scena
   const report = simProtocols['dfs']?.run(scenario, { seed: 11, nodeCount: 5, durationMs });
   expect(report?.violations).toEqual([]);
   expect(report?.counts['acknowledged']).toBeGreaterThan(10);
+});
+
+test('late copies of writes outlast tiny tables, and take effect twice only without positions', () => {
+  const limits = { requestsMax: 16, tombstonesMax: 16 };
+  const options = { seed: 1, nodeCount: 3, durationMs: 5_000, files: 1, swarm: false, settles: false, limits };
+  const checkers = (): readonly string[] =>
+    dfsChaosRun({ ...options, kinds: ['echo'] }).violations.map(({ checker }) => checker);
+  expect(checkers()).toEqual([]);
+
+  const released = vi.spyOn(WriteAttempts.prototype, 'begin').mockImplementation((request) => request);
+  onTestFinished(() => released.mockRestore());
+  expect(checkers()).toContain('one effect per request');
 });
 
 test('the same seed gives the same run', () => {

@@ -80,7 +80,7 @@ export interface StoreSettings {
   /** Instead of `replicas`: each put takes one of these replication factors. */
   readonly factors?: readonly number[] | undefined;
   readonly master: Partial<MasterConfig>;
-  /** The limits of the metadata (default: those of production). */
+  /** The limits of the metadata (default: those of production). With them, some writes arrive seconds late. */
   readonly limits?: Partial<MetaConfig> | undefined;
   /** How far a server is with its retirement (default: none retires). `closed`: it expects no more puts. */
   readonly retirement?: ((name: string) => 'moving' | 'closed' | undefined) | undefined;
@@ -139,6 +139,9 @@ interface Asking {
 
 const attemptMs = 120;
 const attemptsMax = 8;
+/** The share of attempts that the network holds back, and for how long. */
+const lateShare = 0.1;
+const lateMs: Millis = 2_500;
 
 /** The requests of one process to others, and of others to it. */
 export class Calls {
@@ -197,7 +200,7 @@ export class Calls {
   #attempt(asking: Asking, count: number): void {
     const { request, write, done } = asking;
     const { clock, random } = this.#host;
-    const { servers, address } = this.#store;
+    const { servers, address, settings } = this.#store;
     if (count > attemptsMax) return done(undefined);
     // A follower serves reads, too.
     if (this.#target === undefined || chance(random, 0.2)) this.#target = pick(random, servers);
@@ -206,6 +209,11 @@ export class Calls {
       clock.wakeAt(clock.now() + ms, () => this.#attempt(asking, count + 1));
     };
     const sent = write?.begin(request) ?? request;
+    if (write !== undefined && settings.limits !== undefined && chance(random, lateShare)) {
+      const to = address(this.#target as string);
+      clock.wakeAt(clock.now() + lateMs, () => this.ask(to, 'meta', encodeRequest(sent), () => {}).end());
+      return again(undefined, attemptMs);
+    }
     const call = this.ask(address(this.#target as string), 'meta', encodeRequest(sent), (response) => {
       const reply = decodeReply(response);
       if (reply === undefined) return;
