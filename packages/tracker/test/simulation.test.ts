@@ -42,7 +42,10 @@ const tinyTables = { noticesKeptBytesMax: 1_024, departuresMax: 1 };
 
 function startTracker(host: Host, config: Partial<typeof tinyTables>): Promise<Tracker> {
   const { clock, random, logger, disk } = host;
-  const tracker = createTracker({ streams: host.streams(trackerPort), crypto, clock, random, logger, disk, config });
+  const tracker = createTracker(
+    { streams: host.streams(trackerPort), crypto, clock, random, logger, disk },
+    { config },
+  );
   tracker.onFault(({ error }) => host.exit(error.message));
   return tracker.start().then(() => tracker);
 }

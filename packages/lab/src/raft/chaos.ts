@@ -159,6 +159,8 @@ function rot(run: RaftRun): void {
 }
 
 /** In every third seed, each new session closes the last one, so a pause or a delayed request outlasts its session. */
-function sessionsOf(seed: number): Pick<RaftChaosOptions, 'sessionRules'> {
-  return seed % 3 === 0 ? { sessionRules: { ...sessionRules, limits: { sessionsMax: 1, resultBytesMax: 1_024 } } } : {};
+function sessionsOf(seed: number | string): Pick<RaftChaosOptions, 'sessionRules'> {
+  return Number(seed) % 3 === 0
+    ? { sessionRules: { ...sessionRules, limits: { sessionsMax: 1, resultBytesMax: 1_024 } } }
+    : {};
 }
