@@ -11,5 +11,6 @@ export function withPosition<const Options extends object>(options: Options, pos
 
 /** The position from `withPosition`. */
 export function positionOf(options: object | undefined): LogIndex | undefined {
-  return (options as { readonly [positionKey]?: LogIndex } | undefined)?.[positionKey];
+  const given: { readonly [positionKey]?: LogIndex } | undefined = options;
+  return given?.[positionKey];
 }
