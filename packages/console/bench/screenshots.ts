@@ -140,7 +140,7 @@ async function labPictures(browser: Browser, url: string): Promise<void> {
   for (const [name, hash] of lessons) {
     const page = await openPage(browser, `${url}/${hash}`, {
       colorScheme: 'dark',
-      viewport: { width: 1360, height: name === 'lab-compare' ? 1300 : 900 },
+      viewport: { width: 1366, height: 768 },
     });
     await page.locator('canvas').first().waitFor();
     await sleep(700);
