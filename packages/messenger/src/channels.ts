@@ -1,4 +1,4 @@
-import type { Address, Clock, NodeId, Random } from '@grp/core';
+import type { Address, Clock, Millis, NodeId, Random } from '@grp/core';
 import type { LinkProgress, Links } from '@grp/link';
 import type { Signer, Ticket, TicketProblem, TrackerCrypto } from '@grp/tracker';
 import { fromBase64, randomBytes } from '@grp/tracker/protocol';
@@ -56,8 +56,8 @@ interface Acquaintance {
   isProven: boolean;
   /** The member that this side has looked for here. */
   sought?: NodeId;
-  /** Returns true until the peer has acknowledged the last hello. */
-  isHelloUnderWay?: () => boolean;
+  /** The last hello of this side. It is under way until the peer has acknowledged it. */
+  hello?: { readonly sentAt: Millis; readonly isUnderWay: () => boolean };
 }
 
 interface OpenChannel extends Channel {
@@ -116,9 +116,23 @@ export class Channels {
     const channel = this.#channel(kind, address);
     const known = acquaintance(channel, group);
     known.sought = id;
-    if (known.isHelloUnderWay?.() === true) return;
+    if (known.hello?.isUnderWay() === true) return;
     this.#hello(channel, group, { ticket, isAsking: true });
-    known.isHelloUnderWay = this.track(channel);
+    known.hello = { sentAt: this.#options.clock.now(), isUnderWay: this.track(channel) };
+  }
+
+  /**
+   * Ends a channel whose hello has been under way for so long, as a ping does with an authenticated one. Example: a NAT
+   * changes this member's port during the handshake. The peer then responds to the old port until a new session begins.
+   */
+  dropIfSilent(kind: ChannelKind, address: Address, silentMs: Millis): void {
+    const channel = this.#open[kind].get(address);
+    if (channel === undefined) return;
+    const known = [...channel.groups.values()];
+    if (known.some(({ isProven }) => isProven)) return;
+    const limit = this.#options.clock.now() - silentMs;
+    if (known.some(({ hello }) => hello !== undefined && hello.sentAt <= limit && hello.isUnderWay()))
+      this.drop(channel);
   }
 
   /**

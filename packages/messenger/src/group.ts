@@ -639,7 +639,10 @@ function greet(group: GroupState, peer: Peer, kind: ChannelKind, now: Millis): v
     kind === 'relay'
       ? [addressOf(peer.id)]
       : [address, reflexive].map((one) => reachableAddress(one, shared.trackerAddress));
-  for (const to of new Set(addresses)) channels.greet(kind, to, { group: folded, id: peer.id });
+  for (const to of new Set(addresses)) {
+    if (kind === 'direct' && !isBusy(group, now)) channels.dropIfSilent(kind, to, config.silentMs * paceOf(group));
+    channels.greet(kind, to, { group: folded, id: peer.id });
+  }
 }
 
 function reportSuspects(group: GroupState): void {

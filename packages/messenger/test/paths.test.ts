@@ -89,6 +89,36 @@ test('members that give addresses which nobody reaches talk directly, at those t
   expect(screen(room.chatter('bob'), 'tea')).toEqual(['ann: hello']);
 });
 
+// At 60 ms, the link has a session and the hello is under way.
+test.each([40, 50, 60, 70, 80])(
+  'a member whose NAT changes its port %i ms into a join gets a direct path',
+  async (ms) => {
+    const room = await openRoom({ network: { delay: 10 } });
+    let isMoved = false;
+    const ann = await room.add('ann', {}, (host) => {
+      const [before, after] = [host.transport(messengerPort), host.transport(messengerPort + 100)];
+      return {
+        self: before.self,
+        maxPayloadBytes: before.maxPayloadBytes,
+        delivery: before.delivery,
+        send: (to, payload) => (isMoved ? after : before).send(to, payload),
+        onReceive(listener) {
+          before.onReceive((from, payload) => void (isMoved || listener(from, payload)));
+          return after.onReceive(listener);
+        },
+        close: () => after.close(),
+      };
+    });
+    await room.gather('tea', ['bob']);
+    const joined = ann.messenger.join('tea');
+    await room.world.run(ms);
+    isMoved = true;
+    await room.settle(joined);
+    await room.world.run(15_000);
+    expect(ann.events.findLast(({ type }) => type === 'path')).toMatchObject({ nick: 'bob', path: 'direct' });
+  },
+);
+
 test('in FIFO order, a minority talks on without a path to the others', async () => {
   const room = await openRoom();
   await room.gather('tea', names);
