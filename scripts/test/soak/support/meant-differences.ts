@@ -29,4 +29,17 @@ export const meantDifferences: readonly MeantDifference[] = [
     title,
     why: 'It expects a leader to yield while its calls still end in time, which deposed healthy leaders.',
   })),
+  ...[
+    'later versions through the HTTP API are limited, and earlier ones stay',
+    'later versions through the command are limited, and earlier ones stay',
+    'later versions through DfsClient are limited, and earlier ones stay',
+    'concurrent puts and removals are limited, too',
+    'a second time of versioning is kept like the first',
+    'a point that was copied from another record erases nothing, and the next suspension sets a new one',
+    'an object of S3 stays beside the later files of its name',
+  ].map((title) => ({
+    file: 'cli/test/dfs-versioning.e2e.test.ts',
+    title: `after versioning is suspended ${title}`,
+    why: 'It expects plain puts to erase versions, which also erased those that an explicit keep had asked for.',
+  })),
 ];
