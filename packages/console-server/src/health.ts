@@ -449,7 +449,7 @@ const warningRules: Readonly<
   >
 > = {
   slow: [(name) => `The host of ${name} is too slow`, 'find what uses the CPU:', 'top -b -n 1 | head -20'],
-  'slow-peer': [(name) => `${name} reports a slow node`, 'check the network to the other nodes:', 'grp doctor'],
+  'slow-peer': [(name) => `${name} reports a slow node`, 'check network, disk and CPU of the slow node:', 'grp doctor'],
   'disk-low': [(name) => `The disk of ${name} is almost full`, '', ''],
   'disk-slow': [(name) => `The disk of ${name} is slow`, 'find what uses the disk:', 'iostat -x 5 2'],
   damage: [(name) => `${name} has corrupt files`, 'check the disk for errors:', 'sudo dmesg | grep -i "i/o error"'],
