@@ -60,7 +60,7 @@ export function headlinesOf(found: readonly Traced[], rows: Rows, model: Cluster
     level: first.level,
     ...(first.loses && { loses: first.loses }),
     ...causeOf(absent, parts),
-    nodes: [...new Set([...namesOf(absent), ...parts.flatMap(({ nodes = [] }) => nodes)])],
+    nodes: [...new Set([...namesOf(absent), ...parts.flatMap((part) => explainedBy(part, rows))])],
     ...(effect && { effect }),
     effects: effectsOf(parts),
     advice: adviceOn(absent, parts, model),
@@ -71,6 +71,11 @@ export function headlinesOf(found: readonly Traced[], rows: Rows, model: Cluster
     }
     return parts.includes(one) ? [] : plainFinding(one);
   });
+}
+
+/** The nodes for which a finding explains why they are not ready. */
+function explainedBy({ topic, nodes = [] }: Traced, rows: Rows): readonly string[] {
+  return topic === 'outage' ? namesOf(rows.filter(({ notReady }) => notReady[0]?.code === 'no-leader')) : nodes;
 }
 
 /** Who is unreachable, and since when. */

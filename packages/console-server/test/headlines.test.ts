@@ -121,6 +121,13 @@ test('nodes that have ended at different times share a headline, which says how 
   expect(lines).toContain('  grp node forget n3 --declare-dead --node 127.0.0.1:7953');
 });
 
+test('the headline of an outage also stands for the nodes that wait for a leader', () => {
+  const notReady = [{ role: 'kv', code: 'no-leader', reason: 'it knows no leader', since: iso(60) }];
+  const gone = { n2: ['refused', 60], n3: ['refused', 60] } as const;
+  const { headlines } = summarize(seenFrom('n1', { sides: [['n1']], gone, status: { n1: { notReady } } }));
+  expect(headlines).toMatchObject([{ nodes: ['n2', 'n3', 'n1'] }]);
+});
+
 test('a voter that has only just lost its leader waits, and still counts', () => {
   const notReady = [{ role: 'kv', code: 'no-leader', reason: 'it knows no leader', since: iso(1) }];
   const model = seenFrom('n2', { sides: [['n1'], ['n2', 'n3']], hasSwim: false, status: { n1: { notReady } } });
