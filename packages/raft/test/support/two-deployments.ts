@@ -263,10 +263,12 @@ export const deeds = {
     const { world } = site.platform;
     await site.resize(3);
     const gone = site.nodes.filter((node) => node !== 'a');
+    // For a node that has had a new disk, its name would mean the server of the old one.
+    const ids = gone.map((node) => site.app(node).status()?.id ?? node);
     world.crash(site.hostOf(site.any(gone)), site.draw(2) === 0 ? 'host' : 'process');
     await world.run(site.draw(2) * site.draw(3_000));
-    for (const node of [...gone, ...gone]) {
-      await site.change({ type: 'remove', id: node });
+    for (const id of [...ids, ...ids]) {
+      await site.change({ type: 'remove', id });
       await site.untilWritten();
     }
     await site.stop(...gone);
