@@ -349,6 +349,7 @@ export function onFoundersDeadline(group: GroupState): void {
   if (own.isDrained) return;
   own.discardAll();
   emit(group, { type: 'discarded', members: table?.size ?? 1, needed: neededMembers(group) });
+  group.multicast.isFlowBlocked = false; // the queue has room, but `unblocked` waits until the group opens
 }
 
 /** The donor of the state says whether the group accepts messages. */

@@ -105,6 +105,18 @@ describe('a new group', () => {
     expect([1, 2, 3].map(() => founder.post(new Uint8Array(3_000)))).toEqual([true, true, false]);
   });
 
+  test('reports unblocked when it opens, not when it discards a full queue', async () => {
+    const { world, founder, restart } = await abandonedFounder({ sendQueueBytes: 4_096, sendWindowBytes: 4_096 });
+    const statuses: string[] = [];
+    founder.on('unblocked', () => void statuses.push(founder.status));
+    founder.post(new Uint8Array(5_000));
+    await world.run(15_000);
+    restart();
+    await world.run(20_000);
+
+    expect(statuses).toEqual(['joined']);
+  });
+
   test('refuses at once if it was open, also in its first ten seconds', async () => {
     const { world, join } = cluster(['a', 'b', 'c'], 2, { config: { openDelayMs: 0 } });
     await outcome(world, Promise.all(world.names.map(join)));
