@@ -4,6 +4,7 @@ import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { grp } from '../../packages/cli/test/support/run.ts';
+import { openDfs } from '../../packages/dfs-server/src/index.ts';
 import { DfsClient } from '../../packages/dfs/src/nodejs/index.ts';
 import { connectKv } from '../../packages/kv/src/index.ts';
 import { createNode } from '../../packages/node/src/index.ts';
@@ -72,4 +73,17 @@ test("a program's error names the option", async () => {
   await expect(createNode({ roles: ['kv'], bind: '127.0.0.1:0' })).rejects.toMatchObject({
     hint: expect.stringMatching(/^Set `dataDir`\./),
   });
+});
+
+test("a program's error quotes a value that looks like a flag", async () => {
+  await expect(createNode({ roles: ['swim'], bind: '127.0.0.1:0', keyFile: '--key-file' })).rejects.toThrow(
+    'Cannot read --key-file',
+  );
+});
+
+test('a file server that finds no group names the options', async () => {
+  const join = [`127.0.0.1:${await startNode()}`];
+  const options = { bind: '127.0.0.1:0', join, dataDir: await temporaryFolder(), timeoutMs, ...quiet };
+
+  await expect.poll(() => openDfs(options).catch(String), { timeout: 60_000 }).toContain('`join` must name a node');
 });

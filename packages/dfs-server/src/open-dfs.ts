@@ -3,7 +3,7 @@ import { invariant, sleep, systemClock, type Closable } from '@grp/core';
 import { opening, RunningCalls } from '@grp/core/edge';
 import type { DfsClient } from '@grp/dfs/node';
 import { createHost, type Host, type HostOptions, type Role } from '@grp/host';
-import { nodeError } from '@grp/host/api';
+import { nodeError, withOptionNames } from '@grp/host/api';
 import { isRoleList, isWaitMs, splitOptions } from '@grp/host/internal';
 import { dfsServerConfig } from './config.ts';
 import { dfs } from './definition.ts';
@@ -105,7 +105,7 @@ async function untilReady(host: Host, timeoutMs: number, signal: AbortSignal | u
   for (let status = host.status(); !status.ready; status = host.status()) {
     if (status.state !== 'running') throw (await host.closed) ?? nodeError('NODE_STOPPED');
     if (clock.now() >= deadline) {
-      const reasons = status.notReady.map(({ role, reason }) => `${role}: ${reason}`).join('; ');
+      const reasons = status.notReady.map(({ role, reason }) => `${role}: ${withOptionNames(reason)}`).join('; ');
       throw nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons } });
     }
     await sleep(clock, pollIntervalMs, signal);

@@ -121,7 +121,7 @@ export function certificateWarning({ cert }: TlsFiles, wallMs: number): Impaired
 }
 
 function missing(option: string, problem: string): GrpError {
-  const hint = 'On the command line: --tls-cert FILE --tls-key FILE.';
+  const hint = 'Set --tls-cert and --tls-key to the files of a certificate and its private key.';
   return nodeError('NODE_OPTION_INVALID', { context: { option, problem }, hint });
 }
 

@@ -6,7 +6,7 @@ const flags = `advertise allow allow-clients bind data-dir dfs-replicas expect h
   raft-plaintext s3 tls-cert tls-client-ca tls-key token-file web web-behind-proxy`.split(/\s+/);
 
 /** A command reaches to its closing quote or to the end of the text. Or else a flag, perhaps with its option beside it. */
-const commandOrFlag = /"grp [^"]*"|(?<=: )grp .*|(?<![^\s(])--([a-z][a-z\d-]*)(?: \(in a program: \w+\))?/g;
+const commandOrFlag = /"grp [^"]*"|(?<=: )grp .*|Run: .*|(?<![^\s(])--([a-z][a-z\d-]*)(?: \(in a program: \w+\))?/g;
 
 /** Example: `Check --join, and run: grp doctor --peer HOST` names the option `join`, and keeps the command. */
 export function withOptionNames(text: string): string {
@@ -19,10 +19,15 @@ export function withOptionNames(text: string): string {
 /** The fields of a log line that have sentences of grp. */
 const textFields = ['hint', 'reason'];
 
+/** The events of grp's own roles. Those of a program's role have the program's words. */
+const ownEvent = /^(?:chat|dfs|gms|kv|network|node|raft|swim|tracker)\./;
+
 /** Rewords the lines of a log. */
 export function loggerWithOptionNames(logger: Logger): Logger {
   return {
     log(level, event, fields) {
+      if (!ownEvent.test(event)) return logger.log(level, event, fields);
+
       let reworded = fields;
       for (const name of textFields) {
         const text = fields?.[name];
@@ -33,15 +38,14 @@ export function loggerWithOptionNames(logger: Logger): Logger {
   };
 }
 
-/** Rewords an error. One that names no flag stays the same object. */
+/** Rewords the hint of an error. The message stays, because it quotes what the program has passed. */
 export function errorWithOptionNames(error: unknown): unknown {
   if (!(error instanceof GrpError)) return error;
 
-  const message = withOptionNames(error.message);
   const hint = error.hint === undefined ? undefined : withOptionNames(error.hint);
-  if (message === error.message && hint === error.hint) return error;
+  if (hint === error.hint) return error;
 
-  const { code, kind, context, cause, traits } = error;
+  const { code, kind, message, context, cause, traits } = error;
   return new GrpError({ code, kind, message, hint, context, cause, traits });
 }
 
