@@ -86,13 +86,22 @@ describe.skipIf(noBrowser !== undefined)(`the lab behind a server that fails${wh
     },
   );
 
+  test('if the server is silent about the simulator, the page says so, and loads again on a click', async () => {
+    const { page, repair } = await open('#/lab/gms2-crash', /\/worker-.*\.js$/, 'is silent');
+    expect(await page.getByRole('alert').innerText()).toContain('has not sent the simulator yet');
+    repair();
+    await page.getByRole('button', { name: 'Try again' }).click();
+    await page.locator('canvas').waitFor();
+  });
+
   test.each([
     ['responds with 502', /\/worker-.*\.js$/],
     ['breaks off its response', /\/worker-.*\.js$/],
     ['responds with 502', /\/lab-.*\.js$/],
   ] as const)('if the server %s for %s, the page says so, and loads again on a click', async (failure, paths) => {
     const { page, repair } = await open('#/lab/gms2-crash', paths, failure);
-    expect(await page.getByRole('alert').innerText()).toContain('The simulator could not be loaded');
+    const alert = page.getByRole('alert').filter({ hasNotText: 'still waits' });
+    expect(await alert.innerText()).toContain('The simulator could not be loaded');
     repair();
     await page.getByRole('button', { name: 'Try again' }).click();
     await page.locator('canvas').waitFor();
