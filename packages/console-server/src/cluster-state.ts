@@ -390,10 +390,15 @@ export function hasEnded(row: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return row.reach === 'refused' && !isUnseen(row);
 }
 
-/** The status of a node: that of the membership, unless the node itself shows something else. */
-export function shownState(row: NodeRow): MemberState | 'cut' | 'silent' | 'unready' {
+/** The status of a node that is the same from both sides of a partition: only the smaller side is cut off. */
+export function shownState(row: NodeRow): ReturnType<typeof localState> | 'cut' {
   if (row.isCutOff) return 'cut';
-  if (row.state !== 'alive' && row.isAcross !== true) return row.state;
+  return localState(row.isAcross ? { ...row, state: 'alive' } : row);
+}
+
+/** The status of a node in the membership of the node that was asked, unless it shows that it does not work. */
+export function localState(row: NodeRow): MemberState | 'silent' | 'unready' {
+  if (row.state !== 'alive') return row.state;
   if (isUnheard(row)) return 'silent';
   if (row.reach !== 'ok' && row.version === '') return 'unknown';
   return row.notReady.some(({ isBrief }) => !isBrief) ? 'unready' : 'alive';

@@ -18,6 +18,7 @@ import {
   nodeIn,
   isRunning,
   isThere,
+  localState,
   respondingIn,
   shownState,
   type ClusterModel,
@@ -45,7 +46,10 @@ export interface NodeSummary
       'name' | 'isSelf' | 'address' | 'addresses' | 'http' | 'reach' | 'reason' | 'roles' | 'version' | 'startedAt'
     >,
     Pick<NodeRow, 's3' | 'rttMs' | 'disk' | 'memoryBytes' | 'cores' | 'faults' | 'isRecorded'> {
-  readonly state: ReturnType<typeof shownState>;
+  /** As the node that was asked sees it: the nodes behind a partition are `down`. */
+  readonly state: ReturnType<typeof localState>;
+  /** As the console shows it: the smaller side of a partition is `cut`. Older releases do not report it. */
+  readonly shownState?: ReturnType<typeof shownState>;
   /** Its host refuses connections. Other nodes that are `down` may be cut off. Older releases do not report it. */
   readonly hasEnded?: boolean;
   /** Since when it is down or silent. */
@@ -105,7 +109,8 @@ function summaryOf(row: NodeRow): NodeSummary {
   const shown = Object.entries(row).filter(([field]) => !unshown.has(field));
   return {
     ...(Object.fromEntries(shown) as Omit<NodeSummary, 'state' | 'since' | 'problems' | 'leads'>),
-    state: shownState(row),
+    state: localState(row),
+    shownState: shownState(row),
     hasEnded: hasEnded(row),
     since: row.changedAt ?? row.silentSince,
     problems: [...notReady, ...warnings].map((one) => ({ ...one, words: withoutGroupAdvice(one.words) })),

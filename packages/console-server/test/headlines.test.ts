@@ -63,8 +63,8 @@ function headlinesOf(model: ClusterModel): readonly (readonly string[])[] {
   return (summarize(model).headlines ?? []).map((headline) => findingText(headline, timeOf).split('\n'));
 }
 
-function statesOf(model: ClusterModel): Readonly<Record<string, string>> {
-  return Object.fromEntries(summarize(model).nodes.map(({ name, state }) => [name, state]));
+function statesOf(model: ClusterModel): Readonly<Record<string, unknown>> {
+  return Object.fromEntries(summarize(model).nodes.map(({ name, shownState }) => [name, shownState]));
 }
 
 describe.each([true, false])('in the partition n1 | n2 n3, with swim: %s', (hasSwim) => {
@@ -85,6 +85,14 @@ describe.each([true, false])('in the partition n1 | n2 n3, with swim: %s', (hasS
   test.each(['n1', 'n2'])('%s allows no stop that relies on the server that is cut off', (self) => {
     expect(judgementOf(seenFrom(self, cluster), 'kv').obstacleTo('n3')).toMatchObject({ against: 'stop' });
   });
+});
+
+test.each([
+  ['n1', { n1: 'unready', n2: 'down', n3: 'down' }],
+  ['n2', { n1: 'down', n2: 'alive', n3: 'alive' }],
+])('programs that ask %s find the nodes behind a partition in the state down', (self, states) => {
+  const { nodes } = summarize(seenFrom(self, { sides: [['n1'], ['n2', 'n3']] }));
+  expect(Object.fromEntries(nodes.map(({ name, state }) => [name, state]))).toEqual(states);
 });
 
 test('the effects and then the advice follow the headline, and programs still get each finding', () => {

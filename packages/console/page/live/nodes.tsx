@@ -9,7 +9,7 @@ import { Columns, Panel } from '../panel.tsx';
 import { Command } from './command.tsx';
 import type { LiveStore, LogLine } from './store.ts';
 
-const stateWords: Readonly<Record<NodeSummary['state'], string>> = {
+const stateWords: Readonly<Record<NonNullable<NodeSummary['shownState']>, string>> = {
   alive: 'ready',
   suspect: 'slow to respond',
   down: 'down',
@@ -37,7 +37,7 @@ export function Nodes({ nodes, store }: NodesProps): JSX.Element {
             {nodes.map((node) => {
               const isOpen = opened.value === node.name;
               return (
-                <Fragment key={`${node.name} ${node.state}`}>
+                <Fragment key={`${node.name} ${node.shownState ?? node.state}`}>
                   <NodeLine
                     node={node}
                     isOpen={isOpen}
@@ -67,7 +67,7 @@ interface NodeLineProps {
 }
 
 function NodeLine({ node, isOpen, onOpen }: NodeLineProps): JSX.Element {
-  const { name, state, reason, problems, faults, disk, memoryBytes, cores, startedAt } = node;
+  const { name, shownState: state = node.state, reason, problems, faults, disk, memoryBytes, cores, startedAt } = node;
   const sign = state === 'cut' ? 'silent' : state;
   return (
     <tr class="changed" data-node={name} data-state={state}>

@@ -11,6 +11,7 @@ export function withoutPresent(state: ClusterOverview): ClusterOverview {
       ...node,
       ...noFigures,
       state: 'unknown',
+      shownState: 'unknown',
       reason: '',
       problems: [],
       faults: [],

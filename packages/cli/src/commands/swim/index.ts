@@ -53,11 +53,9 @@ async function stoppedVoters(grp: GrpCommand, flags: GlobalFlags): Promise<reado
   const overview = await (await grp.client(flags)).get<ClusterOverview>('/v1/cluster/overview').catch(() => undefined);
   const seats = overview?.services.flatMap((service) => service.seats ?? []) ?? [];
   const voters = seats.filter(({ part }) => part === 'voter' || part === 'leader').map(({ node }) => node);
-  const living = overview?.nodes.filter(({ state }) => !['down', 'left', 'silent'].includes(state)) ?? [];
-  // In a partition, the change reaches only the side of the node that was asked.
-  const isCutOff = living.some(({ isSelf, state }) => isSelf && state === 'cut');
-  const reached = living.filter(({ state }) => (state === 'cut') === isCutOff);
-  return [...new Set(voters)].filter((name) => !reached.some((node) => node.name === name));
+  const isLiving = (name: string): boolean =>
+    overview?.nodes.some((node) => node.name === name && !['down', 'left', 'silent'].includes(node.state)) === true;
+  return [...new Set(voters)].filter((name) => !isLiving(name));
 }
 
 function keysText(grp: GrpCommand, { answered, members, keys, errors }: KeysDocument): string {

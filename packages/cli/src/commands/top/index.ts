@@ -364,7 +364,7 @@ function sampleOf(
   summary: Pick<ClusterSummary, 'findings' | 'headlines' | 'nodes'>,
 ): TopSample {
   const { findings, headlines = findings } = summary;
-  const cutOff = new Set(summary.nodes.filter(({ state }) => state === 'cut').map(({ name }) => name));
+  const cutOff = new Set(summary.nodes.filter(({ shownState }) => shownState === 'cut').map(({ name }) => name));
   const self = nodes.find(({ isSelf }) => isSelf);
   const members = new Map(self?.documents['swim.members']?.members.map(({ name, status }) => [name, status]));
   return document('grp.top.sample/1', {
