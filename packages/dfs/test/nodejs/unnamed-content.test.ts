@@ -48,6 +48,7 @@ async function start(disk: ReturnType<typeof diskOf>, mark: MemoryFile, how: Sta
     serverId: () => serverId,
     store: {
       list: (limit: number, after?: string) => disk.blobs.filter(({ blob }) => blob > (after ?? '')).slice(0, limit),
+      find: (wanted: string) => disk.blobs.find(({ blob }) => blob === wanted),
     },
     meta: { state } as unknown as DfsMeta,
     logger,
@@ -109,6 +110,21 @@ test('the mark of an earlier release stays in force', async () => {
   expect(server.outcome()).toEqual(kept);
 });
 
+test('the mark of an earlier release keeps its ids for a rollback, although newer content comes first', async () => {
+  const names = Array.from({ length: 100 }, (_, index) => `new-${index}`);
+  const mark = newMark('Heading\ntuesday\n');
+  await start(diskOf(undefined, [...names, 'tuesday']), mark, { store: 'a+', names });
+  expect(mark.text).toBe('Heading\ntuesday\n');
+});
+
+test('a mark for this content outlasts a restart, although the record could not be written', async () => {
+  const [disk, mark, how] = [diskOf('a+'), newMark(), { store: 'a+', names: [] }];
+  disk.record.isFull = true;
+  expect((await start(disk, mark, { ...how, incarnation: 2 })).outcome()).toEqual([[], true]);
+  disk.record.isFull = false;
+  expect((await start(disk, mark, how)).outcome()).toEqual([[], true]);
+});
+
 test.each(['runs', 'is stopped'])('deleting the mark gives the content up while the server %s', async (when) => {
   const [disk, mark, how] = [diskOf('b+'), newMark(), { store: 'a+', names: ['monday'] }];
   const first = await start(disk, mark, how);
@@ -130,7 +146,7 @@ test.each([
 
 test('the mark for a wrong disk ends when the right one is back', async () => {
   const [mark, how] = [newMark(), { store: 'a+', names: ['monday'] }];
-  await start(diskOf('b+'), mark, how);
+  await start(diskOf('b+', ['foreign']), mark, how);
   expect([(await start(diskOf('a+'), mark, how)).outcome(), mark.text]).toEqual([collected, undefined]);
 });
 

@@ -37,13 +37,13 @@ interface StoreRecord {
 interface UnnamedPorts {
   /** A `StoreRecord` as JSON. It lies in the directory of the content, and moves with its disk. */
   readonly record: SmallFile;
-  /** A person deletes it to give the content up. After its heading, it has ids of some blobs, for releases up to 0.7.0. */
+  /** A person deletes it to give the content up. After its heading, it has the ids of some blobs without a name. */
   readonly mark: SmallFile;
   /** The store of this node's metadata. Empty: it has none yet. */
   readonly storeName: () => StoreName;
   /** The id of this node's metadata server. A new data directory has a new one. */
   readonly serverId: () => string | undefined;
-  readonly store: Pick<BlobStore, 'list'>;
+  readonly store: Pick<BlobStore, 'list' | 'find'>;
   readonly meta: Pick<DfsMeta, 'state'>;
   readonly logger: Logger;
 }
@@ -55,7 +55,7 @@ interface Findings {
   /** What this server writes as `markedBy`. */
   readonly self: string;
   readonly hasMark: boolean;
-  /** The content is older than the log of the metadata. */
+  /** The content is older than the log of the metadata, or the mark says that it was at an earlier start. */
   readonly isOlder: boolean;
 }
 
@@ -167,7 +167,8 @@ export class UnnamedContent {
       // A file that cannot be read is a reason to keep content.
       this.#record = await this.#ports.record.read().then(parseRecord, () => unreadable);
       this.#hasMark = await isPresent(this.#ports.mark);
-      const findings = { record: this.#record, storeName, self, hasMark: this.#hasMark, isOlder: this.#isOlder };
+      const isOlder = this.#isOlder || (await this.#isContentInMark());
+      const findings = { record: this.#record, storeName, self, hasMark: this.#hasMark, isOlder };
       this.#phase = mustKeep(findings) ? 'keeping' : 'collecting';
     }
     if (this.#phase === 'keeping') await this.#keep(self);
@@ -187,9 +188,23 @@ export class UnnamedContent {
 
     // The mark comes first. A record that names this server without a mark says that the content was given up.
     const sample = store.list(sampleMax).flatMap(({ blob }) => (this.#isNamed(blob) ? [] : blob));
-    await mark.write([heading, ...sample, ''].join('\n'));
+    if (!(await this.#isContentInMark())) await mark.write([heading, ...sample, ''].join('\n'));
     this.#hasMark = true;
     await this.#save({ store: this.#record.store, markedBy: self });
+  }
+
+  /**
+   * Whether the mark lists a blob of this directory that has no name. Such a mark stays in force and unchanged, whatever the
+   * record says. Example: 0.7.0 has written it, and needs its ids again after a rollback.
+   */
+  async #isContentInMark(): Promise<boolean> {
+    const { mark, store } = this.#ports;
+    try {
+      const blobs = (await mark.read())?.split('\n').slice(1, -1) ?? [];
+      return blobs.some((blob) => store.find(blob) !== undefined && !this.#isNamed(blob));
+    } catch {
+      return false; // the mark is unreadable, or a line is no id, so the record decides
+    }
   }
 
   /** The directory belongs to this store alone. */
