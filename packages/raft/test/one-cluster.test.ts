@@ -1,5 +1,6 @@
 // The rules that keep a cluster one cluster, each with its opposite.
 import { sleep } from '@grp/core';
+import { judgeGroup } from '@grp/core/judgement';
 import { describe, expect, test } from 'vitest';
 import { absenceLimits } from '../src/managed/group/votes.ts';
 import { Platform } from './support/group-hosts.ts';
@@ -210,6 +211,18 @@ test.each([
   })();
   await world.run(6_000);
   expect(site.voters.includes('d')).toBe(expected.votes);
+});
+
+test('entries that are not committed yet make no voter count as behind', async () => {
+  const site = await production();
+  const [leader] = site.leaders;
+  const weaknesses = () => leader && judgeGroup(leader.keeper.reports()).weaknesses;
+  await site.platform.world.run(3_000);
+  site.platform.world.network.set({ delay: 75 });
+  for (let count = 0; count < 1_500; count++) leader?.raft?.propose(Uint8Array.of(0xff)).catch(() => {});
+  await site.platform.world.run(50);
+  const { lastIndex = 0, commitIndex = 0 } = leader?.status() ?? {};
+  expect([lastIndex - commitIndex, weaknesses()]).toEqual([1_500, []]);
 });
 
 test('a learner whose only voter is down names that voter', async () => {

@@ -119,12 +119,17 @@ export function changeConfiguration(state: RaftState, ticket: Ticket, steps: rea
   emit(state, { type: 'accepted', ticket, index, term });
 }
 
-/** Whether a server may get a vote. */
-export function isCaughtUp({ id: self, config, log, leading }: RaftState, id: ServerId): boolean {
+/**
+ * Whether a server lacks at most `caughtUpEntries` entries. Then a learner may get a vote. For a voter, only committed entries
+ * count: otherwise, a burst of proposals would make all voters seem behind at once.
+ */
+export function isCaughtUp(state: RaftState, id: ServerId): boolean {
+  const { id: self, config, configuration, log, leading } = state;
   if (id === self) return true;
   const progress = leading.followers.get(id);
   if (progress === undefined || progress.recovery !== undefined) return false;
-  return progress.mode === 'replicate' && log.lastIndex - progress.match <= config.caughtUpEntries;
+  const wantedIndex = configuration.voters.includes(id) ? state.commit : log.lastIndex;
+  return progress.mode === 'replicate' && wantedIndex - progress.match <= config.caughtUpEntries;
 }
 
 /** Voters that could lead at once, the best first: they are up to date and have responded recently. */

@@ -66,7 +66,7 @@ export interface FollowerStatus {
   readonly mode: 'probe' | 'replicate' | 'snapshot';
   /** The time since its last response. */
   readonly silentMs?: Millis;
-  /** Set while it lacks too many entries to become a voter: see the setting `caughtUpEntries`. */
+  /** Set while it lacks too many entries to count as caught up: see the setting `caughtUpEntries`. */
   readonly isBehind?: boolean;
   /** Set while its disk has no room for more entries. */
   readonly isLowOnSpace?: boolean;
