@@ -50,6 +50,12 @@ test('a disk is needed until the only copy that is set aside on it is gone', asy
   expect(await node.retire({})).toMatchObject({ state: 'retired' });
 });
 
+test('a node that responds only to the console is not declared dead, and a silent one is', async () => {
+  const node = nodeWith([]);
+  await expect(node.forget('d', { isDeclaredDead: true })).rejects.toMatchObject({ code: 'NODE_STILL_RUNS' });
+  expect(await node.forget('c', { isDeclaredDead: true })).toMatchObject({ name: 'c', left: [] });
+});
+
 test('the steps of a retirement do not pile up while a role is slow', async () => {
   const clock = new ManualClock();
   const retire = () => sleep(clock, 10_000).then(() => ({ filesLeft: 1, bytesLeft: 0 }));

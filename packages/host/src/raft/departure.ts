@@ -111,7 +111,9 @@ export class Departure {
   async forget(name: string, { isDeclaredDead = false }: { readonly isDeclaredDead?: boolean | undefined } = {}) {
     const parts = this.#parts;
     const survey = await surveyGroups(parts);
-    if (isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
+    // A node that the groups cannot reach may still respond over HTTP. To declare it dead would cause a split brain.
+    const isCutOff = isDeclaredDead && (await readDisk(parts, name)) !== undefined;
+    if (isCutOff || isRunning(parts, survey, name)) throw nodeError('NODE_STILL_RUNS', { context: { name } });
     const isMember = [...parts.members()].includes(name);
     const [ofGroups, ofRoles] = await Promise.all([
       forgetEverywhere(parts, survey, name),
