@@ -185,6 +185,38 @@ describe('a group that has only had its own bookkeeping', () => {
   test('wins by its size against another such group', async () => {
     expect(await meet(['n1', 'n2', 'n3'])).toEqual(['n1', 'n2']);
   });
+
+  /** n1, n2 and n3 are such a group. It meets n4, whose own group has the `lost` servers. */
+  async function meetThree(isUnused: boolean, lost: readonly string[]): Promise<Platform> {
+    const platform = new Platform(1);
+    const { world } = platform;
+    for (const name of ['n1', 'n2', 'n3']) platform.start(name, { cluster: 'a', join: name !== 'n1', isUnused: true });
+    for (const name of ['n4', ...lost]) platform.start(name, { cluster: 'b', join: name !== 'n4', isUnused });
+    await world.run(4_000);
+    const command = new TextEncoder().encode('"command"');
+    for (const { raft } of platform.running.map((name) => platform.host(name))) raft?.propose(command).catch(() => {});
+    await world.run(2_000);
+    for (const name of lost) world.crash(name);
+    platform.start('n4', { cluster: 'a', join: false, isUnused });
+    await world.run(7_000);
+    return platform;
+  }
+  const readyIn = (platform: Platform) => platform.running.filter((name) => platform.host(name).isReady());
+
+  test('is not stopped by a stray server of another such group', async () => {
+    expect(readyIn(await meetThree(true, ['n5', 'n6']))).toEqual(['n1', 'n2', 'n3']);
+  });
+
+  test('does not displace the one with data while one of its servers restarts', async () => {
+    const platform = await meetThree(false, []);
+    platform.start('n3');
+    const seen = new Set<string>();
+    for (let polls = 0; polls < 120; polls++) {
+      await platform.world.run(50);
+      seen.add(readyIn(platform).join(' '));
+    }
+    expect([...seen]).toEqual(['n4']);
+  });
 });
 
 test.each([

@@ -9,12 +9,11 @@
 import { allServers } from '../../protocol/configurations.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import { peerOf } from './identity.ts';
-import type { GroupState } from './state.ts';
+import type { GroupState, KnownPeer } from './state.ts';
 
-/** Whether this replica has only had its group's own bookkeeping. While it replays its log, that is not known. */
+/** Whether this replica has only had its group's own bookkeeping. As for `commandIndex`, only applied entries count. */
 export function isUnused({ status, surroundings }: GroupState): boolean {
-  if (status === undefined || surroundings.isUnused !== true || status.isRecovering) return false;
-  return status.isCaughtUp || status.appliedIndex >= status.lastIndex;
+  return status !== undefined && surroundings.isUnused === true && !status.isRecovering;
 }
 
 /** The last command that this server or its leader has applied, or 0 if the group is unused. */
@@ -27,5 +26,12 @@ export function reportedCommandIndex(state: GroupState): LogIndex {
   // A follower may lack the facts of a server that is down. It goes by its leader, so that they report the same.
   if (leaderIndex !== undefined) return leaderIndex === 0 ? 0 : Math.max(ownIndex, leaderIndex);
   const others = allServers(status.configuration).filter((id) => id !== status.id);
-  return others.every((id) => peerOf(state, id)?.facts.view?.isUnused === true) ? 0 : ownIndex;
+  return others.some((id) => reportsData(peerOf(state, id))) ? ownIndex : 0;
+}
+
+/** A server that is unknown or starts does not count. Otherwise, each restart would give an unused group data. */
+function reportsData(peer: KnownPeer | undefined): boolean {
+  if (peer === undefined) return false;
+  const { view } = peer.facts;
+  return view === undefined || (view.phase === 'member' && view.isUnused !== true);
 }
