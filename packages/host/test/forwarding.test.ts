@@ -7,7 +7,13 @@ import { replicatedLog, underOneLeader } from '../src/raft/replicated-log.ts';
 
 test('a follower forwards a command although a fork has forgotten the address of a third server', async () => {
   const servers = Object.entries({ a: '10.0.0.1:7950', b: '10.0.0.2:7950', c: '' });
-  const group = { nodeName: 'a', wireName: 'kv', servers: () => servers.map(([node, peer]) => ({ node, peer })) };
+  const server = { manager: { storeName: '' } };
+  const group = {
+    nodeName: 'a',
+    wireName: 'kv',
+    server,
+    servers: () => servers.map(([node, peer]) => ({ node, peer })),
+  };
   const dialled: string[] = [];
   const dial = (address: string) => (dialled.push(address), { write: () => true, end() {}, abort() {} });
   const clock = new ManualClock();
