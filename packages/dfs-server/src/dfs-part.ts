@@ -497,6 +497,7 @@ export class DfsPart {
       incarnation: () => this.registration.incarnation,
       ask: (request) => this.client.request(request, this.#stopping.signal),
       isCorrupt: (blob) => corrupt.has(blob),
+      mayBeWrongDisk: () => this.unnamed.isKeeping,
     });
   }
 

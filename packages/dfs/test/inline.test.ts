@@ -51,6 +51,18 @@ describe('content in a log entry', () => {
     expect([dueAt(log, 'n1'), dueAt(log, 'n2')]).toEqual([[blobId(1)], [blobId(1)]]);
   });
 
+  // Seed 39 of dfs-two-stores: the file left with the disks of another store.
+  test('stays in the log if no copy counts and the disk may be wrong, but a new file is stored there', () => {
+    const log = logWithFile();
+    for (const node of ['n1', 'n2', 'n3']) log.do(joinOf(node, `${node}-2`));
+    log.put('b', 2, ['n1', 'n2', 'n3'], { content, bytes: 3 });
+
+    const due = inlineFor(log.meta.state, 'n1', Infinity, () => false, true);
+    expect(due.map(({ blob }) => blob)).toEqual([blobId(2)]);
+    expect(lookup(log.meta.state, { name: 'a', inlineMax: 3 })).toMatchObject({ kind: 'found', content });
+    expect(dueAt(log, 'n1')).toEqual([blobId(1), blobId(2)]);
+  });
+
   // Seed 412 of the scenario repair: the only holder had a corrupt replica, so no server could be the source of a copy.
   test('is stored again by a holder that has found its replica corrupt', () => {
     const log = new Log();

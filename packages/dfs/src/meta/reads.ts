@@ -52,17 +52,22 @@ export interface InlineBlob {
  * as after a restart of all servers.
  * @param isCorrupt whether the server has found its replica corrupt. It then stores the content again, because the repair
  * copies only from servers, and the log may have the last good copy.
+ * @param mayBeWrongDisk the server's disk may belong to another store. Content without a replica then stays in the log.
+ * Otherwise, the log would drop it after a start with exchanged disks, and it would leave with them.
  */
 export function inlineFor(
   { inline, blobs }: MetaState,
   node: ServerId,
   limit = Infinity,
   isCorrupt: (blob: BlobId) => boolean = () => false,
+  mayBeWrongDisk = false,
 ): readonly InlineBlob[] {
   const due: InlineBlob[] = [];
   for (const { blob, content, storedBy } of inline.entries()) {
     const record = storedBy.has(node) && !isCorrupt(blob) ? undefined : blobs.get(blob);
-    if (record === undefined || (record.holders.length > 0 && !record.holders.includes(node))) continue;
+    if (record === undefined) continue;
+    const isDue = record.holders.length === 0 ? !mayBeWrongDisk : record.holders.includes(node);
+    if (!isDue) continue;
     if (due.push({ blob, content, sha256: record.sha256 }) >= limit) break;
   }
   return due;

@@ -154,7 +154,16 @@ export async function startNode(host: Host, around: Surroundings) {
   const answer: typeof service.answer = (request) => service.answer(request);
   const started = startFileServer(host, { node: name, meta, store, streams, answer, ask, unnamed, config: transfer });
   const { registration, server: files } = started;
-  const inline = new InlineWriter({ node: name, meta, store, clock, incarnation, ask, logger: silentLogger });
+  const inline = new InlineWriter({
+    node: name,
+    meta,
+    store,
+    clock,
+    incarnation,
+    ask,
+    mayBeWrongDisk: () => unnamed.isKeeping,
+    logger: silentLogger,
+  });
 
   const scrub = async (): Promise<void> => {
     for (;;) await sleep(clock, reportMs).then(() => registration.report());

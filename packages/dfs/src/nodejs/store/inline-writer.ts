@@ -31,6 +31,8 @@ export interface InlineWriterOptions extends OpenOptions {
   readonly clock: Clock;
   /** Whether the stored replica is known to be corrupt. It is then written again, if the log still has its content. */
   readonly isCorrupt?: (blob: string) => boolean;
+  /** Whether the disk may belong to another store. Content of which no replica counts then stays in the log. */
+  readonly mayBeWrongDisk?: () => boolean;
 }
 
 const writerChecks: OptionChecks<InlineWriterOptions> = {
@@ -42,6 +44,7 @@ const writerChecks: OptionChecks<InlineWriterOptions> = {
   ask: required(is.function),
   clock: required(isClock),
   isCorrupt: is.function,
+  mayBeWrongDisk: is.function,
 };
 
 /** Files that arrive within this time share one sync. */
@@ -61,6 +64,7 @@ export class InlineWriter implements Closable {
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #options: InlineWriterOptions & { readonly logger: Logger };
   readonly #isCorrupt: (blob: string) => boolean;
+  readonly #mayBeWrongDisk: () => boolean;
   readonly #unsubscribe: () => void;
   /** Replicas that were corrupt. They stay due until the master responds, or it would still count them as corrupt. */
   #unreported: ReadonlySet<string> = new Set();
@@ -79,8 +83,12 @@ export class InlineWriter implements Closable {
       incarnation: guardSync({ what: 'incarnation', gives: is.whole(), otherwise: 0, report }, options.incarnation),
       ask: resolving({ what: 'ask', gives: is.anything, otherwise: undefined, report }, options.ask),
     };
-    const { isCorrupt = () => false } = options;
+    const { isCorrupt = () => false, mayBeWrongDisk = () => false } = options;
     this.#isCorrupt = guardSync({ what: 'isCorrupt', gives: is.flag, otherwise: false, report }, isCorrupt);
+    this.#mayBeWrongDisk = guardSync(
+      { what: 'mayBeWrongDisk', gives: is.flag, otherwise: true, report },
+      mayBeWrongDisk,
+    );
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());
   }
 
@@ -116,7 +124,7 @@ export class InlineWriter implements Closable {
     if (incarnation === 0) return;
     const ack = { node, incarnation, epoch: meta.state.position };
     const needsRepair = (blob: string): boolean => this.#unreported.has(blob) || this.#isCorrupt(blob);
-    const blobs = inlineFor(meta.state, node, blobsPerPass, needsRepair);
+    const blobs = inlineFor(meta.state, node, blobsPerPass, needsRepair, this.#mayBeWrongDisk());
     const repaired = blobs.map(({ blob }) => blob).filter(needsRepair);
 
     const written = await Promise.all(blobs.map((blob) => this.#writeOne(blob, ack)));
