@@ -146,6 +146,29 @@ describe('a server', () => {
     expect(foreignServersAfter(input, 5)).toEqual(['b:1', 'new:1']);
   });
 
+  // Seeds 22 and 34 of dfs-two-stores: a server of another cluster had the address.
+  test.each<[finds: string, differences: Partial<GroupFacts>, isInvited: boolean]>([
+    ['a server of that group', {}, true],
+    ['a server of a release without ids', { groupId: undefined }, true],
+    ['an empty server', { phase: 'looking', groupId: undefined }, false],
+    ['a server of another group', { groupId: { value: 'y', state: 'final' } }, false],
+    ['a server of another lineage', { lineage: 'other' }, false],
+  ])('without a leader asks a voter that its contact names, and finds %s', (_, differences, isInvited) => {
+    const given = { status: { role: 'follower', leader: undefined }, peers: { b: { voters: ['z:1'] } } } as const;
+    const machine = machineOf(given);
+    const { surroundings } = machine.state;
+    const invitationsAt = (now: number) =>
+      machine
+        .step([{ type: 'observed', status: statusOf(given), surroundings }], now)
+        .flatMap((effect) => (effect.type === 'ask' && effect.to === 'z:1' ? [effect.request.isInvited] : []));
+    expect(invitationsAt(1)).toEqual([false]);
+
+    const view = { ...viewOf(machine.state), ...differences };
+    const response = { node: 'z', id: null, peer: 'z:1', wantsIn: false, view, hasRemovedYou: false };
+    machine.step([{ type: 'answered', from: 'z:1', response }], 2);
+    expect(invitationsAt(200)).toEqual([isInvited]);
+  });
+
   test('takes no id from a server of another lineage', () => {
     const groupId: GroupId = { value: 'y', state: 'assigned' };
     expect(nextGroupId(stateOf({ groupId, peers: { b: { groupId: final } } }))).toEqual(final);

@@ -129,6 +129,14 @@ function isOfOtherGroup(state: GroupState, { facts, verdict, unconfirmedSince }:
   return other.state === 'final' || unconfirmedSince === undefined;
 }
 
+/** Whether a server may hold the log of this group. Older releases report no view or no id, and proposals may differ. */
+export function mayBeInGroup({ view }: PeerFacts, { groupId, lineage }: GroupFacts): boolean {
+  if (view === undefined) return true;
+  if (view.phase !== 'member' || view.lineage !== lineage) return false;
+  if (view.groupId === undefined || groupId === undefined) return true;
+  return view.groupId.value === groupId.value || (view.groupId.state !== 'final' && groupId.state !== 'final');
+}
+
 function hasMoved(peer: KnownPeer | undefined): boolean {
   return peer?.facts.view?.isMoved === true;
 }

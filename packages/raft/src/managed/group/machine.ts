@@ -23,7 +23,7 @@ import {
   type PeerQuestion,
   type Verdict,
 } from './facts.ts';
-import { isChecking, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
+import { isChecking, mayBeInGroup, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
 import { busyMs, duePeers, needsMemory, needsProgress, plansAtPolls, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
@@ -378,19 +378,31 @@ function searchForOriginal(state: GroupState): void {
 /** Notes the addresses that are worth asking, and forgets the others after some time. */
 function findPeers(state: GroupState): void {
   const { surroundings, peers, now, status } = state;
-  // A seed need not be the leader, so a server that is not in the group yet also asks the voters that its seeds name.
-  const isOutside = status?.leader === undefined;
-  const referrals = knownPeers(state).flatMap(({ address, facts }) =>
-    isOutside && surroundings.contacts.includes(address) ? (facts.view?.voters ?? []) : [],
-  );
   for (const address of [...surroundings.members, ...voterAddressesOfRivalGroups(state)]) want(state, address);
-  for (const address of [...surroundings.contacts, ...referrals]) {
+  for (const address of surroundings.contacts) {
     const peer = want(state, address);
     if (peer !== undefined) peer.isInvited = true;
   }
+  if (status?.leader === undefined) followReferrals(state);
   for (const { address, wantedAt, facts, reach } of peers.values()) {
     const isNewest = typeof facts?.id === 'string' && hasServer(state, facts.id) && reach === 'answers';
     if (now - wantedAt > keepMs && !isNewest) peers.delete(address);
+  }
+}
+
+/**
+ * A seed need not be the leader, so a server that knows no leader also asks the voters that its contacts name.
+ *
+ * Invariant: such an address is invited only if a server of that contact's group responds there. Example: a voter has moved,
+ * and the log still has its old address. An empty server of another cluster starts there, and must not join this group.
+ */
+function followReferrals(state: GroupState): void {
+  const contacts = knownPeers(state).filter(({ address }) => state.surroundings.contacts.includes(address));
+  for (const view of contacts.flatMap(({ facts }) => facts.view ?? [])) {
+    for (const address of view.voters) {
+      const peer = want(state, address);
+      if (peer?.facts !== undefined && mayBeInGroup(peer.facts, view)) peer.isInvited = true;
+    }
   }
 }
 
