@@ -56,7 +56,8 @@ export class KvMachine {
   apply(command: Uint8Array, index?: number): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
-    requests.beginEntry(index);
+    // Programs for 0.7.0 may pass whatever their log gives them.
+    requests.beginEntry(Number.isSafeInteger(index) ? index : undefined);
     if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });
     const released = codec.readRelease(command);
     if (released !== undefined) return this.#release(released);

@@ -317,9 +317,9 @@ export class LinkDriver implements OpenedLinks {
     return () => queue.heldBytes > 0 && queue.releasedBytes < end;
   }
 
-  /** For a member of a large group that has sessions with only a few of the others. */
-  expectPeers(count: number): void {
-    this.#engine.expectPeers(count);
+  /** For a member of a large group that has sessions with only a few of the others. Static, because it is not public. */
+  static expectPeers(links: LinkDriver, count: number): void {
+    links.#engine.expectPeers(count);
   }
 
   resetIfStalled(peer: string): void {

@@ -241,7 +241,10 @@ class MessengerNode implements Messenger<unknown> {
       defer,
       flush: () => this.#links.direct.flush(),
       paceAcks: () =>
-        this.#links.direct.expectPeers(Math.max(0, ...[...this.#groups.values()].map(({ peers }) => peers.size))),
+        LinkDriver.expectPeers(
+          this.#links.direct,
+          Math.max(0, ...[...this.#groups.values()].map(({ peers }) => peers.size)),
+        ),
       emit: (event) =>
         this.#events.emit(event.type === 'message' ? withValue(this.#codec, event, this.#report) : event),
       isIgnored: (name) => this.#ignored.size > 0 && this.#ignored.has(foldName(name)),

@@ -119,12 +119,13 @@ const kvSubjects: readonly Subject[] = [
     entry: KvMachine,
     args: () => [{}],
     methods: {
-      apply: [bytes],
+      apply: [bytes, 1],
       setLimits: [{}],
       snapshot: [],
       restore: restoring,
       ...each('onApplied onRestored', 'Its listeners are parts of a server, whose errors must stop it.'),
     },
+    lenient: { 'apply 1': 'Up to 0.7.0, it has no such argument, so a program may pass anything.' },
   },
   plain(skipLostRevisions, () => [new KvMachine().state.store, 1]),
 ];
