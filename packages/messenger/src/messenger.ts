@@ -240,11 +240,7 @@ class MessengerNode implements Messenger<unknown> {
       config,
       defer,
       flush: () => this.#links.direct.flush(),
-      paceAcks: () =>
-        LinkDriver.expectPeers(
-          this.#links.direct,
-          Math.max(0, ...[...this.#groups.values()].map(({ peers }) => peers.size)),
-        ),
+      paceAcks: () => this.#paceAcks(),
       emit: (event) =>
         this.#events.emit(event.type === 'message' ? withValue(this.#codec, event, this.#report) : event),
       isIgnored: (name) => this.#ignored.size > 0 && this.#ignored.has(foldName(name)),
@@ -448,6 +444,11 @@ class MessengerNode implements Messenger<unknown> {
    * A member behind a network address translation learns its address from the members that it reaches. The tracker tells it to the
    * others, which then try this address, too. The tracker accepts only addresses of the member's own host.
    */
+  #paceAcks(): void {
+    const sizes = [...this.#groups.values()].map(({ peers }) => peers.size);
+    LinkDriver.expectPeers(this.#links.direct, Math.max(0, ...sizes));
+  }
+
   #onSeen(address: Address): void {
     const now = this.#shared.clock.now();
     const isKnown = address === this.#address || isLoopbackAddress(address) || address === this.#seen?.address;
