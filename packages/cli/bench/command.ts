@@ -1,6 +1,6 @@
 // How long one command takes: `npm run bench -- command [--turns 5] [--alone] [--json]`. The packed command asks a running
 // node, beside etcdctl, and beside the floor: Node.js that loads the command's oclif and makes one request.
-// `--command FILE` measures this installed `grp` instead.
+// etcd needs its etcdctl. `--command FILE` measures this installed `grp` instead.
 import { execFileSync } from 'node:child_process';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
@@ -45,7 +45,7 @@ function writeFloor(http: string): string {
 }
 
 const table: Figure[] = [];
-const etcd = !values.alone && isInstalled('etcd') && isInstalled('etcdctl') ? await startEtcd(1, folder) : undefined;
+const etcd = !values.alone && isInstalled('etcd') ? await startEtcd(1, folder) : undefined;
 try {
   const nodes = ['-n', '3', '--role', 'swim,kv,dfs', '--base-port', '0'];
   run(process.execPath, command, 'cluster', 'up', ...nodes, '--detach', '--dir', dir);

@@ -89,3 +89,14 @@ test('roles that hang in stop keep no other role running, and each is stopped on
   await host.stop({ timeoutMs: 0 });
   expect(steps).toEqual(['stop third', 'stop second', 'stop first', 'close third', 'close second', 'close first']);
 });
+
+test.each([
+  ['gms', 'check `join`'],
+  ['oven', 'check --join'],
+])('a wait for the role %s that times out says: %s', async (name, words) => {
+  const notReady = () => ({ code: 'cold', reason: 'check --join' });
+  const role = defineRole({ name, summary: '', open: () => ({ service: undefined, notReady }) });
+  await using host = await createHost({ roles: [role()] });
+  await host.start();
+  await expect(host.ready({ timeoutMs: 1 })).rejects.toThrow(`${name}: ${words}`);
+});

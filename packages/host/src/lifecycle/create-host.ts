@@ -7,7 +7,12 @@ import { DataDisk } from '../data/data-disk.ts';
 import { History } from '../data/history.ts';
 import { contentFoldersOf } from '../data/layout.ts';
 import { checkHostOptions } from '../options/host-options.ts';
-import { errorWithOptionNames, loggerWithOptionNames, readsFlags } from '../options/option-names.ts';
+import {
+  errorWithOptionNames,
+  loggerWithOptionNames,
+  readsFlags,
+  reasonWithOptionNames,
+} from '../options/option-names.ts';
 import type { Host, HostOptions } from '../host.ts';
 import { keepSpareBase } from '../network/base-port.ts';
 import { openNetworks, type Networks } from '../network/networks.ts';
@@ -37,7 +42,7 @@ export async function createHost(options: HostOptions): Promise<Host> {
 
   try {
     return await opening(given.signal, () =>
-      assembleHost(given, { ...realParts(), wrapLogger: loggerWithOptionNames }),
+      assembleHost(given, { ...realParts(), wrapLogger: loggerWithOptionNames, reword: reasonWithOptionNames }),
     );
   } catch (cause) {
     throw errorWithOptionNames(cause);

@@ -26,6 +26,7 @@ interface HandleParts extends Pick<Host, 'name' | 'service' | 'status' | 'reload
   readonly events: Events<HostEvent>;
   readonly clock: Clock;
   readonly report: Report;
+  readonly reword: (role: string, reason: string) => string;
 }
 
 const isRole = is.such(
@@ -35,9 +36,9 @@ const isRole = is.such(
 const stopChecks = { leave: is.flag, timeoutMs: is.timeout };
 
 /** What a program gets from `createHost`. */
-export function hostHandle({ lifecycle, events, clock, report, service, ...rest }: HandleParts): Host {
+export function hostHandle({ lifecycle, events, clock, report, reword, service, ...rest }: HandleParts): Host {
   const timedOut = (timeoutMs: number): Error => {
-    const reasons = rest.status().notReady.map(({ role, reason }) => `${role}: ${reason}`);
+    const reasons = rest.status().notReady.map(({ role, reason }) => `${role}: ${reword(role, reason)}`);
     return nodeError('NODE_NOT_READY', { context: { timeoutMs, reasons: reasons.join('; ') || 'it is starting' } });
   };
   const waiting = (call: 'start' | 'ready' | 'joined') => {

@@ -203,7 +203,7 @@ export class OpenHost {
     this.#readiness.watch();
     this.#resources.addressKeeper?.watch(() => this.#isAmongOthers());
     opened.push({ what: 'readiness', run: async () => this.#readiness.stop() });
-    const { clock } = this.#resources.parts;
+    const { clock, reword = (_: string, reason: string) => reason } = this.#resources.parts;
     const reload = secretsReload(options, { clients: this.#clients, clock, roles: () => this.#all() });
     return hostHandle({
       name,
@@ -214,6 +214,7 @@ export class OpenHost {
       events: this.#listeners,
       clock,
       report: this.#report,
+      reword,
     });
   }
 

@@ -69,6 +69,8 @@ export interface HostParts {
   resolveSeeds(seeds: readonly string[], options: { readonly defaultPort: number }): Promise<SeedsResult>;
   /** Changes the lines on their way to the given logger. */
   readonly wrapLogger?: (logger: Logger) => Logger;
+  /** Changes the reasons in the error of a wait that has timed out. */
+  readonly reword?: (role: string, reason: string) => string;
 }
 
 /** How a role stops. */

@@ -38,6 +38,11 @@ export function loggerWithOptionNames(logger: Logger): Logger {
   };
 }
 
+/** Rewords why one of grp's own roles is not ready. */
+export function reasonWithOptionNames(role: string, reason: string): string {
+  return ownEvent.test(`${role}.`) ? withOptionNames(reason) : reason;
+}
+
 /** Rewords the hint of an error. The message stays, because it quotes what the program has passed. */
 export function errorWithOptionNames(error: unknown): unknown {
   if (!(error instanceof GrpError)) return error;
