@@ -38,7 +38,6 @@ function aliasPaths(): ReadonlySet<string> {
 function rowOf({ method, path, summary = '', takes = {} }: ListedRoute, record: string): readonly string[] {
   const request = `${method} ${path.replace(/\*$|:name/, 'NAME')}`;
   const note = routeNotes[request] ?? {};
-  const text = note.summary ?? plain(sentence(summary));
   const parameters = Object.entries(takes.properties ?? {}).map(([name, { enum: words }]) => {
     const shown = code(takes.required?.includes(name) === true ? name : `${name}?`);
     return words === undefined ? shown : `${shown} (${words.join(', ')})`;
@@ -46,9 +45,10 @@ function rowOf({ method, path, summary = '', takes = {} }: ListedRoute, record: 
   const document = note.document ?? path.replace('/v1/', '').replaceAll('/', '.');
   return [
     code(request),
-    text,
+    plain(sentence(summary)),
     [...parameters, ...(note.parameters ?? []).map(code)].join(', '),
-    responseText(`grp.${document}/1`, record),
+    // The documents of these names are those of the commands. The routes send the messages of `kv.proto`.
+    request.startsWith('POST /v1/kv/') ? '' : responseText(`grp.${document}/1`, record),
   ];
 }
 

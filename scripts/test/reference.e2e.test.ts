@@ -81,7 +81,7 @@ describe('the reference', () => {
 
   test('says what each route does, and has no note about a route that does not exist', () => {
     const unexplained = page('routes').match(/^\| `[^`]+` \| +\|/gm);
-    expect(unexplained, 'Add a summary to the route, or to scripts/reference/route-notes.ts').toBeNull();
+    expect(unexplained, 'Add a summary to the route').toBeNull();
     expect(missingIn('routes', Object.keys(routeNotes))).toEqual([]);
   });
 

@@ -1,16 +1,18 @@
-import { ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
+import { chatError, ChatMachine, createChatServer, stateConfig, type ChatServer, type LocalChat } from '@grp/chat';
 import { defined, formatAddress } from '@grp/core';
 import type { Registry, RoleContext, RoleStop, Router, RunningRole } from '@grp/host';
-import { isVouchedFor, ownStoreOf, type OfflineState } from '@grp/host/internal';
+import { headerOf, isVouchedFor, ownStoreOf, servePerRequest, type OfflineState } from '@grp/host/internal';
 import { AgreedLimits, lifecycleOf, LimitedState, replicatedLog, type HostedGroup } from '@grp/host/raft';
 import { ClosedAccounts } from './closed-accounts.ts';
 import { admitForwarded, forwardingLog, takesForwarded } from './forwarding-log.ts';
 import type { ChatRoleOptions } from './options.ts';
 import { watchRedirects } from './redirects.ts';
-import { chatRoutes, operatorRoutes } from './routes.ts';
+import { chatApi, type ChatRequest } from './routes.ts';
 import { chatCapacities, checkedChat, openInvitations } from './state.ts';
 
 const chatGroup = 'chat';
+/** The header with the token of a chat session. `authorization` contains the token of the node. */
+const tokenHeader = 'grp-chat-token';
 const graceMs = 300;
 /**
  * Memory for the newest log entries. It is small, because many small messages that stay in memory for a second slow
@@ -89,7 +91,7 @@ export async function openChatRole(context: RoleContext, own: ChatRoleOptions): 
     notReady: () => group.notReady() ?? limits.notReady(),
     warning: () => leaderPort.warning() ?? limits.warning(),
     capacities: () => chatCapacities(machine, group),
-    routes: (app) => addRoutes(app, { server, machine, closed, serving: () => log.serving }),
+    routes: (app) => chatRoutes(app, requestParts(server, machine, closed), () => log.serving),
     metrics: (registry) => chatMetrics(machine, registry),
   };
 }
@@ -99,18 +101,20 @@ function leadingTerm(group: HostedGroup): number | undefined {
   return status?.role === 'leader' ? status.term : undefined;
 }
 
-interface RouteParts {
-  readonly server: ChatServer;
-  readonly machine: ChatMachine;
-  readonly closed: ClosedAccounts;
-  readonly serving: () => boolean;
+/** What all requests of the HTTP API share. */
+type RequestParts = Omit<ChatRequest, 'token'>;
+
+/** Serves `/v1/chat/…`. @param isServing whether this server's replica can be read */
+export function chatRoutes(app: Router, parts: RequestParts, isServing: () => boolean): void {
+  servePerRequest(app, chatApi, (request) => {
+    if (!isServing()) throw chatError('CHAT_RECOVERING');
+    return { ...parts, token: headerOf(request, tokenHeader) };
+  });
 }
 
-function addRoutes(app: Router, { server, machine, closed, serving }: RouteParts): void {
-  chatRoutes(app, {
-    reads: server.reads,
-    createAccount: (...given) => server.createAccount(...given),
-    resetPassword: (...given) => server.resetPassword(...given),
+function requestParts(server: ChatServer, machine: ChatMachine, closed: ClosedAccounts): RequestParts {
+  return {
+    server,
     async closeAccount(name, signal) {
       await server.closeAccount(name, signal);
       // The account is closed even if this fails, and `watch` tries again.
@@ -123,14 +127,8 @@ function addRoutes(app: Router, { server, machine, closed, serving }: RouteParts
       );
     },
     invitations: () => openInvitations(machine.view),
-    serving,
-  });
-  operatorRoutes(app, {
-    deleteRoom: (...given) => server.deleteRoom(...given),
-    setRetention: (...given) => server.setRetention(...given),
     ages: () => machine.view.retention.ages,
-    serving,
-  });
+  };
 }
 
 /** The chat without a running node. */

@@ -1,166 +1,125 @@
-import {
-  chatError,
-  type Caller,
-  type ChatInvitation,
-  type ChatReads,
-  type ChatServer,
-  type LabelledMessage,
-  type RoomFacts,
-} from '@grp/chat';
-import { asDocument, isoTime, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
-import { checkQuery, goneSignal, headerOf, invalid, parseSwitch, parseWhole, type Query } from '@grp/host/internal';
+import type { Caller, ChatInvitation, ChatReads, ChatServer, LabelledMessage, RoomFacts } from '@grp/chat';
+import { anyText, asDocument, get, isoTime, post, toggle, whole } from '@grp/host/api';
 
-/** The header with the token of a chat session. `authorization` contains the token of the node. */
-const tokenHeader = 'grp-chat-token';
 /** Most messages in one document. */
 const messagesMax = 10_000;
 const roomsMax = 100_000;
 /** Most links that the response to `close-account` names. */
 const invitationsMax = 100;
 const sequenceMax = Number.MAX_SAFE_INTEGER;
+const dayMs = 86_400_000;
 
-export interface ChatRouteOptions {
-  readonly reads: ChatReads;
-  readonly resetPassword: ChatServer['resetPassword'];
-  readonly createAccount: ChatServer['createAccount'];
+/** The chat, as one request of the HTTP API uses it. */
+export interface ChatRequest {
+  readonly server: Pick<ChatServer, 'reads' | 'createAccount' | 'resetPassword' | 'deleteRoom' | 'setRetention'>;
+  /** The token of the client's session. The chat checks it in each read. */
+  readonly token: string | undefined;
   /** Resolves with whether the account's S3 keys have ended, too. */
   readonly closeAccount: (name: string, signal: AbortSignal) => Promise<boolean>;
   /** The links that work. */
-  readonly invitations?: () => readonly ChatInvitation[];
-  /** Whether this server's replica can be read. */
-  readonly serving: () => boolean;
-}
-
-/** What the routes for rooms and their retention need. */
-interface OperatorRouteOptions extends Pick<ChatServer, 'deleteRoom' | 'setRetention'> {
+  readonly invitations: () => readonly ChatInvitation[];
   /** The retentions in ms, by room; the empty name stands for all rooms. */
   readonly ages: () => ReadonlyMap<string, number>;
-  readonly serving: () => boolean;
 }
 
-const dayMs = 86_400_000;
-
-type ChatRequest = HttpRequest<{ Querystring: Query }>;
-
-const text = { type: 'string' } as const;
-const passwordSchema = {
-  body: {
-    type: 'object',
-    additionalProperties: false,
-    properties: { name: text, password: text },
-    required: ['name', 'password'],
-  },
-};
+const text = anyText('');
 
 /**
- * `/v1/chat/…`: the data that a session can read, and what operators can do to accounts. For all other changes,
+ * `/v1/chat/…`: the data that a session can read, and what operators can do to accounts and rooms. For all other changes,
  * use gRPC.
  */
-export function chatRoutes(app: Router, options: ChatRouteOptions): void {
-  const { reads, createAccount, resetPassword, closeAccount, serving } = options;
-  const config = { logs: ['name'] };
-  const schema = { body: { ...passwordSchema.body, properties: { name: text }, required: ['name'] } };
-  app.post<{ Body: { readonly name: string } }>(
-    '/v1/chat/close-account',
-    { schema, config },
-    async ({ body: { name } }, reply) => {
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      const keysEnded = await closeAccount(name, goneSignal(reply));
-      const open = options.invitations?.() ?? [];
+export const chatApi = {
+  history: get('/v1/chat/history', {
+    summary: 'Read the messages of a room',
+    args: { room: text },
+    flags: { from: whole('', 1, sequenceMax), limit: whole('', 1, messagesMax), local: toggle('') },
+    async answer({ server, token }: ChatRequest, { room, from, limit = messagesMax, local = false }, { signal }) {
+      const { messages, more } = await history(server.reads, { room, from, limit, local }, { token, signal });
+      return asDocument('chat.history', { room, messages: messages.map(messageFields), more });
+    },
+  }),
+  rooms: roomList('rooms', 'List rooms. To get more, pass `next` as `from`'),
+  unread: roomList('unread', 'List the rooms with unread messages'),
+  users: get('/v1/chat/users', {
+    summary: 'List accounts',
+    flags: { pattern: text, after: text },
+    async answer({ server, token }: ChatRequest, { pattern = '', after = '' }, { signal }) {
+      const { names, more } = await server.reads.users({ pattern, after, limit: 0 }, { token, signal });
+      return asDocument('chat.users', { users: names, more });
+    },
+  }),
+  createAccount: post('/v1/chat/create-account', {
+    summary: 'For operators: create an account without an invitation',
+    logs: ['name'],
+    args: { name: text, password: text },
+    async answer({ server }: ChatRequest, { name, password }, { signal }) {
+      await server.createAccount(name, password, signal);
+      return asDocument('chat.create-account', { name });
+    },
+  }),
+  password: post('/v1/chat/password', {
+    summary: 'For operators: set the password of an account',
+    logs: ['name'],
+    args: { name: text, password: text },
+    async answer({ server }: ChatRequest, { name, password }, { signal }) {
+      await server.resetPassword(name, password, signal);
+      return asDocument('chat.password', { name });
+    },
+  }),
+  closeAccount: post('/v1/chat/close-account', {
+    summary: 'For operators: close an account',
+    logs: ['name'],
+    args: { name: text },
+    async answer(chat: ChatRequest, { name }, { signal }) {
+      const keysEnded = await chat.closeAccount(name, signal);
+      const open = chat.invitations();
       const invitations = open.slice(0, invitationsMax).map(({ id, room, from }) => ({ id, room, from }));
       const links = open.length > 0 && { invitations, invitationCount: open.length };
       return asDocument('chat.close-account', { name, keysEnded, ...links });
     },
-  );
-  app.post<{ Body: { readonly name: string; readonly password: string } }>(
-    '/v1/chat/create-account',
-    { schema: passwordSchema, config },
-    async ({ body: { name, password } }, reply) => {
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      await createAccount(name, password, goneSignal(reply));
-      return asDocument('chat.create-account', { name });
-    },
-  );
-  app.post<{ Body: { readonly name: string; readonly password: string } }>(
-    '/v1/chat/password',
-    { schema: passwordSchema, config },
-    async ({ body: { name, password } }, reply) => {
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      await resetPassword(name, password, goneSignal(reply));
-      return asDocument('chat.password', { name });
-    },
-  );
-  const get = (
-    what: string,
-    known: readonly string[],
-    respond: (query: Query, caller: Caller) => Promise<object>,
-  ): void => {
-    app.get<{ Querystring: Query }>(`/v1/chat/${what}`, async (request, reply) => {
-      checkQuery(request.query, known);
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      return asDocument(`chat.${what}`, await respond(request.query, callerOf(request, reply)));
-    });
-  };
-  get('history', ['room', 'from', 'limit', 'local'], async (query, caller) => {
-    const { room } = query;
-    if (room === undefined) throw invalid('say which room with ?room=');
-    const limit = parseWhole(query, 'limit', 1, messagesMax) ?? messagesMax;
-    const from = parseWhole(query, 'from', 1, sequenceMax);
-    const wanted = { room, limit, from, local: parseSwitch(query, 'local') };
-    const { messages, more } = await history(reads, wanted, caller);
-    return { room, messages: messages.map(messageFields), more };
-  });
-  for (const what of ['rooms', 'unread'])
-    get(what, ['limit', 'from'], async (query, caller) => {
-      const limit = parseWhole(query, 'limit', 1, roomsMax) ?? 0;
-      const from = parseWhole(query, 'from', 0, sequenceMax) ?? 0;
-      const { rooms, next } = await reads.roomPage({ from, limit, unread: what === 'unread' }, caller);
-      return { rooms: rooms.map(roomFields), ...(next > 0 && { next }) };
-    });
-  get('users', ['pattern', 'after'], async ({ pattern = '', after = '' }, caller) => {
-    const { names, more } = await reads.users({ pattern, after, limit: 0 }, caller);
-    return { users: names, more };
-  });
-}
-
-/** What operators can do to rooms. */
-export function operatorRoutes(app: Router, { deleteRoom, setRetention, ages, serving }: OperatorRouteOptions): void {
-  const schemaOf = (properties: object, needed: string) => {
-    const body = { type: 'object', additionalProperties: false, properties, required: [needed] };
-    return { schema: { body }, config: { logs: Object.keys(properties) } };
-  };
-  const retention = () => {
-    const rooms = [...ages()].flatMap(([room, ageMs]) => (room === '' ? [] : { room, days: ageMs / dayMs }));
-    return asDocument('chat.retention', { days: (ages().get('') ?? 0) / dayMs, rooms });
-  };
-  app.post<{ Body: { readonly room: string } }>(
-    '/v1/chat/close-room',
-    schemaOf({ room: text }, 'room'),
-    async ({ body: { room } }, reply) => {
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      await deleteRoom(room, goneSignal(reply));
+  }),
+  closeRoom: post('/v1/chat/close-room', {
+    summary: 'For operators: delete a room with its messages',
+    logs: ['room'],
+    args: { room: text },
+    async answer({ server }: ChatRequest, { room }, { signal }) {
+      await server.deleteRoom(room, signal);
       return asDocument('chat.close-room', { room });
     },
-  );
-  app.get<{ Querystring: Query }>('/v1/chat/retention', { config: { right: 'read' } }, async ({ query }) => {
-    checkQuery(query, []);
-    if (!serving()) throw chatError('CHAT_RECOVERING');
-    return retention();
-  });
-  app.post<{ Body: { readonly room?: string; readonly days: number } }>(
-    '/v1/chat/retention',
-    schemaOf({ room: text, days: { type: 'integer', minimum: 0, maximum: 36_500 } }, 'days'),
-    async ({ body: { room, days } }, reply) => {
-      if (!serving()) throw chatError('CHAT_RECOVERING');
-      await setRetention({ room, ageMs: days * dayMs }, goneSignal(reply));
-      return retention();
+  }),
+  retention: get('/v1/chat/retention', {
+    summary: 'For operators: after how many days messages are forgotten; 0: never',
+    right: 'read',
+    flags: {}, // refuses unknown values
+    answer: ({ ages }: ChatRequest) => retentionDocument(ages()),
+  }),
+  setRetention: post('/v1/chat/retention', {
+    summary: 'For operators: set the retention of a room, or of all rooms',
+    logs: ['room', 'days'],
+    args: { days: whole('', 0, 36_500) },
+    flags: { room: text },
+    async answer({ server, ages }: ChatRequest, { room, days }, { signal }) {
+      await server.setRetention({ room, ageMs: days * dayMs }, signal);
+      return retentionDocument(ages());
     },
-  );
+  }),
+};
+
+function roomList(list: 'rooms' | 'unread', summary: string) {
+  return get(`/v1/chat/${list}`, {
+    summary,
+    flags: { limit: whole('', 1, roomsMax), from: whole('', 0, sequenceMax) },
+    async answer({ server, token }: ChatRequest, { from = 0, limit = 0 }, { signal }) {
+      const wanted = { from, limit, unread: list === 'unread' };
+      const { rooms, next } = await server.reads.roomPage(wanted, { token, signal });
+      return asDocument(`chat.${list}`, { rooms: rooms.map(roomFields), ...(next > 0 && { next }) });
+    },
+  });
 }
 
-/** The chat checks the token in each call. */
-function callerOf(request: ChatRequest, reply: HttpReply): Caller {
-  return { token: headerOf(request, tokenHeader), signal: goneSignal(reply) };
+function retentionDocument(ages: ReadonlyMap<string, number>) {
+  const rooms = [...ages].flatMap(([room, ageMs]) => (room === '' ? [] : { room, days: ageMs / dayMs }));
+  return asDocument('chat.retention', { days: (ages.get('') ?? 0) / dayMs, rooms });
 }
 
 interface Wanted {

@@ -4,7 +4,7 @@ import { createServer } from '@grp/http-server/internal';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { expect, onTestFinished, test } from 'vitest';
-import { chatRoutes } from '../src/routes.ts';
+import { chatRoutes } from '../src/role.ts';
 
 const pageMax = 1_000;
 const token = { 'grp-chat-token': 'right' };
@@ -59,13 +59,10 @@ function open(count: number) {
     if (name !== 'ann') throw chatError('CHAT_USER_UNKNOWN');
     state.password = password;
   };
-  chatRoutes(server.app, {
-    reads,
-    resetPassword,
-    createAccount: async () => {},
-    closeAccount: async () => false,
-    serving: () => state.serving,
-  });
+  const unused = (): never => expect.unreachable();
+  const chat = { reads, resetPassword, createAccount: unused, deleteRoom: unused, setRetention: unused };
+  const parts = { server: chat, closeAccount: unused, invitations: unused, ages: unused };
+  chatRoutes(server.app, parts, () => state.serving);
   onTestFinished(() => server.close(0));
   const get = async (path: string, headers: Record<string, string> = token) => {
     const { statusCode, body } = await server.app.inject({ method: 'GET', url: `/v1/chat/${path}`, headers });

@@ -1,4 +1,4 @@
-// How the reports of nodes are read and judged. The command line and the page use this, too.
+// The routes of the role, and how the reports of nodes are judged. The command line and the page use this, too.
 export { parseBlockedGroup, withoutGroupAdvice } from './blocked-group.ts';
 export {
   alerts,
@@ -8,6 +8,7 @@ export {
   type ChartDefinition,
   type HistogramDefinition,
 } from './charts.ts';
+export { clusterApi, peerApi } from './cluster-api.ts';
 export { LastResponses, type ClusterModel } from './cluster-state.ts';
 export { documentsOneByOne } from './documents.ts';
 export { findingText, type Finding, type Headline } from './finding.ts';

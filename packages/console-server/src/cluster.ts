@@ -1,12 +1,8 @@
-import { promisify } from 'node:util';
-import { constants, gzip } from 'node:zlib';
 import { parseRecord, type Cancel, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import type { HostConfig } from '@grp/host';
 import { EventHub, type EventSink, type Subscription } from '@grp/host/api';
 import { isLoopback } from '@grp/host/internal';
-import { takesGzip } from '@grp/http-server/api';
-import type { FastifyReply } from 'fastify';
 import { documentsOneByOne } from './documents.ts';
 import type { PeerChannel } from './peer-channel.ts';
 import {
@@ -189,16 +185,6 @@ function credentialsFor(
   isSealed: boolean,
 ): Credentials | undefined {
   return token === undefined ? undefined : { token, sendsToken: isSealed || isLoopback(host), node };
-}
-
-const gzipAsync = promisify(gzip);
-
-/** Compresses a document if the client accepts this. It saves much, because the data of the nodes is similar. */
-export async function compressed(reply: FastifyReply, document: object): Promise<Buffer | object> {
-  if (!takesGzip(reply.request.headers)) return document;
-  const bytes = await gzipAsync(JSON.stringify(document), { level: constants.Z_BEST_SPEED });
-  void reply.headers({ 'content-type': 'application/json; charset=utf-8', 'content-encoding': 'gzip' });
-  return bytes;
 }
 
 interface ClusterEventsParts {

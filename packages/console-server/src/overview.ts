@@ -1,11 +1,8 @@
 import { parseRecord, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
-import { asDocument } from '@grp/host';
 import type { History, HistoryKind } from '@grp/host/internal';
-import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { charts, histograms } from './charts.ts';
 import { LastResponses, type NodeRow } from './cluster-state.ts';
-import { compressed, type ClusterView } from './cluster.ts';
+import type { ClusterView } from './cluster.ts';
 import { summarize, type ClusterSummary } from './health.ts';
 import { eventLines, IncidentLog, type EventLine, type Incident } from './incidents.ts';
 import { JobIncidents } from './job-incidents.ts';
@@ -33,13 +30,13 @@ interface OverviewParts {
   readonly name: () => string;
   /** Responds to a GET of this node's HTTP API. */
   readonly get: (path: string) => Promise<{ readonly body: string }>;
-  readonly tokenOf: (header: string | undefined) => string | undefined;
-  /** Whether a request comes from another node. */
-  readonly admits: (request: FastifyRequest) => boolean;
 }
 
+/** The state and the history of the cluster. */
+export type Overview = ReturnType<typeof createOverview>;
+
 /** Puts the reports of all nodes together, with what has happened in the last hours. */
-function createOverview({ cluster, clock, history, get, name: ownName }: OverviewParts) {
+export function createOverview({ cluster, clock, history, get, name: ownName }: OverviewParts) {
   const responses = new LastResponses();
   const incidents = new IncidentLog();
   const jobIncidents = new JobIncidents(async (job) => {
@@ -50,6 +47,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
   });
   /** For each node: the time of its newest event that is known here. */
   const known = new Map<string, number>();
+  const ownHistory = (kind: HistoryKind, since: number): string => history.since(kind, since, ownBytesMax);
 
   /** Reads the new events of all nodes. */
   async function readEvents(rows: readonly NodeRow[], token: string | undefined): Promise<void> {
@@ -81,7 +79,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
       return since === undefined ? undefined : `/v1/cluster/self/history?kind=${kind}&since=${Math.floor(since)}`;
     }, token);
     return [
-      ...(own === undefined ? [] : [{ name, lines: parseLines(history.since(kind, own, ownBytesMax)) }]),
+      ...(own === undefined ? [] : [{ name, lines: parseLines(ownHistory(kind, own)) }]),
       ...others.flatMap(({ name: node, reach, documents }) =>
         reach === 'ok' ? [{ name: node, lines: parseLines(documents['history']) }] : [],
       ),
@@ -90,6 +88,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
 
   return {
     read,
+    ownHistory,
     async state(token: string | undefined): Promise<ClusterOverview> {
       const nodes = await cluster.nodes(token);
       const now = clock.wallMs();
@@ -103,7 +102,7 @@ function createOverview({ cluster, clock, history, get, name: ownName }: Overvie
           .toSorted((a, b) => b.startedAt - a.startedAt)
           .slice(0, incidentsMax),
         timeline: timelineOf([...incidents.lanes(), ...jobIncidents.lanes()], now),
-        events: eventLines(parseLines(history.since('events', 0, ownBytesMax))).slice(0, eventsMax),
+        events: eventLines(parseLines(ownHistory('events', 0))).slice(0, eventsMax),
       };
     },
   };
@@ -115,56 +114,4 @@ function parseLines(history: unknown): readonly Json[] {
   if (typeof history !== 'string') return [];
   const entries = history.split('\n').map((line) => parseRecord(line));
   return entries.filter((entry) => entry !== undefined);
-}
-
-const query = {
-  querystring: {
-    type: 'object',
-    additionalProperties: false,
-    properties: {
-      kind: { type: 'string', enum: ['events', 'figures', 'log'] },
-      since: { type: 'string', pattern: '^\\d{1,15}$' },
-      node: { type: 'string', maxLength: 255 },
-    },
-  },
-};
-
-interface Query {
-  readonly kind?: HistoryKind;
-  readonly since?: string;
-  /** Only this node is asked. */
-  readonly node?: string;
-}
-
-/**
- * `/v1/cluster/overview`: the problems, nodes and services of the cluster. `/v1/cluster/history`: events, figures or log
- * lines of all nodes or of one, from the last hours. `/v1/cluster/self/history`: those of this node.
- */
-export function overviewRoutes(app: FastifyInstance, parts: OverviewParts): void {
-  const { history, admits, tokenOf } = parts;
-  const overview = createOverview(parts);
-  app.get('/v1/cluster/overview', { config: { right: 'read' } }, async ({ headers }, reply) => {
-    return compressed(reply, asDocument('cluster.overview', await overview.state(tokenOf(headers.authorization))));
-  });
-  app.get<{ Querystring: Query }>(
-    '/v1/cluster/history',
-    { schema: query, config: { right: 'read' } },
-    async ({ headers, query: asked }, reply) => {
-      const { kind = 'events', since = '0', node } = asked;
-      const token = tokenOf(headers.authorization);
-      const nodes = await overview.read(kind, token, (name) =>
-        node === undefined || node === name ? Number(since) : undefined,
-      );
-      return compressed(
-        reply,
-        asDocument('cluster.history', { nodes, ...(kind === 'figures' && { charts, histograms }) }),
-      );
-    },
-  );
-  app.get<{ Querystring: Query }>(
-    '/v1/cluster/self/history',
-    { schema: query, config: { right: 'read', admits } },
-    async ({ query: { kind = 'events', since = '0' } }) =>
-      asDocument('cluster.self', { documents: { history: history.since(kind, Number(since), ownBytesMax) } }),
-  );
 }

@@ -9,11 +9,11 @@ import { askedMax, ClusterEvents, ClusterView } from './cluster.ts';
 import { readFigures } from './figures.ts';
 import { diskOf, groupReports } from './group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
-import { overviewRoutes } from './overview.ts';
+import { createOverview } from './overview.ts';
 import { openPeerChannel } from './peer-channel.ts';
 import { peerClient, peerListener, peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './peers.ts';
 import { positionsOf, watchPositions } from './progress.ts';
-import { clusterEventRoutes, clusterRoutes, localDocuments, peerAdmission, parseToken } from './routes.ts';
+import { clusterEventRoutes, clusterRoutes, localDocuments } from './routes.ts';
 
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */
 export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: ConsoleOptions): RunningRole<undefined> {
@@ -57,18 +57,10 @@ export function openConsoleRole(context: RoleContext, { page, dfsReplicas }: Con
     status: () => ({ earlierPositions: positions.earlier() }),
     routes() {
       const disk = () => diskContents(context.dataDir?.folder);
-      clusterRoutes(app, { ...admission, cluster, groups, disk, hub, eventClientsMax, recording: given.record });
+      const overview = createOverview({ cluster, clock, history, name, get });
+      const recording = given.record;
+      clusterRoutes(app, { ...admission, cluster, overview, groups, disk, hub, eventClientsMax, recording });
       clusterEventRoutes(app, events, eventClientsMax);
-      const admits = peerAdmission(admission);
-      overviewRoutes(app, {
-        cluster,
-        clock,
-        history,
-        name,
-        get,
-        admits,
-        tokenOf: (header) => parseToken(header) ?? token(),
-      });
       if (page !== undefined) pageRoutes(app, new PageFiles(page), { others });
     },
     groupReports: async () => groupReports(clusterModel({ nodes: await cluster.nodes(token()) }, clock.wallMs())),

@@ -1,10 +1,15 @@
+import { promisify } from 'node:util';
+import { constants, gzip } from 'node:zlib';
 import type { Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
-import { asDocument, streamEvents, type EventHub } from '@grp/host/api';
+import { streamEvents, type EventHub, type HttpReply, type HttpRequest } from '@grp/host/api';
+import { servePerRequest } from '@grp/host/internal';
 import { takesGzip } from '@grp/http-server/api';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
-import { compressed, type ClusterEvents, type ClusterView } from './cluster.ts';
+import { clusterApi, peerApi, type ConsoleRequest } from './cluster-api.ts';
+import type { ClusterEvents, ClusterView } from './cluster.ts';
 import { ownPaths } from './documents.ts';
+import type { Overview } from './overview.ts';
 import { isProvenPeer } from './peers.ts';
 import { readRecorded } from './recording.ts';
 
@@ -16,14 +21,6 @@ const sharedPaths: Readonly<Record<string, string>> = {
 };
 // Shorter than the timeout for other nodes, so that one slow document does not make a whole node look silent.
 const documentMs = 500;
-
-const schema = {
-  querystring: {
-    type: 'object',
-    additionalProperties: false,
-    properties: { members: { type: 'string', enum: ['true', 'false'] } },
-  },
-};
 
 interface LocalOptions {
   readonly clock: Clock;
@@ -62,6 +59,7 @@ export async function localDocuments(
 
 interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly cluster: ClusterView;
+  readonly overview: Overview;
   readonly clock: Clock;
   readonly token: () => string | undefined;
   /** The tokens with which others may read. */
@@ -76,94 +74,69 @@ interface RouteParts extends Pick<LocalOptions, 'disk'> {
   readonly recording?: string | undefined;
 }
 
-/** Reading a recording takes longer than reading a status. */
-const recordingMs = 5_000;
 const stretchMax = 300_000;
 
-const wallMs = { type: 'string', pattern: '^\\d{1,15}$' };
-const stretchSchema = {
-  querystring: {
-    type: 'object',
-    additionalProperties: false,
-    properties: { from: wallMs, to: wallMs },
-  },
-};
+/** The recording in a file between two times in Unix ms, as a document of its node. Empty if it cannot be read. */
+async function recordingDocuments(file: string | undefined, from: number, wantedTo: number): Promise<object> {
+  const to = Math.min(wantedTo, from + stretchMax);
+  if (file === undefined || to <= from) return {};
+  const text = await readRecorded(file, { from, to }).catch(() => undefined);
+  return text === undefined ? {} : { recording: text };
+}
 
-/**
- * `/v1/cluster/self/recording`: this node's recording between two times (Unix ms). `/v1/cluster/recordings`: the same
- * from all nodes that record.
- */
-function recordingRoutes(
-  app: FastifyInstance,
-  { cluster, token, name, recording }: RouteParts,
-  config: { readonly right: 'read'; readonly admits: (request: FastifyRequest) => boolean },
-): void {
-  interface Query {
-    readonly from?: string;
-    readonly to?: string;
-  }
-  const ownPart = async ({ from = '0', to = '0' }: Query): Promise<object> => {
-    const stretch = { from: Number(from), to: Math.min(Number(to), Number(from) + stretchMax) };
-    if (recording === undefined || stretch.to <= stretch.from) return {};
-    const text = await readRecorded(recording, stretch).catch(() => undefined);
-    return text === undefined ? {} : { recording: text };
-  };
-  const options = { schema: stretchSchema, config };
-  if (recording !== undefined)
-    app.get<{ Querystring: Query }>('/v1/cluster/self/recording', options, async ({ query }) =>
-      asDocument('cluster.self', { documents: await ownPart(query) }),
-    );
-  app.get<{ Querystring: Query }>('/v1/cluster/recordings', options, async ({ headers, query }, reply) => {
-    const path = `/v1/cluster/self/recording?from=${query.from ?? 0}&to=${query.to ?? 0}`;
-    const others = cluster.others(() => path, parseToken(headers.authorization) ?? token(), recordingMs);
-    const all = [{ name: name(), documents: await ownPart(query) }, ...(await others)];
-    const recordings = all.flatMap(({ name: node, documents }) =>
-      'recording' in documents ? [{ name: node, text: documents['recording'] }] : [],
-    );
-    return compressed(reply, asDocument('cluster.recordings', { recordings }));
-  });
+const gzipAsync = promisify(gzip);
+
+/** Compresses a document if the client accepts this. It saves much, because the data of the nodes is similar. */
+async function compressed(document: object, { headers }: HttpRequest, reply: HttpReply): Promise<Buffer | object> {
+  if (!takesGzip(headers)) return document;
+  const bytes = await gzipAsync(JSON.stringify(document), { level: constants.Z_BEST_SPEED });
+  reply.type('application/json; charset=utf-8').header('content-encoding', 'gzip');
+  return bytes;
 }
 
 /** Another node proves that it knows a token instead of sending it. */
-export function peerAdmission({ readers, name, clock }: Pick<RouteParts, 'readers' | 'name' | 'clock'>) {
+function peerAdmission({ readers, name, clock }: RouteParts) {
   return ({ method, url, headers }: FastifyRequest): boolean =>
     readers().some((token) =>
       isProvenPeer(headers.authorization, token, { method, path: url, node: name() }, clock.wallMs()),
     );
 }
 
-/** `/v1/cluster/self`: all documents and events of this node. `/v1/cluster/nodes`: the documents of all nodes. */
+/** Serves the tables of `cluster-api.ts`, and the events of this node. */
 export function clusterRoutes(app: FastifyInstance, parts: RouteParts): void {
-  const { cluster, clock, token, hub, eventClientsMax } = parts;
-  const config = { right: 'read', admits: peerAdmission(parts) } as const;
-  recordingRoutes(app, parts, config);
-  interface Query {
-    readonly members?: 'true' | 'false';
-  }
-  app.get<{ Querystring: Query }>('/v1/cluster/self', { schema, config }, async ({ headers, query }) => {
-    const shown = parseToken(headers.authorization) ?? token();
-    const documents = await localDocuments(app, {
-      clock,
-      token: shown,
-      members: query.members === 'true',
-      shared: false,
-      groups: parts.groups?.() ?? [],
-      disk: parts.disk,
-    });
-    return asDocument('cluster.self', { documents });
-  });
+  const { cluster, overview, clock, disk, hub, eventClientsMax } = parts;
+  const consoleOf = ({ headers }: HttpRequest): ConsoleRequest => {
+    const token = parseToken(headers.authorization) ?? parts.token();
+    return {
+      name: parts.name(),
+      token,
+      cluster,
+      overview,
+      ownDocuments: (members) =>
+        localDocuments(app, { clock, token, members, shared: false, groups: parts.groups?.() ?? [], disk }),
+      ownRecording: (from, to) => recordingDocuments(parts.recording, from, to),
+    };
+  };
+  const forPeers = { admits: peerAdmission(parts) };
+
+  const { nodes, recordings, ...needingToken } = clusterApi;
+  servePerRequest(app, needingToken, consoleOf, { encode: compressed });
+  servePerRequest(app, { nodes, recordings }, consoleOf, { encode: compressed, config: forPeers });
+
+  // `localDocuments` concludes from this route that the node records.
+  const { recording: _recording, ...withoutRecording } = peerApi;
+  servePerRequest(app, parts.recording === undefined ? withoutRecording : peerApi, consoleOf, { config: forPeers });
+
+  const config = { summary: 'For other nodes: the events of this node', right: 'read', ...forPeers } as const;
   app.get('/v1/cluster/self/events', { config, exposeHeadRoute: false }, async (_, reply) =>
     streamEvents(reply, { subscribe: (sink) => hub.subscribe(sink, undefined), max: eventClientsMax }),
   );
-  app.get('/v1/cluster/nodes', { config }, async ({ headers }, reply) => {
-    const nodes = await cluster.nodes(parseToken(headers.authorization) ?? token());
-    return compressed(reply, asDocument('cluster.nodes', { nodes }));
-  });
 }
 
-/** `/v1/cluster/events`: the events of all nodes, each with the name of its node (server-sent events). */
+/** `/v1/cluster/events`: the events of all nodes, each with the name of its node. */
 export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, eventClientsMax: number): void {
-  app.get('/v1/cluster/events', { exposeHeadRoute: false, config: { right: 'read' } }, async ({ headers }, reply) =>
+  const config = { summary: 'Follow the events of all nodes as server-sent events', right: 'read' } as const;
+  app.get('/v1/cluster/events', { config, exposeHeadRoute: false }, async ({ headers }, reply) =>
     streamEvents(reply, {
       subscribe: (sink) => events.subscribe(sink, parseToken(headers.authorization)),
       max: eventClientsMax,
@@ -173,6 +146,6 @@ export function clusterEventRoutes(app: FastifyInstance, events: ClusterEvents, 
 }
 
 // The token was already checked. Other nodes send a proof instead.
-export function parseToken(header: string | undefined): string | undefined {
+function parseToken(header: string | undefined): string | undefined {
   return /^Bearer (.*)$/i.exec(header ?? '')?.[1];
 }

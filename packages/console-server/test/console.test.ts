@@ -10,7 +10,15 @@ import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { testApi, type TestApiOptions } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
 import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster.ts';
-import { peerOfMember, peerOfRole, peerOfServer, urlOf, type AskOptions, type PeerResponse } from '../src/peers.ts';
+import {
+  peerOfMember,
+  peerOfRole,
+  peerOfServer,
+  provePeer,
+  urlOf,
+  type AskOptions,
+  type PeerResponse,
+} from '../src/peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from '../src/routes.ts';
 
 const token = 'a-token-of-decent-length';
@@ -41,6 +49,7 @@ async function consoleApi(options: TestApiOptions = {}, parts: Partial<ClusterPa
   clusterRoutes(api.server.app, {
     readers: () => api.tokens.secretsWith('read'),
     cluster: view,
+    overview: undefined as never, // no request of these tests reaches it
     clock: systemClock(),
     token: () => options.token,
     name: () => 'ann',
@@ -324,6 +333,19 @@ test('the recordings of all nodes are asked for by time, and only nodes that rec
   expect(asked[0]).toBe('/v1/cluster/self/recording?from=1700000000000&to=1700000009000');
   expect((await api.get('/v1/cluster/recordings?from=x')).statusCode).toBe(400);
   expect((await api.get('/v1/cluster/self/recording')).statusCode).toBe(404);
+});
+
+test.each([
+  ['self', 200],
+  ['nodes', 200],
+  ['recordings', 200],
+  ['overview', 401],
+  ['history', 401],
+])('with the proof of another node instead of a token, /v1/cluster/%s responds with %i', async (name, status) => {
+  const api = await consoleApi({ token });
+  const path = `/v1/cluster/${name}`;
+  const authorization = provePeer(token, { method: 'GET', path, node: 'ann' }, Date.now());
+  expect((await api.get(path, { authorization })).statusCode).toBe(status);
 });
 
 test('the documents of the nodes are compressed for whoever accepts it', async () => {

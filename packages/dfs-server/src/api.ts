@@ -1,4 +1,5 @@
 // The routes and flags of the role. This loads nothing of the protocol.
+export { restoreApi } from './backup/api.ts';
 export type { ListDocument, PutDocument, RepairDocument, StatDocument } from './dfs-requests.ts';
 export { dfsHelp } from './options.ts';
 export { dfsApi, fileQuery, ordinal, repairText } from './routes.ts';

@@ -183,8 +183,13 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
     const path = `${filesPath}*`;
-    const reads = { ...inQuery({ flags: fileQuery.get }), config: { right: 'read', isConfidential } as const };
-    const puts = { ...inQuery({ flags: fileQuery.put }), config: { streams: true } };
+    const summary = 'Download a file. `HEAD` returns only its headers';
+    const reads = { ...inQuery({ flags: fileQuery.get }), config: { summary, right: 'read', isConfidential } as const };
+    const puts = {
+      ...inQuery({ flags: fileQuery.put }),
+      config: { summary: 'Upload a new version of a file', streams: true },
+    };
+    const deletes = { ...inQuery({ flags: fileQuery.delete }), config: { summary: 'Delete a file' } };
     scope.put<Taking<'put'>>(path, puts, async (request, reply) => {
       transfers.begin(request, reply, clock);
       return putFile(askOf(request, reply));
@@ -199,9 +204,7 @@ export function fileRoutes(app: FastifyInstance, parts: FileParts): void {
       describe(reply, manifest, undefined);
       return reply.code(verdict === 'not-modified' ? 304 : 200).send();
     });
-    scope.delete<Taking<'delete'>>(path, inQuery({ flags: fileQuery.delete }), async (request, reply) =>
-      removeFile(askOf(request, reply)),
-    );
+    scope.delete<Taking<'delete'>>(path, deletes, async (request, reply) => removeFile(askOf(request, reply)));
   });
 }
 

@@ -17,7 +17,8 @@ import { bucketNameOf, factsOf, wholeFactsOf } from './version-facts.ts';
  * then one line for each file, so it is never in memory as a whole.
  */
 export function inventoryRoute(app: FastifyInstance, { group, meta, access }: DfsPart, clock: Clock): void {
-  app.get('/v1/dfs/inventory', inQuery({}), async (request, reply) => {
+  const options = { ...inQuery({}), config: { summary: 'List all versions of all files' } };
+  app.get('/v1/dfs/inventory', options, async (request, reply) => {
     const { files, count, ...totals } = await readCurrent(group, clock, () => {
       const { state } = meta;
       return {

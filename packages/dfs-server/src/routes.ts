@@ -1,16 +1,11 @@
 import { plural, sanitizeText, shellWord } from '@grp/core';
-import { bytesText, get, optional, post, text, toggle, whole, type Field, type Terminal } from '@grp/host/api';
+import { anyText, bytesText, get, optional, post, text, toggle, whole, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
 import type { GoneVersion } from './gone.ts';
 
 /** What helps when content is gone. */
 export const goneHint =
   'Restore it from a backup with "grp dfs restore", or put the file again. Or give it up: "grp dfs rm --erase NAME" deletes all its versions.';
-
-/** The file store checks the name, and responds with its own error code. */
-function anyText(help: string, shown = 'NAME'): Field<string> {
-  return { schema: { type: 'string' }, help, shown, isOptional: false };
-}
 
 const name = anyText('name in the store');
 
@@ -26,7 +21,7 @@ export const fileQuery = {
     'if-absent': toggle('only if there is no such file'),
     replicas: whole('replication factor: number of replicas (default: 3)', 1, 16),
     keep: whole('number of versions to keep of this file (default: 5; all in a bucket with versioning)', 1, 100_000),
-    'request-id': { ...anyText(''), schema: { type: 'string', pattern: '^[!-~]{1,64}$' } as const },
+    'request-id': anyText('', { pattern: '^[!-~]{1,64}$' }),
   },
   delete: {
     'if-version': whole('only if this is the newest version', 1, Number.MAX_SAFE_INTEGER),
@@ -58,7 +53,7 @@ export const dfsApi = {
       local,
       removed: toggle('list removed files instead, each with the version for "dfs restore-version"'),
       limit: whole('at most this many (default: all)', 1, 10_000),
-      after: anyText('only names after this one', 'FILE'),
+      after: anyText('only names after this one', { shown: 'FILE' }),
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.list({ ...input, signal }),
     text: ({ files, next, unmatchedPrefix }, { table }) => {

@@ -281,13 +281,10 @@ async function stopMember({ clock, logger }: GmsContext, group: GroupHandle, how
 export function gmsRoutes(app: Router, options: GmsRouteOptions): void {
   const { tail, tailClientsMax: max } = options;
   serve(app, gmsApi, options);
-  app.get(
-    '/v1/gms/tail',
-    { ...inQuery({}), exposeHeadRoute: false, config: { right: 'read' } },
-    async (_request, reply) => {
-      streamEvents(reply, { subscribe: (sink) => tail.subscribe(sink, undefined), max, format: tail.format });
-    },
-  );
+  const config = { summary: 'Follow the delivered messages, one line of JSON for each', right: 'read' } as const;
+  app.get('/v1/gms/tail', { ...inQuery({}), exposeHeadRoute: false, config }, async (_request, reply) => {
+    streamEvents(reply, { subscribe: (sink) => tail.subscribe(sink, undefined), max, format: tail.format });
+  });
 }
 
 /** What has happened here since the start. */

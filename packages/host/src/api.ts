@@ -1,6 +1,7 @@
 // What the tables of routes and flags need. This loads nothing of a running host, so the command line starts fast.
 export { asDocument, isoTime, payloadBytes, payloadFields } from './api/documents.ts';
 export {
+  anyText,
   choice,
   number,
   optional,

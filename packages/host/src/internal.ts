@@ -21,6 +21,7 @@ export {
   readClientTimeout,
   parseSwitch,
   parseWhole,
+  servePerRequest,
   type ClientTimeout,
   type Query,
 } from './http/serve.ts';

@@ -22,7 +22,8 @@ export function eventRoutes(app: Router, hub: EventHub, eventClientsMax: number,
     readonly kinds?: string;
   }
   const hasOwnRole = roles.some((role) => !Object.hasOwn(builtIn, role));
-  const options = { schema, exposeHeadRoute: false, config: { right: 'read' } } as const;
+  const summary = 'Follow the events of this node as server-sent events';
+  const options = { schema, exposeHeadRoute: false, config: { summary, right: 'read' } } as const;
   app.get<{ Querystring: Query }>('/v1/events', options, async (request, reply) => {
     const kinds = parseKinds(request.query.kinds, hasOwnRole);
     streamEvents(reply, { subscribe: (sink) => hub.subscribe(sink, kinds), max: eventClientsMax });

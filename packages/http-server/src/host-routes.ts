@@ -6,19 +6,24 @@ import { hostApi, type NodeHandle, type RequestSchema, type RouteFacts } from '.
 /** The probes, `/metrics`, `/v1` (the list of routes), `/v1/node/…`, and `/v1/swim/leave`, which stops the node. */
 export function nodeRoutes(app: FastifyInstance, node: Omit<NodeHandle, 'routes'>): void {
   const routes = listRoutes(app);
-  app.get('/v1', { config: { right: 'metrics' } }, async () => asDocument('node.routes', { routes }));
+  app.get('/v1', { config: { summary: 'List the routes of this node', right: 'metrics' } }, async () =>
+    asDocument('node.routes', { routes }),
+  );
   serve(app, hostApi, { ...node, routes: () => routes });
   // Orchestrators use the probes, which say only yes or no.
-  app.get('/livez', { config: { isOpen: true } }, async () => asDocument('node.livez', { status: 'live' }));
+  const live = { summary: 'Liveness probe: 200 while the process responds. Needs no token', isOpen: true };
+  app.get('/livez', { config: live }, async () => asDocument('node.livez', { status: 'live' }));
   readyRoute(app, node);
-  app.get('/metrics', { config: { right: 'metrics' } }, async (_request, reply) =>
+  const metrics = { summary: 'Show the metrics in the text format of Prometheus', right: 'metrics' } as const;
+  app.get('/metrics', { config: metrics }, async (_request, reply) =>
     reply.type(node.registry.contentType).send(await node.registry.metrics()),
   );
 }
 
 /** `?verbose` adds the reasons. If the node has a token, requests without it get only the status. */
 function readyRoute(app: FastifyInstance, node: Pick<NodeHandle, 'status' | 'isTrusted'>): void {
-  const options = { config: { isOpen: true } };
+  const summary = 'Readiness probe: 200 or 503. Needs no token. With the token, `verbose` adds the reasons';
+  const options = { config: { summary, isOpen: true } };
   app.get<{ Querystring: { readonly verbose?: string } }>('/readyz', options, async (request, reply) => {
     const { ready, state, notReady } = node.status();
     const status = ready ? 'ready' : state;

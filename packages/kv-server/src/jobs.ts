@@ -16,19 +16,27 @@ function copyOf(kv: Kv): Pick<JobStore, 'txn'> {
   };
 }
 
-/**
- * `/v1/jobs`: the jobs that programs and nodes run with this store. `/v1/jobs/NAME`: the last runs of one.
- * `/v1/jobs/NAME/run`, `/pause` and `/resume` change it for all hosts.
- */
+const actions = [
+  ['run', 'Run a job now'],
+  ['pause', 'Pause a job on all hosts'],
+  ['resume', 'Resume a paused job'],
+] as const;
+
+type OfJob = { Params: { readonly name: string } };
+
+/** `/v1/jobs…`: the jobs that programs and nodes run with this store. A route table has no values in paths. */
 export function jobRoutes(app: Router, kv: Kv, clock: Clock): void {
-  for (const action of ['run', 'pause', 'resume'] as const)
-    app.post<{ Params: { readonly name: string } }>(`/v1/jobs/:name/${action}`, async ({ params: { name } }, reply) => {
+  for (const [action, summary] of actions) {
+    app.post<OfJob>(`/v1/jobs/:name/${action}`, { config: { summary } }, async ({ params: { name } }, reply) => {
       await changeJob(kv, name, action, { now: clock.wallMs(), signal: goneSignal(reply) });
       return asDocument('job.change', { name, action });
     });
-  const reads = { config: { right: 'read' } } as const;
-  app.get('/v1/jobs', reads, async () => asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }));
-  app.get<{ Params: { readonly name: string } }>('/v1/jobs/:name', reads, async ({ params: { name } }) =>
+  }
+  const reads = (summary: string) => ({ config: { summary, right: 'read' } }) as const;
+  app.get('/v1/jobs', reads('List the scheduled jobs'), async () =>
+    asDocument('job.ls', { jobs: await listJobs(copyOf(kv)) }),
+  );
+  app.get<OfJob>('/v1/jobs/:name', reads('Show the last runs of a job'), async ({ params: { name } }) =>
     asDocument('job.runs', { name, runs: await listRuns(copyOf(kv), name) }),
   );
 }

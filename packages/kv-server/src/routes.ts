@@ -1,27 +1,15 @@
 import { GrpError, type Clock } from '@grp/core';
 import { Arrival, isExpectedStore } from '@grp/core/internal';
 import { asDocument, streamsOf, type HttpReply, type HttpRequest, type Router } from '@grp/host/api';
-import { readClientTimeout } from '@grp/host/internal';
+import { readClientTimeout, servePerRequest } from '@grp/host/internal';
 import type { HostedGroup } from '@grp/host/raft';
-import {
-  answerKvRequest,
-  kvError,
-  kvRequestNames,
-  type JsonObject,
-  type KvMachine,
-  type KvMember,
-  type KvService,
-} from '@grp/kv';
+import { answerKvRequest, kvError, kvRequestNames, type JsonObject } from '@grp/kv';
 import { etcdAddress } from './etcd.ts';
-import type { KvLog } from './kv-log.ts';
 import { positionOf } from './position-header.ts';
+import { kvApi, type KvParts } from './status-route.ts';
 import { serveWatches } from './watch-route.ts';
 
-interface KvRouteOptions {
-  readonly service: KvService;
-  readonly log: KvLog;
-  readonly machine: KvMachine;
-  readonly group: HostedGroup;
+interface KvRouteOptions extends KvParts {
   readonly clock: Clock;
 }
 
@@ -35,6 +23,19 @@ const diskCheckMs = 1_000;
 /** Enough for keys and values in base64. */
 const bodyLimit = 2_000_000;
 const readRequests: readonly string[] = ['range', 'lease-time-to-live', 'leases'];
+const summaries: Readonly<Record<string, string>> = {
+  range: 'Read a key or a range of keys',
+  put: 'Write a key',
+  delete: 'Delete a key or a range of keys',
+  txn: 'Run a transaction',
+  compact: 'Discard the history before a revision',
+  'lease-grant': 'Create a lease',
+  'lease-revoke': 'End a lease, and delete its keys',
+  'lease-keep-alive': 'Renew a lease',
+  'lease-time-to-live': 'Show the remaining time of a lease',
+  leases: 'List the leases',
+  batch: 'For `connectKv`: several encoded commands at once',
+};
 
 /** Its signal follows `given`, and also aborts when a full disk has stopped the Raft group. */
 function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
@@ -89,17 +90,17 @@ function watchAttempts(clock: Clock, reachesLeader: (since: number) => boolean) 
       reply.raw.once('close', () => open.delete(id));
       done();
     },
-    progressOf: ({ headers: { 'grp-attempt': id } }: HttpRequest) =>
-      id !== undefined && { advances: open.get(id)?.() ?? false },
+    advances: ({ headers: { 'grp-attempt': id } }: HttpRequest): boolean | undefined =>
+      id === undefined ? undefined : (open.get(id)?.() ?? false),
   };
 }
 
 /** `/v1/kv/…`: every server accepts all requests. */
 export function kvRoutes(app: Router, { service, log, machine, group, clock }: KvRouteOptions): void {
   const hasLeader = (): boolean => log.leaderTerm() !== undefined;
-  const { onRequest, progressOf } = watchAttempts(clock, (since) => log.reachesLeader(since));
+  const { onRequest, advances } = watchAttempts(clock, (since) => log.reachesLeader(since));
   for (const name of kvRequestNames) {
-    const config = { right: readRequests.includes(name) ? 'read' : 'all' } as const;
+    const config = { summary: summaries[name] ?? '', right: readRequests.includes(name) ? 'read' : 'all' } as const;
     app.post<{ Body: JsonObject | null }>(
       `/v1/kv/${name}`,
       { bodyLimit, config, onRequest },
@@ -132,31 +133,15 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
       },
     );
   }
-  const watching = { bodyLimit, config: { right: 'read' } } as const;
+  const summary = 'Follow changes: one JSON document on each line, and `{}` when nothing has changed for a while';
+  const watching = { bodyLimit, config: { summary, right: 'read' } } as const;
   app.post<{ Body: JsonObject | null }>('/v1/kv/watch', watching, async (request, reply) => {
     checkStore(group, request);
     if (log.differs()) throw kvError('KV_UNAVAILABLE', { context: { problem: log.notReady() ?? '' } });
     await serveWatches(streamsOf(reply), reply, request.body ?? {}, { service, clock, hasLeader });
   });
-  app.get('/v1/kv/status', { config: { right: 'metrics' } }, async (request) => {
+  servePerRequest(app, kvApi, (request) => {
     checkStore(group, request);
-    const { store, leases } = machine.state;
-    const { revision, compactedRevision, keyCount: keys, bytes } = store;
-    const members = log.members();
-    const servers = group.servers().map((server, index) => {
-      const { id, voter, leader, http } = server;
-      const { name, address, alive } = members[index] as KvMember;
-      return { id, name, address, alive, voter, leader, http, etcd: etcdAddress(server) ?? null };
-    });
-    const numbers = { revision, compactedRevision, keys, bytes, leases: leases.size, watchers: service.watcherCount };
-    const notReady = group.notReady()?.reason ?? null;
-    return asDocument('kv.status', {
-      ...numbers,
-      notReady,
-      position: service.position,
-      storeId: group.manager.storeName,
-      servers,
-      ...progressOf(request),
-    });
+    return { service, log, machine, group, etcdAddress, advances: advances(request) };
   });
 }

@@ -3,16 +3,17 @@ import { PassThrough } from 'node:stream';
 import { causeText, type Clock, type Logger } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import { dfsError } from '@grp/dfs/portable';
-import { asDocument } from '@grp/host';
-import { inQuery } from '@grp/host/internal';
-import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
+import { asDocument, type HttpReply } from '@grp/host';
+import { inQuery, servePerRequest } from '@grp/host/internal';
+import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { readCurrent } from '../asked.ts';
 import type { DfsServerConfig } from '../config.ts';
 import type { DfsPart } from '../dfs-part.ts';
 import type { Transfers } from '../file-routes.ts';
+import { restoreApi } from './api.ts';
 import { holdInstant } from './instant.ts';
-import { findUnreadable, repairVersions, type NamedVersion } from './repair.ts';
-import { advance, lookUpNames, storeVersions, type BackupPoint } from './restore.ts';
+import { findUnreadable, repairVersions } from './repair.ts';
+import { advance, lookUpNames, storeVersions } from './restore.ts';
 import { writeBackup } from './save.ts';
 
 interface BackupParts {
@@ -23,18 +24,8 @@ interface BackupParts {
   readonly logger: Logger;
 }
 
-const namesMax = 1_000;
-/** In JSON, a byte of a name can take six. */
-const lookupBytesMax = namesMax * 8_192;
-
-function bodyWith(properties: object) {
-  return {
-    schema: { body: { type: 'object', properties, required: Object.keys(properties), additionalProperties: false } },
-  };
-}
-
 /** Aborts when the response has ended, or its client has gone. */
-function endOf(reply: FastifyReply): AbortSignal {
+function endOf(reply: HttpReply): AbortSignal {
   const over = sharedAbortController();
   if (reply.raw.destroyed) over.abort();
   reply.raw.once('close', () => over.abort());
@@ -43,7 +34,8 @@ function endOf(reply: FastifyReply): AbortSignal {
 
 /** `/v1/dfs/backup` and `/v1/dfs/restore…`, which only operators may use. */
 export function backupRoutes(app: FastifyInstance, { part, transfers, config, clock, logger }: BackupParts): void {
-  app.get('/v1/dfs/backup', inQuery({}), async (_request, reply) => {
+  const download = { ...inQuery({}), config: { summary: 'Download a backup of all files at one instant' } };
+  app.get('/v1/dfs/backup', download, async (_request, reply) => {
     const signal = endOf(reply);
     const instant = await holdInstant(part, clock, signal);
     if (instant === undefined) {
@@ -59,41 +51,26 @@ export function backupRoutes(app: FastifyInstance, { part, transfers, config, cl
     return reply.header('content-type', 'application/octet-stream').send(body);
   });
 
-  const names = { type: 'array', items: { type: 'string' }, maxItems: namesMax };
-  app.post<{ Body: { readonly names: readonly string[] } }>(
-    '/v1/dfs/restore-lookup',
-    { ...bodyWith({ names }), bodyLimit: lookupBytesMax },
-    async ({ body }) =>
-      asDocument('dfs.restore-lookup', await readCurrent(part.group, clock, () => lookUpNames(part.meta, body.names))),
-  );
-
-  const whole = { type: 'integer', minimum: 0, maximum: Number.MAX_SAFE_INTEGER };
-  app.post<{ Body: BackupPoint }>(
-    '/v1/dfs/restore-position',
-    bodyWith({ position: whole, atMs: whole }),
-    async ({ body }) => asDocument('dfs.restore-position', await advance(part, clock, body)),
-  );
-
-  const version = bodyWith({ name: { type: 'string' }, version: whole }).schema.body;
-  app.post<{ Body: { readonly versions: readonly NamedVersion[] } }>(
-    '/v1/dfs/restore-verify',
-    { ...bodyWith({ versions: { ...names, items: version } }), bodyLimit: lookupBytesMax },
-    async ({ body }, reply) =>
-      asDocument('dfs.restore-verify', await findUnreadable({ part, clock, signal: endOf(reply) }, body.versions)),
-  );
+  servePerRequest(app, restoreApi, (_request, reply) => ({
+    lookUpNames: (names) => readCurrent(part.group, clock, () => lookUpNames(part.meta, names)),
+    advance: (backup) => advance(part, clock, backup),
+    findUnreadable: (versions) => findUnreadable({ part, clock, signal: endOf(reply) }, versions),
+  }));
 
   app.register(async (scope) => {
     scope.removeAllContentTypeParsers();
     scope.addContentTypeParser('*', (_request, _payload, done) => done(null));
-    const streamed = { ...inQuery({}), config: { streams: true } };
-    scope.put('/v1/dfs/restore-batch', streamed, async (request, reply) => {
+    const upload = (summary: string) => ({ ...inQuery({}), config: { summary, streams: true } });
+    const batch = upload('For `grp dfs restore`: store versions with their old numbers');
+    scope.put('/v1/dfs/restore-batch', batch, async (request, reply) => {
       transfers.begin(request, reply, clock);
       return asDocument(
         'dfs.restore-batch',
         await readBody(request, (body) => storeVersions(part, body, endOf(reply))),
       );
     });
-    scope.put('/v1/dfs/restore-replicas', streamed, async (request, reply) => {
+    const replicas = upload('For `grp dfs restore`: store replicas of existing versions');
+    scope.put('/v1/dfs/restore-replicas', replicas, async (request, reply) => {
       transfers.begin(request, reply, clock);
       const repairing = { part, clock, signal: endOf(reply) };
       return asDocument('dfs.restore-replicas', await readBody(request, (body) => repairVersions(repairing, body)));

@@ -66,6 +66,18 @@ export function text(help: string, lengthMax: number, shown = 'NAME'): Field<str
   return { schema: { type: 'string', minLength: 1, maxLength: lengthMax }, help, shown, isOptional: false };
 }
 
+/** The placeholder of a text, and its limits in the words of JSON Schema. */
+interface TextOptions {
+  readonly shown?: string;
+  readonly maxLength?: number;
+  readonly pattern?: string;
+}
+
+/** Text that may be empty. Without limits, the role checks it, and responds with its own error code. */
+export function anyText(help: string, { shown = 'NAME', ...limits }: TextOptions = {}): Field<string> {
+  return { schema: { type: 'string', ...limits }, help, shown, isOptional: false };
+}
+
 /** A whole number. */
 export function whole(help: string, minimum: number, maximum: number): Field<number> {
   checkField('whole', help, { minimum, maximum });
@@ -117,10 +129,9 @@ export const timeoutMs = whole('', 1, 120_000);
 
 /** Bytes, as text or as base64. */
 export function payload(lengthMax: number) {
-  const schema = { type: 'string', maxLength: lengthMax } as const;
   const pattern = '^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}==|[A-Za-z0-9+/]{3}=)?$';
   return {
-    payload: { ...text('text to send with it', lengthMax), schema },
-    payloadBase64: { ...text('', lengthMax), schema: { ...schema, pattern } },
+    payload: anyText('text to send with it', { maxLength: lengthMax }),
+    payloadBase64: anyText('', { maxLength: lengthMax, pattern }),
   };
 }

@@ -130,6 +130,29 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
   checkValue('serve', 'router', router, isRouter);
   checkValue('serve', 'api', api, isApi);
   if (clock !== undefined) checkValue('serve', 'clock', clock, is.objectWith('now', 'wakeAt'));
+  servePerRequest(router, api, () => role, { clock });
+}
+
+/** What all routes of a table have in common. */
+interface ServeOptions {
+  /** As for `serve`. */
+  readonly clock?: Clock | undefined;
+  /** Further values for the `config` of each route, which the server's guard reads. */
+  readonly config?: object;
+  /** Turns a document into the body of the response (default: it is sent as JSON). */
+  readonly encode?: (document: object, request: HttpRequest, reply: HttpReply) => Promise<unknown>;
+}
+
+/**
+ * Like `serve`, for entries that need more of a request than its values, such as a header.
+ * @param roleOf returns the first argument of `answer`; runs after the values have passed their checks
+ */
+export function servePerRequest<Role>(
+  router: Router,
+  api: Api<Role>,
+  roleOf: (request: HttpRequest, reply: HttpReply) => Role,
+  { clock, config, encode }: ServeOptions = {},
+): void {
   for (const route of Object.values(api)) {
     const { method, path, aliases = [], summary, right, logs, status = 200, bodyBytesMax: bodyLimit, answer } = route;
     const handler = async (request: HttpRequest, reply: HttpReply): Promise<unknown> => {
@@ -137,14 +160,15 @@ export function serve<Role>(router: Router, api: Api<Role>, role: Role, clock?: 
         void reply.raw.once('finish', guarded(warn, `onAnswered of ${path}`, run));
       const signal = clock === undefined ? goneSignal(reply) : readClientTimeout(request, reply, clock).signal;
       const input = (method === 'GET' ? request.query : request.body) as Readonly<Record<string, unknown>>;
-      return reply.code(status).send(await answer(role, input, { signal, onAnswered }));
+      const document = await answer(roleOf(request, reply), input, { signal, onAnswered });
+      return reply.code(status).send(encode === undefined ? document : await encode(document, request, reply));
     };
     const takesNothing = route.args === undefined && route.flags === undefined;
     const input =
       method === 'GET' ? inQuery({ ignoresUnknown: takesNothing, ...route }) : { schema: { body: inputSchema(route) } };
     const options = {
       ...input,
-      config: { summary, ...defined({ right, logs }) },
+      config: { ...config, summary, ...defined({ right, logs }) },
       ...(bodyLimit !== undefined && { bodyLimit }),
     };
     for (const url of [path, ...aliases]) router[method === 'GET' ? 'get' : 'post'](url, options, handler);

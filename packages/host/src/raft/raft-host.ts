@@ -180,7 +180,9 @@ const flags = { group: text('', 64), timeoutMs: whole('', 1, 2_147_483_647) };
  * request.
  */
 function backupRoute(app: Router, find: (group: string | undefined) => HostedGroup): void {
-  app.get<{ Querystring: Input<{}, typeof flags> }>('/v1/raft/backup', inQuery({ flags }), async ({ query }, reply) => {
+  const summary = 'Download a backup of a group. The response is the content of the file';
+  const options = { ...inQuery({ flags }), config: { summary } };
+  app.get<{ Querystring: Input<{}, typeof flags> }>('/v1/raft/backup', options, async ({ query }, reply) => {
     const group = find(query.group);
     if (group.hasContentElsewhere) throw recoveryError('BACKUP_WITHOUT_FILES', { context: { group: group.name } });
     const snapshot = await group.openBackup(query.timeoutMs ?? snapshotTimeoutMs);

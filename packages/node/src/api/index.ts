@@ -1,14 +1,17 @@
 // The table of the HTTP API. It loads nothing of the node, so that the command line and the console can read it.
 export type { ChatInvitation, ChatMessage, ChatRoom, ChatRoomDetails } from '@grp/chat';
+export { chatApi } from '@grp/chat-server/api';
 export {
   alerts,
   LastResponses,
   charts,
+  clusterApi,
   documentsOneByOne,
   findingText,
   groupRemedies,
   histograms,
   parseBlockedGroup,
+  peerApi,
   summarize,
   withoutGroupAdvice,
   type AlertDefinition,
@@ -29,6 +32,7 @@ export {
   fileQuery,
   ordinal,
   repairText,
+  restoreApi,
   s3Api,
   type ListDocument,
   type PutDocument,
@@ -62,6 +66,8 @@ export {
   type Terminal,
 } from '@grp/host/api';
 export { PageFiles, pageHeaders, pagePolicy } from '@grp/http-server/api';
+export { kvApi } from '@grp/kv-server/api';
+export { mapApi } from '@grp/raft-server/api';
 export {
   bandwidthText,
   membersText,

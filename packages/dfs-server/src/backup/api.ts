@@ -1,0 +1,51 @@
+import type { RestoreLookup } from '@grp/dfs/internal';
+import { anyText, asDocument, post, whole, type Field } from '@grp/host/api';
+import type { NamedVersion } from './repair.ts';
+import type { advance, BackupPoint } from './restore.ts';
+
+/** The file store, as one request of a restore uses it. */
+interface RestoreRequest {
+  readonly lookUpNames: (names: readonly string[]) => Promise<RestoreLookup>;
+  readonly advance: (backup: BackupPoint) => ReturnType<typeof advance>;
+  readonly findUnreadable: (versions: readonly NamedVersion[]) => Promise<{ readonly unreadable: readonly number[] }>;
+}
+
+const namesMax = 1_000;
+/** In JSON, a byte of a name can take six. */
+const bodyBytesMax = namesMax * 8_192;
+
+const name = anyText('');
+const number = whole('', 0, Number.MAX_SAFE_INTEGER);
+const namedVersion = {
+  type: 'object',
+  properties: { name: name.schema, version: number.schema },
+  required: ['name', 'version'],
+  additionalProperties: false,
+};
+
+/** @param items the JSON Schema of each item */
+function listOf<Item>(items: object): Field<readonly Item[]> {
+  return { schema: { type: 'array', items, maxItems: namesMax }, help: '', shown: '', isOptional: false };
+}
+
+/** `/v1/dfs/restore-…`, except the uploads, which are streams. The web page of the chat does not serve them. */
+export const restoreApi = {
+  lookup: post('/v1/dfs/restore-lookup', {
+    summary: 'For `grp dfs restore`: list the versions of up to 1,000 files',
+    args: { names: listOf<string>(name.schema) },
+    bodyBytesMax,
+    answer: async (dfs: RestoreRequest, { names }) => asDocument('dfs.restore-lookup', await dfs.lookUpNames(names)),
+  }),
+  position: post('/v1/dfs/restore-position', {
+    summary: "For `grp dfs restore`: move the store's position beyond a backup's",
+    args: { position: number, atMs: number },
+    answer: async (dfs: RestoreRequest, backup) => asDocument('dfs.restore-position', await dfs.advance(backup)),
+  }),
+  verify: post('/v1/dfs/restore-verify', {
+    summary: 'For `grp dfs restore`: find the unreadable ones of up to 1,000 versions',
+    args: { versions: listOf<NamedVersion>(namedVersion) },
+    bodyBytesMax,
+    answer: async (dfs: RestoreRequest, { versions }) =>
+      asDocument('dfs.restore-verify', await dfs.findUnreadable(versions)),
+  }),
+};

@@ -1,0 +1,46 @@
+import { asDocument, get } from '@grp/host/api';
+import type { HostedGroup, ServerAddresses } from '@grp/host/raft';
+import type { KvMachine, KvMember, KvService } from '@grp/kv';
+import type { KvLog } from './kv-log.ts';
+
+/** The parts of one server of the store. */
+export interface KvParts {
+  readonly service: KvService;
+  readonly log: KvLog;
+  readonly machine: KvMachine;
+  readonly group: HostedGroup;
+}
+
+/** The store, as one request for its status uses it. */
+interface StatusRequest extends KvParts {
+  readonly etcdAddress: (server: ServerAddresses) => string | undefined;
+  /** Whether the open request with the same header `grp-attempt` advances. Undefined: there is no such header. */
+  readonly advances: boolean | undefined;
+}
+
+/** `/v1/kv/status`. The other requests have the messages of `kv.proto`, which `@grp/kv` checks and sends. */
+export const kvApi = {
+  status: get('/v1/kv/status', {
+    summary: 'Show the revision, the size and the servers of the store',
+    right: 'metrics',
+    answer({ service, log, machine, group, etcdAddress, advances }: StatusRequest) {
+      const { store, leases } = machine.state;
+      const { revision, compactedRevision, keyCount: keys, bytes } = store;
+      const members = log.members();
+      const servers = group.servers().map((server, index) => {
+        const { id, voter, leader, http } = server;
+        const { name, address, alive } = members[index] as KvMember;
+        return { id, name, address, alive, voter, leader, http, etcd: etcdAddress(server) ?? null };
+      });
+      const numbers = { revision, compactedRevision, keys, bytes, leases: leases.size, watchers: service.watcherCount };
+      return asDocument('kv.status', {
+        ...numbers,
+        notReady: group.notReady()?.reason ?? null,
+        position: service.position,
+        storeId: group.manager.storeName,
+        servers,
+        ...(advances !== undefined && { advances }),
+      });
+    },
+  }),
+};

@@ -1,0 +1,26 @@
+// The routes of the role. This loads nothing of the protocol.
+import { anyText, asDocument, choice, post, text, type Input } from '@grp/host/api';
+
+const args = { type: choice('', ['put', 'get', 'delete', 'compare-and-set']), key: text('', 1_024) };
+const valueText = anyText('', { maxLength: 60_000 });
+const flags = { value: valueText, expected: valueText };
+
+/** One operation on the map. */
+export type MapRequest = Input<typeof args, typeof flags>;
+
+/** The result of an operation. `holds` is false if compare-and-set has found another value. */
+export interface MapResult {
+  readonly holds: boolean;
+  readonly value: string | null;
+}
+
+/** `/v1/raft/map`: changes on the leader, and linearizable reads on any server. */
+export const mapApi = {
+  map: post('/v1/raft/map', {
+    summary: 'Role `raft`: change the map at the leader, or read it at any server',
+    args,
+    flags,
+    answer: async (execute: (request: MapRequest) => Promise<MapResult>, request) =>
+      asDocument('raft.map', { key: request.key, ...(await execute(request)) }),
+  }),
+};
