@@ -14,7 +14,7 @@ import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, median, turnOptions, type Figure, type Turns } from '@grp/testkit/bench/turns';
 import { until } from '@grp/testkit/until';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { readState } from '../src/commands/cluster/state.ts';
+import { readState } from '../src/client/cluster-state.ts';
 
 const { values } = parseArgs({
   options: {

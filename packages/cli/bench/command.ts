@@ -9,7 +9,7 @@ import { parseArgs } from 'node:util';
 import { isInstalled, startEtcd } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { readState } from '../src/commands/cluster/state.ts';
+import { readState } from '../src/client/cluster-state.ts';
 
 const { values } = parseArgs({ options: { ...turnOptions, command: { type: 'string' } } });
 /** A start is short and noisy. */

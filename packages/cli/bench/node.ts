@@ -17,7 +17,7 @@ import { nodeDisk } from '@grp/storage/node';
 import { readCpuSeconds } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
 import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
-import { readState, type ClusterNode } from '../src/commands/cluster/state.ts';
+import { readState, type ClusterNode } from '../src/client/cluster-state.ts';
 
 const { values } = parseArgs({
   options: {

@@ -7,7 +7,7 @@ import { whyNoSickDisk } from '@grp/testkit/sick-disk';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killClusterNow, restartNode } from '../src/commands/cluster/control.ts';
 import { untilLed } from '../src/commands/cluster/up.ts';
-import { readState } from '../src/commands/cluster/state.ts';
+import { readState } from '../src/client/cluster-state.ts';
 import { bringUp } from '../src/index.ts';
 import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { unequal } from './support/rot.ts';

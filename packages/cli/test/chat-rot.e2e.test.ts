@@ -6,7 +6,7 @@ import { isLong } from '@grp/testkit/long';
 import { afterEach, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { nodeFiles, readState } from '../src/commands/cluster/state.ts';
+import { nodeFiles, readState } from '../src/client/cluster-state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
 import { bringUp } from '../src/index.ts';
 import { chatClient, judge, write } from '../src/commands/demo/story.ts';

@@ -7,7 +7,7 @@ import type { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { bringDown, killClusterNow } from '../src/commands/cluster/control.ts';
-import { readState } from '../src/commands/cluster/state.ts';
+import { readState } from '../src/client/cluster-state.ts';
 import { bringUp } from '../src/index.ts';
 import { chatClient } from '../src/commands/demo/story.ts';
 

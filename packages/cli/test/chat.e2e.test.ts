@@ -9,7 +9,7 @@ import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vit
 import { NodeClient } from '../src/client/http-client.ts';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
 import { untilLed } from '../src/commands/cluster/up.ts';
-import { readState } from '../src/commands/cluster/state.ts';
+import { readState } from '../src/client/cluster-state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
 import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { grpWith } from './support/grp-with.ts';

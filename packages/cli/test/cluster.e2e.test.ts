@@ -4,7 +4,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeEach, describe, expect, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { isAlive, nodeFiles, readStateNow } from '../src/commands/cluster/state.ts';
+import { isAlive, nodeFiles, readStateNow } from '../src/client/cluster-state.ts';
 import { bringUp } from '../src/commands/cluster/up.ts';
 import { runGrp, startGrp } from './support/process.ts';
 

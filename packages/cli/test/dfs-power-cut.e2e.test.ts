@@ -6,7 +6,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { nodeFiles } from '../src/commands/cluster/state.ts';
+import { nodeFiles } from '../src/client/cluster-state.ts';
 import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
 import { openClients } from './support/files.ts';
 import { runGrp } from './support/process.ts';

@@ -5,7 +5,7 @@ import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { afterAll, beforeAll, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { nodeFiles } from '../src/commands/cluster/state.ts';
+import { nodeFiles } from '../src/client/cluster-state.ts';
 import { getBytes, putBytes, untilRepaired } from '../src/commands/dfs/files.ts';
 import { openClients } from './support/files.ts';
 import { runGrp } from './support/process.ts';

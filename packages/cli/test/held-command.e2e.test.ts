@@ -4,7 +4,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { until } from '@grp/testkit/until';
 import { describe, expect, onTestFinished, test } from 'vitest';
-import { lookUp } from '../src/commands/cluster/state.ts';
+import { lookUp } from '../src/client/cluster-state.ts';
 
 const holderProgram = `
   const { runHeld } = await import('${new URL('../src/commands/kv/index.ts', import.meta.url).href}');

@@ -3,7 +3,7 @@ import { asOlderGroup } from '@grp/testkit/older-group';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test } from 'vitest';
 import { killClusterNow, killNode, restartNode } from '../src/commands/cluster/control.ts';
-import { nodeFiles } from '../src/commands/cluster/state.ts';
+import { nodeFiles } from '../src/client/cluster-state.ts';
 import { grpWith } from './support/grp-with.ts';
 import { runGrp } from './support/process.ts';
 import { grp } from './support/run.ts';

@@ -6,7 +6,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { ChatClient } from '@grp/chat';
 import { afterAll, beforeAll, describe, expect, test } from 'vitest';
 import { killNode, restartNode, killClusterNow } from '../src/commands/cluster/control.ts';
-import { nodeFiles, readState } from '../src/commands/cluster/state.ts';
+import { nodeFiles, readState } from '../src/client/cluster-state.ts';
 import { chatClient, judge, write } from '../src/commands/demo/story.ts';
 import { runGrp, startGrp, type GrpProcess } from './support/process.ts';
 

@@ -17,7 +17,7 @@ import {
   updateNode,
   updateState,
   type ClusterNode,
-} from '../src/commands/cluster/state.ts';
+} from '../src/client/cluster-state.ts';
 import { lastLines } from '../src/commands/cluster/index.ts';
 
 const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-cli-'));

@@ -9,7 +9,7 @@ import { TestClient, type Key } from '@grp/testkit/s3-client';
 import { until } from '@grp/testkit/until';
 import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
-import { readStateNow } from '../src/commands/cluster/state.ts';
+import { readStateNow } from '../src/client/cluster-state.ts';
 import { runGrp } from './support/process.ts';
 import { membersOf, startTalker, TrackerNode } from './support/talker.ts';
 

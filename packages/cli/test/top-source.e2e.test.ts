@@ -6,7 +6,7 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
 import { NodeClient } from '../src/client/http-client.ts';
 import { namedNodes } from '../src/client/locate.ts';
-import { lookUp, updateState } from '../src/commands/cluster/state.ts';
+import { lookUp, updateState } from '../src/client/cluster-state.ts';
 import { clusterSource } from '../src/commands/top/index.ts';
 import { fakeNode } from './support/fake-node.ts';
 import { grp } from './support/run.ts';

@@ -4,7 +4,7 @@ import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
-import { resolveNode } from '../commands/cluster/state.ts';
+import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
 import { clusterPortsHint, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';

@@ -11,7 +11,7 @@ import {
   type GroupRequest,
   type NodeClients,
 } from '../client/group-client.ts';
-import { hasRaft, isAlive, readState, type ClusterNode } from '../commands/cluster/state.ts';
+import { hasRaft, isAlive, readState, type ClusterNode } from '../client/cluster-state.ts';
 import { Command } from './oclif.ts';
 import { cliError, noNodeHint } from './errors.ts';
 import { droppedFlags, misspeltVariables, sourcesOf, valuesFor, withSources, type ValueSource } from './sources.ts';

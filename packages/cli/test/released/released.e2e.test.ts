@@ -6,7 +6,7 @@ import { Readable } from 'node:stream';
 import { isLong } from '@grp/testkit/long';
 import { afterEach, beforeEach, describe, expect, test, vi } from 'vitest';
 import { killClusterNow } from '../../src/commands/cluster/control.ts';
-import { readState } from '../../src/commands/cluster/state.ts';
+import { readState } from '../../src/client/cluster-state.ts';
 import { runGrp } from '../support/process.ts';
 import { grp } from '../support/run.ts';
 import { unpackFolder, unpackJson } from './archive.ts';

@@ -23,7 +23,7 @@ import type { StatDocument } from '@grp/node/api';
 import type { Operation } from '@grp/sim';
 import { withQuery, type NodeClient } from '../../src/client/http-client.ts';
 import { bringDown } from '../../src/commands/cluster/control.ts';
-import { readState } from '../../src/commands/cluster/state.ts';
+import { readState } from '../../src/client/cluster-state.ts';
 import { getBytes, putBytes, fetchRepair, untilRepaired } from '../../src/commands/dfs/files.ts';
 import { bringUp, killNode, restartNode } from '../../src/index.ts';
 import { openClients } from '../support/files.ts';

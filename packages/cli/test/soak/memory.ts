@@ -15,7 +15,7 @@ import { parseArgs } from 'node:util';
 import { connectKv, type Kv } from '@grp/kv';
 import { openMessenger } from '@grp/messenger';
 import { openKv } from '@grp/node';
-import { readState, type ClusterNode } from '../../src/commands/cluster/state.ts';
+import { readState, type ClusterNode } from '../../src/client/cluster-state.ts';
 import { freeBasePorts, portStep } from '../../src/commands/cluster/up.ts';
 import { chatClient } from '../../src/commands/demo/story.ts';
 

@@ -1,6 +1,6 @@
 import { execFile } from 'node:child_process';
 import { NodeClient } from '../../src/client/http-client.ts';
-import { readState } from '../../src/commands/cluster/state.ts';
+import { readState } from '../../src/client/cluster-state.ts';
 import type { RaftStatusDocument } from '@grp/node/api';
 import { grpArgs } from './process.ts';
 

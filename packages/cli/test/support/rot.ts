@@ -3,7 +3,7 @@ import { join, relative } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
 import { killNode, restartNode } from '../../src/commands/cluster/control.ts';
-import { nodeFiles } from '../../src/commands/cluster/state.ts';
+import { nodeFiles } from '../../src/client/cluster-state.ts';
 import { chatClient } from '../../src/commands/demo/story.ts';
 
 /** Draws from 0 … bound-1. */

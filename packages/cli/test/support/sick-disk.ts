@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { setTimeout as sleep } from 'node:timers/promises';
 import type { ChatClient } from '@grp/chat';
 import { buildSickDisk } from '@grp/testkit/sick-disk';
-import { nodeFiles } from '../../src/commands/cluster/state.ts';
+import { nodeFiles } from '../../src/client/cluster-state.ts';
 
 /** What a disk may do for a while. */
 export type DiskFault = 'hang' | 'full' | 'fail';

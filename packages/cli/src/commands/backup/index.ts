@@ -3,7 +3,7 @@ import { join } from 'node:path';
 import { sanitizeText, shellWord } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { bytesText } from '@grp/node/api';
-import { hasRaft, isAlive, readState } from '../cluster/state.ts';
+import { hasRaft, isAlive, readState } from '../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { pathArgument, text, toggle, verbatim, whole } from '../../frame/flags.ts';

@@ -11,7 +11,7 @@ import { readCpuSeconds, percentile, round } from '@grp/host/internal';
 import { timeText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { untilReady } from '../cluster/control.ts';
-import { lookUp, nodeFiles } from '../cluster/state.ts';
+import { lookUp, nodeFiles } from '../../client/cluster-state.ts';
 import { freeBasePorts } from '../cluster/up.ts';
 import { spreadOf, type Spread } from '../demo/stage.ts';
 import { waitFor } from '../../frame/wait.ts';

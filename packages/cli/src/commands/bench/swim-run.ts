@@ -17,7 +17,7 @@ import {
   type SizeResult,
   type Verdict,
 } from './swim-measure.ts';
-import { makeFolder } from '../cluster/state.ts';
+import { makeFolder } from '../../client/cluster-state.ts';
 
 type SwimBenchOptions = Parameters<typeof planOf>[0] & {
   /** The version of grp. */

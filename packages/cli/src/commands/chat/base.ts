@@ -8,7 +8,7 @@ import { withReason } from '../../client/failure.ts';
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
 import { readTls } from '../../client/tls.ts';
 import { withWaitingNote } from '../../client/waiting.ts';
-import { isAlive, readRunningState, type ClusterNode } from '../cluster/state.ts';
+import { isAlive, readRunningState, type ClusterNode } from '../../client/cluster-state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import { list, text, verbatim } from '../../frame/flags.ts';

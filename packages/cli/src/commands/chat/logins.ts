@@ -1,7 +1,7 @@
 import { readdir, rm } from 'node:fs/promises';
 import { join } from 'node:path';
 import { defined, GrpError, isRecord, sanitizeText } from '@grp/core';
-import { makeFolder, userStateDir, writeAtomically } from '../cluster/state.ts';
+import { makeFolder, userStateDir, writeAtomically } from '../../client/cluster-state.ts';
 import { dirOf } from '../../frame/base.ts';
 import { readSecret } from '../../frame/input.ts';
 

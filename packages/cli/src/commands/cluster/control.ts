@@ -27,7 +27,7 @@ import {
   type ClusterNode,
   type ClusterState,
   type ProcessMark,
-} from './state.ts';
+} from '../../client/cluster-state.ts';
 import { isBusy, nodeEntry } from '../../entry.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
 import type { NodeSpec, ReadyDocument } from '../node/run.ts';

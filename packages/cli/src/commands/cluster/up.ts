@@ -33,7 +33,7 @@ import {
   updateState,
   writeClusterConfig,
   type ClusterNode,
-} from './state.ts';
+} from '../../client/cluster-state.ts';
 import type { NodeSpec, NodeTemplate, OwnRoleSpec } from '../node/run.ts';
 import { bringDown, launch, untilReady, clusterDocument, type ClusterDocument } from './control.ts';
 

@@ -6,7 +6,7 @@ import { defined, shellWord } from '@grp/core';
 import { Flags } from '../../frame/oclif.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
 import { bringDown, killClusterNow } from '../cluster/control.ts';
-import { readState } from '../cluster/state.ts';
+import { readState } from '../../client/cluster-state.ts';
 import { type Judgement, actNames, fitted, narratorOf } from './stage.ts';
 import type { Story } from './story.ts';
 import { cliError, invocation } from '../../frame/errors.ts';

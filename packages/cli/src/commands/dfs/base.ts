@@ -7,7 +7,7 @@ import { toGrpError } from '../../frame/exit.ts';
 import { reworded } from '../../client/failure.ts';
 import { GroupClient } from '../../client/group-client.ts';
 import type { NodeClient } from '../../client/http-client.ts';
-import { lookUp } from '../cluster/state.ts';
+import { lookUp } from '../../client/cluster-state.ts';
 import { checkName, unicodeVariants } from './files.ts';
 import { allPages } from './pages.ts';
 

@@ -4,7 +4,7 @@ import { GrpError, problemOf } from '@grp/core';
 import { dfsApi, type ListDocument } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { openTarget, type Target } from '../../frame/transfer.ts';
-import { makeFolder } from '../cluster/state.ts';
+import { makeFolder } from '../../client/cluster-state.ts';
 import { exportPlaces } from './export-places.ts';
 import { fetchFile, mayReadElsewhere, unicodeVariants, type Found } from './files.ts';
 import { firstResponse } from '../../client/group-client.ts';

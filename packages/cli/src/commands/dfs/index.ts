@@ -6,7 +6,7 @@ import { dfsApi, fileQuery, ordinal, s3Api, type PutDocument } from '@grp/dfs-se
 import { bytesText } from '@grp/host/api';
 import { cliError, invocation, usageError } from '../../frame/errors.ts';
 import { command, dirOf } from '../../frame/base.ts';
-import { makeFolder } from '../cluster/state.ts';
+import { makeFolder } from '../../client/cluster-state.ts';
 import { fetchFile, sendFile, openSource, nameOfPut, type FetchOptions } from './files.ts';
 import { transfer, writeToStdout, openTarget } from '../../frame/transfer.ts';
 import { pathArgument, argument, optionalArgument, text, toggle, verbatim } from '../../frame/flags.ts';

@@ -2,7 +2,7 @@ import { sanitizeText } from '@grp/core';
 import { type ViewDocument, gmsApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { killNode } from '../cluster/control.ts';
-import { requireNode, requireState } from '../cluster/state.ts';
+import { requireNode, requireState } from '../../client/cluster-state.ts';
 import { entryText, type Colours, document } from '../../frame/output.ts';
 import { command, dirOf, GrpCommand } from '../../frame/base.ts';
 import { duration, whole, argument, toggle } from '../../frame/flags.ts';

@@ -38,7 +38,7 @@ import {
 import { createLogger } from '@grp/node';
 import { cliError, invocation, unreadable } from '../../frame/errors.ts';
 import { document, type Colours, table, wrap } from '../../frame/output.ts';
-import { findRecordings } from '../cluster/state.ts';
+import { findRecordings } from '../../client/cluster-state.ts';
 import { builtConsole } from '../console/page.ts';
 import { swatch } from '../gms/wall/terminal.ts';
 

@@ -8,7 +8,7 @@ import { Flags } from '../../frame/oclif.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { choice, list, text, toggle, verbatim } from '../../frame/flags.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
-import { isAlive, readState } from '../cluster/state.ts';
+import { isAlive, readState } from '../../client/cluster-state.ts';
 
 export const Messenger = command(GrpCommand, {
   summary: 'Chat in channels without a server that forwards messages',

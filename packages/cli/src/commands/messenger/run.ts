@@ -33,7 +33,7 @@ import {
 import type { TlsMaterial } from '../../client/tls.ts';
 import { withDefaultPort } from '../../frame/values.ts';
 import { linesWaitingMax, openLineEditor, type LineEditorOptions } from '../../frame/line-editor.ts';
-import { userStateDir } from '../cluster/state.ts';
+import { userStateDir } from '../../client/cluster-state.ts';
 import { loadSecret, readTextFile, pipedLines } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
 

@@ -4,7 +4,7 @@ import { systemClock } from '@grp/core';
 import type { Node } from '@grp/node';
 import { dirOf, type GlobalFlags, type GrpCommand } from '../../frame/base.ts';
 import { document, tableWidth } from '../../frame/output.ts';
-import { resolveNode } from '../cluster/state.ts';
+import { resolveNode } from '../../client/cluster-state.ts';
 import { consoleFolder } from '../console/page.ts';
 import type { Start } from './first-screen.ts';
 import type { ReadyDocument } from './run.ts';

@@ -5,7 +5,7 @@ import { type LogLevel, defined, systemClock } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { readsFlags } from '@grp/host/api';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
-import { makeFolder } from '../cluster/state.ts';
+import { makeFolder } from '../../client/cluster-state.ts';
 import { consoleFolder } from '../console/page.ts';
 import { cliError } from '../../frame/errors.ts';
 import { toGrpError, armSignals } from '../../frame/exit.ts';

@@ -5,7 +5,7 @@ import { raftApi, type Fields, type Given, type Route } from '@grp/host/api';
 import { NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { text } from '../../frame/flags.ts';
-import { hasRaft, isAlive, readState } from '../cluster/state.ts';
+import { hasRaft, isAlive, readState } from '../../client/cluster-state.ts';
 
 const changeTimeoutMs = 10_000;
 

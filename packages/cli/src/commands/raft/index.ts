@@ -11,7 +11,7 @@ import { TransferProgress } from '../../frame/transfer.ts';
 import { document, entryText, openProgress } from '../../frame/output.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 import { withDefaultPort } from '../../frame/values.ts';
-import { nodeFiles, requireNode, requireState } from '../cluster/state.ts';
+import { nodeFiles, requireNode, requireState } from '../../client/cluster-state.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import { groupFlag, groupsLeftOut, RaftCommand, sayLeftOut, type RaftFlagValues } from './base.ts';
 

@@ -21,7 +21,7 @@ import {
 import { firstResponse, isUnreachable } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
 import { openTokenFile } from '../../frame/input.ts';
-import { readRunningState, requireState } from '../cluster/state.ts';
+import { readRunningState, requireState } from '../../client/cluster-state.ts';
 import { type NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
 import { observe } from '../cluster/control.ts';
 import { document, type Colours, table, type TableColumn, tableWidth, watchLive, wrap } from '../../frame/output.ts';

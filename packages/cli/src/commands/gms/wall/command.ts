@@ -3,7 +3,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { causeText, GrpError, sanitizeText } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { NodeClient } from '../../../client/http-client.ts';
-import { readRunningState } from '../../cluster/state.ts';
+import { readRunningState } from '../../../client/cluster-state.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../../frame/base.ts';
 import { cliError, usageError } from '../../../frame/errors.ts';
 import { choice, duration, list, share, whole } from '../../../frame/flags.ts';

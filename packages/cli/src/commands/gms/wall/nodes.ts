@@ -3,7 +3,7 @@ import { causeText, GrpError, isRecord, systemErrorCode } from '@grp/core';
 import { gmsApi, type ViewDocument } from '@grp/node/api';
 import type { NodeClient } from '../../../client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode } from '../../cluster/control.ts';
-import { lookUp, requireNode, requireState } from '../../cluster/state.ts';
+import { lookUp, requireNode, requireState } from '../../../client/cluster-state.ts';
 import { repeat } from '../../../frame/wait.ts';
 import type { Wall, WorkerAction, WorkerSource } from './wall.ts';
 

@@ -1,3 +1,4 @@
+// The local cluster as its directory describes it: the nodes, their processes and their files.
 import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
@@ -8,8 +9,8 @@ import { isRecord, formatAddress, parseAddress, parseRecord, shellWord, unlessMi
 import { withResolvers } from '@grp/core/compat';
 import { checkValue, is } from '@grp/core/edge';
 import { groupOfRole } from '@grp/core/judgement';
-import { cliError, invocation } from '../../frame/errors.ts';
-import { parseNodeUrl, portOffsets } from '../../frame/values.ts';
+import { cliError, invocation } from '../frame/errors.ts';
+import { parseNodeUrl, portOffsets } from '../frame/values.ts';
 
 export interface ProcessMark {
   readonly pid: number;
