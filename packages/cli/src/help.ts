@@ -6,9 +6,10 @@ import { globalFlags } from './frame/flags.ts';
 import { wrap } from './frame/output.ts';
 import { cliError, invocation } from './frame/errors.ts';
 import { readConfigFile } from './frame/config-file.ts';
+import { startCommands } from './frame/traits.ts';
 import { argumentName } from './frame/values.ts';
 import { unknownCommand } from './guesses.ts';
-import { loadGivenRoles, startCommands } from './roles/given.ts';
+import { loadGivenRoles } from './roles/given.ts';
 import { otherRolesIn } from './roles/names.ts';
 
 type Rows = readonly (readonly [left: string, right: string])[];
@@ -32,12 +33,6 @@ const firstWeek: Readonly<Record<string, Rows>> = {
     ['grp chat, grp messenger', 'chat through servers, or peer to peer'],
     ['grp swim, grp gms', 'membership, and ordered multicast'],
   ],
-};
-
-/** The flags that most people need, for the commands that have many. `--all` shows the others. */
-const usualFlags: Readonly<Record<string, readonly string[]>> = {
-  'node:start': ['role', 'name', 'data-dir', 'bind', 'advertise', 'join', 'expect', 'key-file', 'http', 'config'],
-  'cluster:up': ['nodes', 'role', 'detach', 'base-port', 'dir'],
 };
 
 const systems: readonly (readonly [name: string, role: string, command: string])[] = [
@@ -171,7 +166,8 @@ export class GrpHelp extends Help {
   /** The page of a command that starts nodes also has the roles that `--role` names, with their flags. */
   override async showCommandHelp(command: Command.Loadable): Promise<void> {
     const page = { bin: this.config.bin, width: this.opts.maxWidth, usual: undefined };
-    if (!startCommands.includes(command.id)) return this.log(commandPage(command, page));
+    const start = startCommands({ commands: [command] })[0];
+    if (start === undefined) return this.log(commandPage(command, page));
     // A wrong config file must not keep people from the help.
     const config = await readConfigFile(this.#argv, process.env).catch(() => undefined);
     const { roles, flags } = await loadGivenRoles(
@@ -183,7 +179,7 @@ export class GrpHelp extends Help {
     );
     const isShort = !this.#argv.includes('--all');
     const description = [...(isShort ? [] : [command.description]), ...lines].join('\n');
-    const usual = isShort ? [...(usualFlags[command.id] ?? []), ...Object.keys(flags)] : undefined;
+    const usual = isShort ? [...start.usualFlags, ...Object.keys(flags)] : undefined;
     this.log(commandPage({ ...command, description, flags: { ...command.flags, ...flags } }, { ...page, usual }));
   }
 

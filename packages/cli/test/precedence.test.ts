@@ -4,11 +4,13 @@ import { join } from 'node:path';
 import { afterEach, describe, expect, test, vi } from 'vitest';
 import { type ConfigTable, readConfigFile, parseSettings } from '../src/frame/config-file.ts';
 import { misspeltVariables, valuesFor } from '../src/frame/sources.ts';
+import type { StartCommand } from '../src/frame/traits.ts';
 import { completeArgv, givenFlags, wantsJson } from '../src/frame/values.ts';
 import { sourceOptions } from '../src/main.ts';
 import { sectionFlags } from '../src/roles/flags.ts';
 import { builtInOptions } from '../src/roles/options.ts';
 import { grp } from './support/run.ts';
+import { traitsOf } from './support/traits.ts';
 
 async function readSettings(path: string, known: readonly string[]) {
   return parseSettings((await readConfigFile(['--config', path], {})) as ConfigTable, known, sectionFlags([]));
@@ -77,20 +79,22 @@ describe('flags > GRP_* > config file > default', () => {
 
 describe('values that nobody has typed', () => {
   const values = { role: ['gms'], timeout: '0', group: 'g', 'key-file': 'k', 'token-file': 't', servers: 's' };
-  const nodeFlags = ['role', 'timeout', 'group', 'key-file', 'token-file'];
-  const read = { values, hasSections: false, ownFlags: ['timeout', 'group'], nodeFlags };
+  const nodeFlags = ['role', 'timeout', 'group', 'key-file', 'token-file', 'data-dir', 'join'];
+  const flags = Object.fromEntries(nodeFlags.map((name) => [name, {}]));
+  const starts = [{ ...traitsOf('node:start').startsNodes, flags } as StartCommand];
+  const read = { values, hasSections: false, ownFlags: ['timeout', 'group'], starts };
 
   test.each([
     ['raft:backup', ['key-file', 'token-file', 'servers']],
     ['swim:keys', ['token-file', 'servers']],
     ['doctor', ['role', 'group', 'key-file', 'token-file', 'servers']],
   ])("%s takes from a node's file what means the same", (id, names) => {
-    expect(Object.keys(valuesFor(id, read))).toEqual(names);
+    expect(Object.keys(valuesFor(traitsOf(id).nodeFile ?? {}, read))).toEqual(names);
   });
 
   test('a file without settings of a node gives all its values', () => {
     const own = { timeout: '1m', group: 'kv' };
-    expect(valuesFor('raft:backup', { ...read, values: own })).toEqual(own);
+    expect(valuesFor({}, { ...read, values: own })).toEqual(own);
   });
 
   test.each([
@@ -103,8 +107,7 @@ describe('values that nobody has typed', () => {
     [{ join: 'a', group: 'dfs-meta' }, ['group']],
     [{ role: 'chat,dfs,gms', group: 'dfs-meta' }, ['group']],
   ])('of the file %j, a backup takes %j', (given, names) => {
-    const all = [...nodeFlags, 'data-dir', 'join'];
-    expect(Object.keys(valuesFor('raft:backup', { ...read, nodeFlags: all, values: given }))).toEqual(names);
+    expect(Object.keys(valuesFor({}, { ...read, values: given }))).toEqual(names);
   });
 
   test('a value that a command does not take is named, also with --json', async () => {

@@ -8,6 +8,7 @@ import { text } from '../src/frame/flags.ts';
 import { sharedEffect } from '../src/frame/shared-flags.ts';
 import { sourceOptions } from '../src/main.ts';
 import { grp } from './support/run.ts';
+import { traitsOf } from './support/traits.ts';
 
 afterEach(() => vi.unstubAllEnvs());
 
@@ -42,6 +43,7 @@ test('a flag that is not declared takes a value only from the command line or --
     description: '',
     examples: {},
     flags,
+    oneNode: false,
     run: async (typed) => typed.flags,
   });
   Next.id = 'dfs:next';
@@ -79,8 +81,10 @@ test('all flags of 0.4.0 take shared values', () => {
     'node:start --port',
     ...['dfs:rm', 'dfs:delete'].flatMap((id) => [`${id} --recursive`, `${id} --removed`, `${id} --yes`]),
   ];
-  const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) =>
-    Object.keys(flags).flatMap((flag) => (sharedEffect(id, flag) === undefined ? `${id} --${flag}` : [])),
-  );
+  const undeclared = Object.entries(COMMANDS).flatMap(([id, { flags }]) => {
+    const { shared } = traitsOf(id);
+    const unshared = Object.keys(flags).filter((flag) => sharedEffect({ flags, shared }, flag) === undefined);
+    return unshared.map((flag) => `${id} --${flag}`);
+  });
   expect(undeclared.toSorted()).toEqual(later.toSorted());
 });

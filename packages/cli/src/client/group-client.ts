@@ -84,34 +84,6 @@ export function isNodeLost(cause: unknown): cause is GrpError {
   return mayRetry(cause, { isRepeatable: true, canFailOver: true }) || cause.code === 'DFS_ABORTED';
 }
 
-/** By command that can change or check one node: the flags of which one makes it do so. Empty: it always does. */
-const oneNodeCommands: Readonly<Record<string, readonly string[]>> = {
-  doctor: [],
-  'node:faults': ['loss', 'clear'],
-  'node:status': ['check'],
-  'node:stop': [],
-  'raft:snapshot': [],
-  'swim:join': [],
-  'swim:leave': [],
-  'swim:reset': [],
-  'swim:reset_time': [],
-  'swim:tags': ['set', 'delete'],
-  'tracker:policy': ['access', 'group-key-file', 'allow', 'deny', 'limit', 'moderated', 'secret'],
-};
-
-/**
- * Such a command means the first node of a list, and never fails over. For example, with `GRP_NODE=A,B` and A down,
- * `node stop` must not stop B.
- * @param given its arguments and flags
- */
-export function isAboutOneNode(id: string, given: Readonly<Record<string, unknown>>): boolean {
-  if (id === 'node:retire' || id === 'node:check-stop') return given['name'] === undefined;
-  // Each tracker has its own channels.
-  if (/^tracker:(?!groups|members|metrics|policy)/.test(id)) return true;
-  const flags = oneNodeCommands[id];
-  return flags !== undefined && (flags.length === 0 || flags.some((flag) => given[flag] !== undefined));
-}
-
 /** A stopped node of the local cluster gets no client. That is an error only if no other node is named. */
 export async function withoutStopped(opening: readonly Promise<NodeClient>[]): Promise<readonly NodeClient[]> {
   const tried = opening.map((one) => one.catch((cause: unknown) => (isUnreachable(cause) ? undefined : one)));

@@ -4,7 +4,6 @@ import type { Fields, Given, Route, Terminal } from '@grp/host/api';
 import type { Interfaces, Config } from '@oclif/core';
 import {
   GroupClient,
-  isAboutOneNode,
   leadingNode,
   liveNode,
   withoutStopped,
@@ -26,15 +25,16 @@ import {
   refuseTypographicFlags,
 } from './values.ts';
 import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, parseSettings } from './config-file.ts';
-import { type GivenRoles, loadGivenRoles, noRoles, startCommands } from '../roles/given.ts';
+import { type GivenRoles, loadGivenRoles, noRoles } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
 import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failure.ts';
 import { NodeClient, type NodeEvent, type NodeStatusDocument } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
 import { watchLevels } from './level-rise.ts';
-import { onlyPrints, setOnlyPrinting } from './pipes.ts';
-import { sharedEffect, sharedValueNotes, typedOnlyFlags } from './shared-flags.ts';
+import { setOnlyPrinting } from './pipes.ts';
+import { sharedEffect, sharedValueNotes } from './shared-flags.ts';
+import { lineTraits, startCommands, type LineTraits, type Traits } from './traits.ts';
 import {
   coloursFor,
   type Colours,
@@ -70,6 +70,11 @@ interface Untyped {
  */
 export abstract class GrpCommand extends Command {
   static override readonly baseFlags = globalFlags;
+  /** `command` replaces this. It is a getter, because oclif copies each static field into its manifest. */
+  static get traits(): Traits {
+    return { oneNode: false };
+  }
+
   /** The settings in the config file, by role. */
   sections: Readonly<Record<string, Section>> = {};
   /** Handles signals until the end of the command. */
@@ -79,7 +84,7 @@ export abstract class GrpCommand extends Command {
   #json = false;
   #colourless = false;
   #hasSaid = false;
-  #isAboutOneNode = false;
+  #line: LineTraits = { oneNode: false, onlyPrints: false, formatLevel: 1 };
   readonly #warnings = new Set<string>();
   #given = noRoles;
   #typed: readonly string[] | undefined;
@@ -91,6 +96,17 @@ export abstract class GrpCommand extends Command {
   #levelRises: (() => Promise<readonly string[]>) | undefined;
   /** By the text in `--node`, because the search for a port takes several requests. */
   readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
+
+  /** A command that a program runs directly has no id. Of its traits, only the protections apply then. */
+  get #traits(): Traits {
+    const { traits } = this.ctor as unknown as typeof GrpCommand;
+    return this.id ? traits : { oneNode: false, protections: traits.protections ?? [] };
+  }
+
+  /** The highest format level that this command line can need. */
+  get formatLevel(): number {
+    return this.#line.formatLevel;
+  }
 
   override jsonEnabled(): boolean {
     return this.#json || wantsJson(this.argv, process.env);
@@ -107,9 +123,9 @@ export abstract class GrpCommand extends Command {
     if (this.#isStart && isFirst)
       this.#given = await loadGivenRoles(otherRolesIn(argv, process.env, config?.table['role']), this.config);
     const { flags: own, args, strict, baseFlags, enableJsonFlag } = this.ctor;
-    const id = this.id ?? '';
-    // A command that a program runs directly has no id.
-    const unshared = Object.keys(own).filter((name) => id !== '' && sharedEffect(id, name) === undefined);
+    const sharing = { flags: own, shared: this.#traits.shared };
+    // All flags of a command without an id take shared values.
+    const unshared = this.id ? Object.keys(own).filter((name) => sharedEffect(sharing, name) === undefined) : [];
     const environment = without(process.env, unshared.map(envName));
     // oclif would read the variable of such a flag itself.
     const withoutVariables = Object.fromEntries(unshared.map((name) => [name, { ...own[name], env: undefined }]));
@@ -132,10 +148,10 @@ export abstract class GrpCommand extends Command {
     this.#json = flags.json;
     this.#colourless = flags['no-color'];
     const shared = this.#sources.filter(({ source }) => source !== config?.file || config.isShared);
-    for (const line of sharedValueNotes(id, shared, parsed.flags)) this.#warnOnce(line);
+    for (const line of sharedValueNotes(sharing, shared, parsed.flags)) this.#warnOnce(line);
     for (const line of barePortNotes(parsed.flags)) this.#warnOnce(line);
-    setOnlyPrinting(onlyPrints(id, parsed.flags));
-    this.#isAboutOneNode = isAboutOneNode(id, { ...parsed.flags, ...parsed.args });
+    this.#line = lineTraits(this.#traits, parsed);
+    setOnlyPrinting(this.#line.onlyPrints);
 
     // oclif sorts `argv`, and thereby moves a word that occurs twice.
     const words = parsed.raw.filter(({ type }) => type === 'arg').map(({ input }) => input);
@@ -148,19 +164,22 @@ export abstract class GrpCommand extends Command {
     table: Interfaces.FlagInput,
     { config, environment, unshared, isFirst }: Untyped,
   ): Promise<FileValues> {
-    const id = this.id ?? '';
+    const { typedOnly = [], protections = [] } = this.#traits;
     const given = givenFlags(argv, table);
     const missing = Object.keys(table).filter((name) => !given.has(name));
     const inFile = config === undefined ? {} : await this.#resolveValues(config, argv, missing);
-    const file = without(inFile, config?.isShared === true ? unshared : typedOnlyFlags(id));
-    for (const flag of config?.isShared === false ? typedOnlyFlags(id) : [])
-      if (flag in inFile && !given.has(flag))
-        this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
+    const file = without(inFile, config?.isShared === true ? unshared : typedOnly);
+    const ignored = config?.isShared === false ? typedOnly.filter((flag) => flag in inFile && !given.has(flag)) : [];
+    for (const flag of ignored) {
+      this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
+    }
     this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
     if (isFirst)
       for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
     const switches = missing.filter((name) => table[name]?.type === 'boolean');
-    for (const line of unreadableSwitches(switches, environment, Object.keys(this.#given.flags))) this.#warnOnce(line);
+    // Any switch of another person's role may protect.
+    const strict = [...protections, ...Object.keys(this.#given.flags)];
+    for (const line of unreadableSwitches(switches, environment, strict)) this.#warnOnce(line);
     return file;
   }
 
@@ -197,11 +216,11 @@ export abstract class GrpCommand extends Command {
     this.#checkUnused(Object.keys(flags), config, argv);
     if (this.#isStart) return flags;
 
-    const taken = valuesFor(this.id ?? '', {
+    const taken = valuesFor(this.#traits.nodeFile ?? {}, {
       values: flags,
       hasSections: Object.keys(config.table).some((key) => roles.has(key)),
       ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
-      nodeFlags: startCommands.flatMap((id) => Object.keys(this.config.findCommand(id)?.flags ?? {})),
+      starts: startCommands(this.config),
     });
     const unset = missing.filter((flag) => !process.env[envName(flag)]);
     for (const flag of droppedFlags(unset, flags, taken))
@@ -210,7 +229,7 @@ export abstract class GrpCommand extends Command {
   }
 
   get #isStart(): boolean {
-    return startCommands.includes(this.id ?? '');
+    return this.#traits.startsNodes !== undefined;
   }
 
   /** The roles of `--role` that do not belong to grp. */
@@ -226,7 +245,7 @@ export abstract class GrpCommand extends Command {
   #checkUnused(settings: readonly string[], { file, isShared }: ConfigTable, argv: readonly string[]): void {
     const id = this.id ?? '';
     const isStart = this.#isStart;
-    const others = isStart ? [] : startCommands.map((one) => this.config.findCommand(one)?.flags);
+    const others = isStart ? [] : startCommands(this.config).map(({ flags }) => flags);
     const tables = [globalFlags, this.ctor.flags, this.#given.flags, ...others];
     const unused = settings.filter((name) => !tables.some((table) => Object.hasOwn(table ?? {}, name)));
     if (unused.length === 0 || (isShared && !isStart)) return;
@@ -275,10 +294,10 @@ export abstract class GrpCommand extends Command {
     };
     this.#tokenFile = flags['token-file'];
     const names = namedNodes(flags.node);
-    const isCut = this.#isAboutOneNode && names.length > 1;
+    const isCut = this.#line.oneNode && names.length > 1;
     if (isCut) this.#warnOnce(`grp: This command is about one node, so it asks only ${names[0]}.`);
     this.#asked = await withoutStopped((isCut ? names.slice(0, 1) : names).map(open));
-    this.#levelRises ??= await watchLevels(this.id ?? '', flags, this.#asked);
+    this.#levelRises ??= await watchLevels(this.formatLevel, this.#asked);
     return this.#asked as NodeClients;
   }
 
@@ -447,7 +466,20 @@ export function dirOf(flags: Pick<GlobalFlags, 'dir'>): string {
   return flags.dir ?? '.grp';
 }
 
-interface Definition<Base, Args extends Interfaces.ArgInput, Flags extends Interfaces.FlagInput> {
+/** The name of a global flag, or of one of these. */
+export type FlagName<Flags> = keyof typeof globalFlags | (keyof Flags & string);
+
+/** The parsed command line of a command with these arguments and flags. */
+interface Typed<Args extends Interfaces.ArgInput, Flags extends Interfaces.FlagInput> {
+  readonly args: Interfaces.InferredArgs<Args>;
+  readonly flags: GlobalFlags & Interfaces.InferredFlags<Flags>;
+  readonly argv: readonly unknown[];
+}
+
+interface Definition<Base, Args extends Interfaces.ArgInput, Flags extends Interfaces.FlagInput> extends Traits<
+  NoInfer<FlagName<Flags>>,
+  Typed<Args, Flags>
+> {
   readonly summary: string;
   readonly description: string;
   /** Examples: what each one does, and its command line. */
@@ -461,14 +493,7 @@ interface Definition<Base, Args extends Interfaces.ArgInput, Flags extends Inter
   /** True: it only stays for released scripts, so lists of commands leave it out. */
   readonly hidden?: boolean;
   /** Returns the document for `--json`. A stream returns nothing. */
-  readonly run: (
-    this: Base,
-    typed: {
-      readonly args: Interfaces.InferredArgs<Args>;
-      readonly flags: GlobalFlags & Interfaces.InferredFlags<Flags>;
-      readonly argv: readonly unknown[];
-    },
-  ) => Promise<object | undefined | void>;
+  readonly run: (this: Base, typed: Typed<Args, Flags>) => Promise<object | undefined | void>;
 }
 
 /** Creates a command from its description. `this` in `run` is a `Base`. */
@@ -488,6 +513,7 @@ export function command<
     strict = true,
     hidden = false,
     run,
+    ...traits
   }: Definition<Base, Args, Flags>,
 ): Command.Class {
   const Parent = Base as unknown as new (argv: string[], config: Config) => GrpCommand;
@@ -503,6 +529,12 @@ export function command<
     static readonly strict = strict;
     static readonly hidden = hidden;
     static readonly usage = usage;
+    /** For `startCommands`, which reads it from the manifest. */
+    static readonly startsNodes = traits.startsNodes;
+
+    static get traits(): typeof traits {
+      return traits;
+    }
 
     override async run(): Promise<unknown> {
       const typed = await this.parse();

@@ -104,6 +104,17 @@ export function deprecated<Flag extends object>(flag: Flag): Flag {
   return { ...flag, hidden: true };
 }
 
+/** Marks flags that say how to reach a cluster. They mean the same in each command, so they always take shared values. */
+export function connectionFlags<Taken extends Interfaces.FlagInput>(flags: Taken): Taken {
+  const marked = Object.entries(flags).map(([name, flag]) => [name, { ...flag, isConnection: true }]);
+  return Object.fromEntries(marked) as Taken;
+}
+
+/** Whether `connectionFlags` has marked this flag. */
+export function isConnectionFlag(flag: object | undefined): boolean {
+  return flag !== undefined && 'isConnection' in flag;
+}
+
 /** Gives flags a heading in the help. */
 export function inGroup<Taken extends Interfaces.FlagInput>(helpGroup: string, flags: Taken): Taken {
   return Object.fromEntries(Object.entries(flags).map(([name, flag]) => [name, { ...flag, helpGroup }])) as Taken;

@@ -4,46 +4,18 @@ import { sanitizeText } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import type { NodeClient } from '../client/http-client.ts';
 
-/** By command, the highest level that it can need. */
-const neededLevels: Readonly<Record<string, number>> = {
-  'chat:add-member': 2,
-  'chat:close-account': 4,
-  'chat:close-room': 4,
-  'chat:create-room': 4,
-  'chat:delete-account': 4,
-  'chat:delete-room': 4,
-  'chat:invite': 2,
-  'chat:join': 4,
-  'chat:leave': 4,
-  'chat:remove-member': 4,
-  'chat:retention': 4,
-  'chat:uninvite': 4,
-  'dfs:bucket': 3,
-  'dfs:key': 2,
-  'dfs:restore': 6,
-  'dfs:setrep': 5,
-  'kv:txn': 6,
-  'node:forget': 4,
-  'raft:verify': 4,
-};
-
 const timeoutMs = 1_000;
 const metricsBytesMax = 4_194_304;
 const levelSample = /^grp_raft_format_level\{[^}]*\bgroup="([^"]*)"[^}]*\} (\d+)$/gm;
 
-/** The highest level that the command `id` can need with these flags. */
-export function neededLevel(id: string, flags: object): number {
-  const { keep, erase } = flags as { readonly keep?: unknown; readonly erase?: unknown };
-  return neededLevels[id] ?? (id.startsWith('dfs:') && (keep !== undefined || erase === true) ? 2 : 1);
-}
-
-/** Reads the levels before the command `id` acts. The result reads them again, and returns a line for each rise. Never rejects. */
+/**
+ * Reads the levels before a command acts. The result reads them again, and returns a line for each rise. Never rejects.
+ * @param needed the highest level that the command can need
+ */
 export async function watchLevels(
-  id: string,
-  flags: object,
+  needed: number,
   clients: readonly NodeClient[],
 ): Promise<() => Promise<readonly string[]>> {
-  const needed = neededLevel(id, flags);
   const lower = needed === 1 ? [] : [...(await readLevels(clients))].filter(([, level]) => level < needed);
 
   return async () => {

@@ -5,23 +5,6 @@ import { Socket } from 'node:net';
 import { exitCodes, problemOf } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 
-/** These commands only print, and may do so for long. The same holds for each command with `--watch`. */
-const printingCommands: ReadonlySet<string> = new Set([
-  'bench',
-  'chat:history',
-  'chat:watch',
-  'cluster:logs',
-  'dfs:ls',
-  'gms:tail',
-  'gms:workers',
-  'kv:watch',
-  'lab:maelstrom',
-  'node:events',
-  'raft:log',
-  'sim:run',
-  'swim:events',
-]);
-
 const closing = withResolvers<void>();
 let isOnlyPrinting = false;
 let hasFailed = false;
@@ -73,12 +56,6 @@ export function failOutput(problem: string): void {
 /** While this is true, the process ends as soon as a write finds that stdout takes no more. */
 export function setOnlyPrinting(value: boolean): void {
   isOnlyPrinting = value;
-}
-
-/** Whether the command `id` has no other work than its output. A conversation first sends the lines of a pipe or file. */
-export function onlyPrints(id: string, flags: Readonly<Record<string, unknown>>): boolean {
-  if (id === 'messenger' || flags['talk'] === true) return process.stdin.isTTY;
-  return printingCommands.has(id) || flags['watch'] === true;
 }
 
 function onOutputError(error: NodeJS.ErrnoException): void {

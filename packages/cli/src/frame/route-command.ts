@@ -4,33 +4,43 @@ import type { Command, Interfaces } from '@oclif/core';
 import { Args } from './oclif.ts';
 import { command, GrpCommand } from './base.ts';
 import { flagOf, parseValue } from './flags.ts';
+import type { SharedFlags, Traits } from './traits.ts';
 
-/** Any entry of the table. Its arguments and flags are only known when the program runs. */
-// eslint-disable-next-line typescript/no-explicit-any
-type AnyRoute = Route<never, any, any, any>;
+/** What an entry does not say of its command. The traits name a flag by its field, even if the field has `typedAs`. */
+interface CommandOptions<Name extends string, Result> extends Pick<
+  Traits<Name>,
+  'oneNode' | 'onlyPrints' | 'formatLevel' | 'shared' | 'protections'
+> {
+  /** Its `request` chooses the node (default: `GrpCommand`). */
+  readonly Base?: typeof GrpCommand;
+  /** Returns undefined for success. */
+  readonly exitCodeOf?: (response: Result) => number | undefined;
+}
 
-/**
- * `/v1/raft/promote` as `grp raft promote`: sends the request and prints the response.
- * @param Base its `request` chooses the node
- * @param exitCodeOf undefined: success
- */
-export function buildCommand(
-  route: AnyRoute,
-  Base: typeof GrpCommand = GrpCommand,
-  exitCodeOf?: (response: never) => number | undefined,
+/** `/v1/raft/promote` as `grp raft promote`: sends the request and prints the response. */
+export function buildCommand<Taken extends Fields, Flags extends Fields, Result extends object>(
+  entry: Route<never, Taken, Flags, Result>,
+  options: NoInfer<CommandOptions<keyof Flags & string, Result>>,
 ): Command.Class {
+  const route = entry as unknown as Route<never, Fields, Fields, Result>;
   const { summary, description = '', examples = {}, args = {}, flags = {}, text = () => '' } = route;
+  const { Base = GrpCommand, exitCodeOf, shared = {}, protections = [], ...traits } = options;
+  const flagNames = (fields: readonly string[]): string[] => fields.map((key) => flags[key]?.typedAs ?? key);
+  const { sets = [], selects = [], deletes = [] }: SharedFlags = shared;
   return command(Base, {
     summary,
     description,
     examples,
     args: Object.fromEntries(typed(args).map(([name, field]) => [name, argumentOf(field)])),
     flags: flagsOf<Fields>(flags),
+    ...traits,
+    shared: { sets: flagNames(sets), selects: flagNames(selects), deletes: flagNames(deletes) },
+    protections: flagNames(protections),
     async run(given) {
       const values: Readonly<Record<string, unknown>> = { ...given.args, ...given.flags };
       const input = typed({ ...args, ...flags }).map(([name, field, key]) => [key, parseValue(field, values[name])]);
-      const response: object = await this.request(route, Object.fromEntries(input), given.flags);
-      const exitCode = exitCodeOf?.(response as never);
+      const response = await this.request(route, Object.fromEntries(input), given.flags);
+      const exitCode = exitCodeOf?.(response);
       if (exitCode !== undefined) process.exitCode = exitCode;
       return this.show(response, () => text(response, this.terminal));
     },

@@ -1,45 +1,29 @@
 // Values for flags that nobody has typed: which ones a command takes from a node's config file, and where they come from.
 import { GrpError } from '@grp/core';
 import { groupOfRole, roleOfGroup } from '@grp/core/judgement';
+import type { NodeFileUse, StartCommand } from './traits.ts';
 import { envName, nearest, type FileValues } from './values.ts';
-
-/** The flags of a node that mean the same in other commands. `timeout`, `group` and `allow`, for example, do not. */
-const sharedFlags: readonly string[] = [
-  'json',
-  'no-color',
-  'dir',
-  'node',
-  'token-file',
-  'tls-ca',
-  'tls-cert',
-  'tls-key',
-  'name',
-  'label',
-  'data-dir',
-  'key-file',
-  'cluster-config',
-  'shutdown-wait',
-];
-
-/** In these commands, one of those flags has another meaning, too. */
-const otherMeanings: Readonly<Record<string, string>> = { messenger: 'data-dir', 'swim:keys': 'key-file' };
-/** Few commands have these flags, and most nodes do. */
-const networkFlags: readonly string[] = ['bind', 'advertise', 'allow'];
 
 /** A config file, as a command that starts no node reads it. */
 interface ReadFile {
   readonly values: FileValues;
   readonly hasSections: boolean;
-  /** The names of the flags of the command, and of those that start nodes. */
+  /** The names of the flags of the command. */
   readonly ownFlags: readonly string[];
-  readonly nodeFlags: readonly string[];
+  readonly starts: readonly StartCommand[];
 }
 
 /**
- * The values for the command `id`: all but those that are meant for a node. A file is that of a node if it has a section,
- * or a flag such as `role` or `join`. `data-dir` proves nothing, because a script for backups has it, too.
+ * The values for a command: all but those that are meant for a node. A file is that of a node if it has a section, or a
+ * flag such as `role` or `join`. `data-dir` proves nothing, because a script for backups has it, too.
  */
-export function valuesFor(id: string, { values, hasSections, ownFlags, nodeFlags }: ReadFile): FileValues {
+export function valuesFor(
+  { takesAll = false, skips = [], alwaysSkips = [] }: NodeFileUse,
+  { values, hasSections, ownFlags, starts }: ReadFile,
+): FileValues {
+  const nodeFlags = starts.flatMap(({ flags }) => Object.keys(flags));
+  const commonFlags = starts.flatMap((start) => start.commonFlags ?? []);
+  const networkFlags = starts.flatMap((start) => start.networkFlags ?? []);
   // `port` may be meant for `lab open`.
   const names = Object.keys(values).filter((name) => name !== 'port' && nodeFlags.includes(name));
   const foreign = names.filter((name) => !ownFlags.includes(name));
@@ -47,14 +31,15 @@ export function valuesFor(id: string, { values, hasSections, ownFlags, nodeFlags
 
   const isOfNode =
     hasSections ||
-    foreign.some((name) => name !== 'group' && !sharedFlags.includes(name)) ||
+    foreign.some((name) => name !== 'group' && !commonFlags.includes(name)) ||
     names.some((name) => networkFlags.includes(name));
   const isTaken = (flag: string): boolean => {
     if (!names.includes(flag)) return true;
-    if (otherMeanings[id] === flag || isEndlessJoin(flag, values)) return false;
+    if (alwaysSkips.includes(flag) || isEndlessJoin(flag, values)) return false;
     if (!isOfNode) return true;
-    if (id === 'doctor') return flag !== 'timeout'; // it checks the settings of a node
-    return flag === 'group' ? id !== 'messenger' && namesRaftGroup(values) : sharedFlags.includes(flag);
+    if (skips.includes(flag)) return false;
+    if (takesAll) return true;
+    return flag === 'group' ? namesRaftGroup(values) : commonFlags.includes(flag);
   };
   return Object.fromEntries(Object.entries(values).filter(([flag]) => isTaken(flag)));
 }

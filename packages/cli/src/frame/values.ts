@@ -85,44 +85,23 @@ export function isOn(value: string | undefined): boolean {
   return readSwitch(value ?? '') === true;
 }
 
-/** Without one of these switches, grp allows more, checks less, or changes what it should have left alone. */
-const protections: ReadonlySet<string> = new Set([
-  'chat-invited-only',
-  'check',
-  'disk',
-  'dry-run',
-  'if-absent',
-  'keep-files',
-  'kv-clock-revisions',
-  'moderated',
-  'never-vote',
-  'no-new-buckets',
-  'read-only',
-  'secret',
-  'show',
-  'status',
-  'tls',
-  'verify',
-  'web-behind-proxy',
-  'without-hashes',
-]);
-
 /**
  * Warnings for the variables of these switches that are neither yes nor no. No text shows the value, because a variable
  * such as `GRP_SECRET` may have another purpose.
- * @param ofOtherRoles the flags of other people's roles, any of which may protect
+ * @param protections the switches that must not count as false by mistake
  * @throws GrpError CLI_FLAG_VALUE if the switch protects
  */
 export function unreadableSwitches(
   switches: readonly string[],
   environment: NodeJS.ProcessEnv,
-  ofOtherRoles: readonly string[],
+  protections: readonly string[],
 ): readonly string[] {
   return switches.flatMap((flag) => {
     const text = environment[envName(flag)] ?? '';
     if (bareWord(text) === '' || readSwitch(text) !== undefined) return [];
-    if (protections.has(flag) || ofOtherRoles.includes(flag))
+    if (protections.includes(flag)) {
       throw cliError('CLI_FLAG_VALUE', { context: { flag, what: 'its value is neither true nor false.' } });
+    }
     return `grp: ${envName(flag)} is neither true nor false, so it counts as false.`;
   });
 }

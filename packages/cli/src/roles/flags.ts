@@ -15,13 +15,30 @@ type FlagValues = Readonly<Record<string, unknown>>;
 
 type WithFlags = Pick<RoleFlags, 'name'> & { readonly flags?: RoleFields };
 
+/** The flags of grp's roles that traits can name. The types of the roles' tables do not have these names. */
+type RoleFlagName =
+  | 'tag'
+  | 'group'
+  | 'delivery'
+  | 'quorum'
+  | 'chat-invited-only'
+  | 'kv-clock-revisions'
+  | `dfs-${'replicas' | 'voters' | 'reads'}`
+  | 's3'
+  | 's3-domain'
+  | 'web'
+  | 'web-files'
+  | 'web-behind-proxy';
+
 /** The flags of grp's roles, without these. */
-export function builtInRoleFlags(without: readonly string[] = []): {} {
+export function builtInRoleFlags<Without extends RoleFlagName = never>(
+  without: readonly Without[] = [],
+): Record<Exclude<RoleFlagName, Without>, Interfaces.Flag<unknown>> {
   // `--web` switches the web page on, not `--role`.
   const tables = roleFlags.map(({ name, flags }) => flagsOfRole(name === 'web' ? 'web page' : `role ${name}`, flags));
-  return Object.fromEntries(
-    tables.flatMap((table) => Object.entries(table)).filter(([name]) => !without.includes(name)),
-  );
+  const all = tables.flatMap((table) => Object.entries(table));
+  const kept = all.filter(([name]) => !without.includes(name as Without));
+  return Object.fromEntries(kept) as Record<RoleFlagName, Interfaces.Flag<unknown>>;
 }
 
 /** The sections that a config file can have. */

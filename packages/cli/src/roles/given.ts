@@ -1,9 +1,7 @@
 import type { Interfaces } from '@oclif/core';
 import { globalFlags } from '../frame/flags.ts';
+import { startCommands } from '../frame/traits.ts';
 import type { OwnRole } from './load.ts';
-
-/** The commands that start nodes. Only they load other people's roles. */
-export const startCommands: readonly string[] = ['node:start', 'cluster:up'];
 
 /** Flags of oclif, and the sections of a config file. */
 const reservedNames: readonly string[] = ['help', 'version', 'swim', 'servers'];
@@ -24,7 +22,7 @@ export async function loadGivenRoles(values: readonly string[], config: Interfac
   if (values.length === 0) return noRoles;
   const { loadOwnRoles } = await import('./load.ts');
   const { ownRoleFlags } = await import('./flags.ts');
-  const tables = [globalFlags, ...startCommands.map((id) => config.findCommand(id)?.flags ?? {})];
+  const tables = [globalFlags, ...startCommands(config).map(({ flags }) => flags)];
   const names = tables.flatMap((table) =>
     Object.entries<{ readonly aliases?: readonly string[] | undefined }>(table).flatMap(([name, { aliases = [] }]) => [
       name,

@@ -75,6 +75,8 @@ Exit code 1: the backup lacks something or does not load, and the command says w
   },
   args: { dir: pathArgument('directory to write to; created if it does not exist') },
   flags: { keep: whole('keep the last N complete backups of this cluster (default: 1)', 1, 1_000) },
+  oneNode: false,
+  shared: { deletes: ['keep'] },
   async run({ args: { dir }, flags }) {
     const { saveCluster } = await import('./save.ts');
     const local = flags.node === undefined ? ((await readState(dirOf(flags)))?.nodes ?? []) : [];
@@ -140,6 +142,9 @@ Exit code 1: the backup is corrupt, does not load, or lacks something.`,
     'data-dir': verbatim('data directory of the first node of the new cluster', 'DIR'),
     name: text('name of this node', 'NAME'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'name'], selects: ['check'] },
+  protections: ['check'],
   async run({ args, flags }) {
     const [{ findBackup }, { checkCluster, restoreCluster }] = await Promise.all([
       import('./directory.ts'),

@@ -101,6 +101,9 @@ All but swim need a clone of the repository, where npm run bench -- NAME has mor
     quick: toggle('swim, gms: a short run with one size and 3 crashes'),
     logs: verbatim('swim: directory for the logs of all members', 'DIR'),
   },
+  oneNode: false,
+  onlyPrints: true,
+  shared: { sets: ['against', 'sizes', 'runs', 'steady', 'quick', 'logs'] },
   async run({ args: { name }, flags }) {
     const { against, sizes, runs, steady, quick, logs } = flags;
     const given = buildArguments(name, against, { sizes, runs, steady, quick, logs });

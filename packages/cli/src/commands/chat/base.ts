@@ -11,23 +11,22 @@ import { withWaitingNote } from '../../client/waiting.ts';
 import { isAlive, readRunningState, type ClusterNode } from '../../client/cluster-state.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { cliError, invocation } from '../../frame/errors.ts';
-import { list, text, verbatim } from '../../frame/flags.ts';
+import { connectionFlags, list, text, verbatim } from '../../frame/flags.ts';
 import { readClusterFile } from '../../frame/input.ts';
-import { neededLevel } from '../../frame/level-rise.ts';
 import { type Colours, localTime } from '../../frame/output.ts';
 import { portOffsets, withDefaultPort, withoutBarePorts } from '../../frame/values.ts';
 
 /** The flags for the servers. */
-export const chatFlags = {
+export const chatFlags = connectionFlags({
   servers: list('ports of chat servers, if --node does not find them; one running server is enough', 'HOST:PORT'),
   'cluster-config': verbatim('file that names the servers: cluster_config.json', 'FILE', { aliases: ['config-file'] }),
-};
+});
 
 /** The flags for the servers and the account. */
-export const sessionFlags = {
+export const sessionFlags = connectionFlags({
   ...chatFlags,
   as: text('which account to use if several are logged in (default: the last one)', 'NAME'),
-};
+});
 
 type ChatFlagValues = GlobalFlags & Partial<Interfaces.InferredFlags<typeof sessionFlags>>;
 
@@ -124,8 +123,9 @@ export abstract class ChatCommand extends GrpCommand {
 
   async #localServers(flags: ChatFlagValues, nodes: readonly ClusterNode[]): Promise<Servers> {
     // Only the HTTP API shows a rise of the format level. The command itself works without it.
-    if (neededLevel(this.id ?? '', flags) > 1)
+    if (this.formatLevel > 1) {
       await this.namedClients({ ...flags, node: nodes.map(({ http }) => http).join(',') }).catch(() => {});
+    }
     return { all: nodes.map((node) => chatAddress(node)), kept: undefined };
   }
 

@@ -105,6 +105,9 @@ For backups use "raft backup", which is faster and keeps people logged in.`,
     backup: verbatim('a file of "raft backup" instead of the running chat', 'FILE'),
     'without-hashes': toggle('leave out password hashes; nobody can log in after an import'),
   },
+  oneNode: false,
+  shared: { selects: ['without-hashes', 'backup'] },
+  protections: ['without-hashes'],
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
     const { backupParts, chatLines, readBackup } = await import('@grp/node');
@@ -154,6 +157,8 @@ People log in with their old passwords. Accounts without a password hash are imp
     'data-dir': verbatim('data directory of the first server of the new chat', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'name'] },
   async run({ args, flags }) {
     const { 'data-dir': dataDir, name } = flags;
     if (dataDir === undefined || name === undefined) throw cliError('RECOVERY_FIRST_SERVER_NEEDED');
@@ -194,6 +199,8 @@ export const chatCommands = {
       ...passwordFlag,
       invitation: text('link from "chat invite": the account also enters its room', 'LINK'),
     },
+    oneNode: false,
+    shared: { sets: ['password-stdin', 'invitation'] },
     async run({ args, flags }) {
       const invitation = flags.invitation?.split('/').at(-1);
       const prompt = { message: 'Password', isNew: true };
@@ -226,6 +233,8 @@ export const chatCommands = {
     },
     args: { name: argument('name of the account') },
     flags: { ...chatFlags, ...passwordFlag },
+    oneNode: false,
+    shared: { sets: ['password-stdin'] },
     async run({ args, flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
       await this.withServers(flags, async (client, { all, kept: servers }) => {
@@ -245,6 +254,7 @@ export const chatCommands = {
     description: 'Ends the session on all servers and deletes it from this host.',
     examples: { 'From this directory': 'grp chat logout', 'In a script': 'grp chat logout --json' },
     flags: sessionFlags,
+    oneNode: false,
     async run({ flags }) {
       const login = await findLogin(dirOf(flags), flags.as);
       const name = await this.withChat(flags, (client, account) => client.logout().then(() => account));
@@ -263,6 +273,8 @@ export const chatCommands = {
       ...sessionFlags,
       'password-stdin': toggle('the old and the new password are the first two lines of stdin'),
     },
+    oneNode: false,
+    shared: { sets: ['password-stdin'] },
     async run({ flags }) {
       const prompts = [{ message: 'Password so far' }, { message: 'New password', isNew: true }];
       const [old = '', fresh = ''] = await readPasswords(flags['password-stdin'], prompts);
@@ -284,6 +296,7 @@ export const chatCommands = {
       'Of a node elsewhere': 'grp chat create-account ann --node 10.0.0.1:7953 --token-file token --json',
     },
     args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
+    oneNode: false,
     async run({ args: { name }, flags }) {
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
@@ -308,6 +321,7 @@ export const chatCommands = {
       'Of a node elsewhere': 'grp chat reset-password ann --node 10.0.0.1 --token-file token --json',
     },
     args: { name: argument('name of the account') },
+    oneNode: false,
     async run({ args: { name }, flags }) {
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
@@ -331,6 +345,8 @@ export const chatCommands = {
       'Of a node elsewhere': 'grp chat close-account cleo --node 10.0.0.1:7953 --token-file token --json',
     },
     args: { name: argument('name of the account') },
+    oneNode: false,
+    formatLevel: 4,
     async run({ args: { name }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
@@ -367,6 +383,9 @@ export const chatCommands = {
       'In a script': 'grp chat delete-account --password-stdin --json < password',
     },
     flags: { ...sessionFlags, ...passwordFlag },
+    oneNode: false,
+    formatLevel: 4,
+    shared: { sets: ['password-stdin'] },
     async run({ flags }) {
       const [password = ''] = await readPasswords(flags['password-stdin'], [{ message: 'Password' }]);
       const login = await findLogin(dirOf(flags), flags.as);
@@ -384,6 +403,7 @@ export const chatCommands = {
     examples: { Everyone: 'grp chat users', 'Names that begin with an a': "grp chat users 'a*' --json" },
     args: { pattern: optionalArgument('* and ? as in file names') },
     flags: sessionFlags,
+    oneNode: false,
     async run({ args, flags }) {
       const users = await this.withChat(flags, (client) => client.users(args.pattern ?? '*'));
       return this.show(document('grp.chat.users/1', { users }), () =>
@@ -397,6 +417,7 @@ export const chatCommands = {
       'A room appears with its first message. Only you and the other person see a conversation. UNREAD counts the messages that you have not read.',
     examples: { 'Rooms, with what you have not read': 'grp chat rooms', 'For a script': 'grp chat rooms --json' },
     flags: sessionFlags,
+    oneNode: false,
     async run({ flags }) {
       const rooms = await this.withChat(flags, (client) => client.rooms());
       return this.show(document('grp.chat.rooms/1', { rooms }), () => roomsText(rooms, this.terminal));
@@ -422,6 +443,7 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
     usage: 'chat send ROOM TEXT... [FLAGS]',
     strict: false,
     flags: sessionFlags,
+    oneNode: false,
     async run({ args, argv, flags }) {
       const typed = argv.slice(1).join(' ');
       if (args.text === '-' && typed !== '-')
@@ -467,6 +489,9 @@ With --local, the server in --node responds from its own replica. This works wit
       from: whole('from this message of the room on', 1, Number.MAX_SAFE_INTEGER),
       local: toggle("read this server's own replica"),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['local'], selects: ['limit', 'from'] },
     async run({ args, flags }) {
       const { limit = 0, from = 0, local } = flags;
       const messages = await this.withChat(flags, (client) =>
@@ -499,6 +524,9 @@ With --local, the server in --node responds from its own replica. This works wit
       days: whole('the link ends after this many days (default: 7)', 1, 365),
       page: text('address of the web page (default: that of the node)', 'URL'),
     },
+    oneNode: false,
+    formatLevel: 2,
+    shared: { sets: ['days', 'page'] },
     async run({ args: { room }, flags }) {
       if (flags.page !== undefined && !URL.canParse(flags.page))
         throw usageError('--page is not a URL.', 'Write it like https://chat.example.org');
@@ -523,6 +551,7 @@ With --local, the server in --node responds from its own replica. This works wit
     description: 'A message counts as read when "chat history" or "chat watch" has shown it, or a later one.',
     examples: { 'Rooms with new messages': 'grp chat unread', 'For a script': 'grp chat unread --json' },
     flags: sessionFlags,
+    oneNode: false,
     async run({ flags }) {
       const rooms = await this.withChat(flags, (client) => client.unread());
       return this.show(document('grp.chat.unread/1', { rooms }), () => roomsText(rooms, this.terminal));

@@ -34,6 +34,8 @@ function roomCommand(id: string, { summary, description, done, change }: RoomCha
     examples: { 'The room plans': `grp chat ${id} plans`, 'In a script': `grp chat ${id} plans --json` },
     args: { room: roomArgument },
     flags: sessionFlags,
+    oneNode: false,
+    formatLevel: 4,
     async run({ args: { room }, flags }) {
       await this.withChat(flags, (client) => change(client, room));
       return this.show(document(`grp.chat.${id}/1`, { room }), () => `${sanitizeText(room)} ${done}.`);
@@ -52,6 +54,8 @@ function memberCommand(id: string, method: 'addMember' | 'removeMember', summary
     },
     args: { room: roomArgument, name: argument('name of the account') },
     flags: sessionFlags,
+    oneNode: false,
+    formatLevel: method === 'addMember' ? 2 : 4,
     async run({ args: { room, name }, flags }) {
       await this.withChat(flags, (client) => client[method](room, name));
       return this.show(document(`grp.chat.${id}/1`, { room, name }), () =>
@@ -82,6 +86,8 @@ export const roomCommands = {
     examples: { 'The room plans': 'grp chat join plans', 'In a script': 'grp chat join plans --json' },
     args: { room: argument('name of the room, or a link from "chat invite"') },
     flags: sessionFlags,
+    oneNode: false,
+    formatLevel: 4,
     async run({ args, flags }) {
       const invitation = /\/invitation\/([\w-]+)$/.exec(args.room)?.[1];
       const room = await this.withChat(flags, async (client) => {
@@ -101,6 +107,9 @@ export const roomCommands = {
     examples: { 'The room plans': 'grp chat leave plans', 'As its last member': 'grp chat leave plans --force --json' },
     args: { room: roomArgument },
     flags: { ...sessionFlags, force: toggle('also as the last member of a private room') },
+    oneNode: false,
+    formatLevel: 4,
+    shared: { deletes: ['force'] },
     async run({ args: { room }, flags }) {
       await this.withChat(flags, async (client) => {
         const { invitedOnly, members } = await client.describeRoom(room);
@@ -133,6 +142,8 @@ export const roomCommands = {
       'Of a node elsewhere': 'grp chat close-room plans --node 10.0.0.1:7953 --token-file token --json',
     },
     args: { room: roomArgument },
+    oneNode: false,
+    formatLevel: 4,
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
@@ -151,6 +162,9 @@ export const roomCommands = {
     },
     args: { room: optionalArgument('name of the room (default: all rooms and conversations)') },
     flags: { days: whole('forget messages after this many days; 0: never', 0, 36_500) },
+    oneNode: false,
+    formatLevel: 4,
+    shared: { deletes: ['days'] },
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const path = '/v1/chat/retention';
@@ -169,6 +183,7 @@ export const roomCommands = {
     examples: { 'Of the room general': 'grp chat members general', 'For a script': 'grp chat members general --json' },
     args: { room: roomArgument },
     flags: sessionFlags,
+    oneNode: false,
     async run({ args: { room }, flags }) {
       const { invitedOnly, members, ...more } = await this.withChat(flags, async (client) => ({
         ...(await client.describeRoom(room)),
@@ -205,6 +220,8 @@ export const roomCommands = {
     },
     args: { id: argument('id of the invitation, from "chat members"') },
     flags: sessionFlags,
+    oneNode: false,
+    formatLevel: 4,
     async run({ args: { id }, flags }) {
       await this.withChat(flags, (client) => client.uninvite(id));
       return this.show(document('grp.chat.uninvite/1', { id }), () => 'The link has ended.');
@@ -219,6 +236,7 @@ export const roomCommands = {
     },
     args: { room: argument('general, or @bob'), sequence: argument('number of the message') },
     flags: sessionFlags,
+    oneNode: false,
     async run({ args, flags }) {
       const [room, sequence] = [args.room, parseWhole(args.sequence, 1, Number.MAX_SAFE_INTEGER)];
       await this.withChat(flags, (client) => client.deleteMessage(room, sequence));
@@ -236,6 +254,7 @@ export const roomCommands = {
     usage: 'chat search WORDS... [FLAGS]',
     strict: false,
     flags: sessionFlags,
+    oneNode: false,
     async run({ argv, flags }) {
       const { messages, more } = await this.withChat(flags, (client) => client.search(argv.join(' ')));
       const lines = messages.map((message) => `${sanitizeText(message.room)}  ${messageText(message, this.colours)}`);

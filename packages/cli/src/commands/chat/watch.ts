@@ -228,6 +228,10 @@ export const ChatWatch = command(ChatCommand, {
     count: whole('stop after this many messages', 1, 1_000_000_000),
     talk: toggle('send the lines of stdin'),
   },
+  oneNode: false,
+  // A conversation first sends the lines of a pipe or file.
+  onlyPrints: ({ flags }) => !flags.talk || process.stdin.isTTY === true,
+  shared: { sets: ['count', 'talk'], selects: ['after'] },
   async run({ args, flags }) {
     const { signal, markUnfinished } = this.armSignals();
     const suggest = (words: string): string => suggestedCommand(words, flags);

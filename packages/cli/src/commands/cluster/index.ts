@@ -33,7 +33,8 @@ import { isAlive, nodeFiles, requireState, lookUp, requireNode } from '../../cli
 import { absentVoters, bringUp, type UpProgress, untilAllReady, untilComplete, untilLed } from './up.ts';
 import { consoleFolder, buildPage } from '../console/page.ts';
 import { choice, toggle, whole, argument, duration } from '../../frame/flags.ts';
-import { nodeFlags, sharedOptions } from '../node/index.ts';
+import { nodeFlags, sharedNodeFlags } from '../node/flags.ts';
+import { sharedOptions } from '../node/index.ts';
 import { builtInRoleFlags } from '../../roles/flags.ts';
 import { ownRoleSpecs } from '../../roles/options.ts';
 import type { Interruption } from '../../frame/exit.ts';
@@ -135,6 +136,10 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
     // Each node gets its own addresses for these.
     ...builtInRoleFlags(['web', 'web-files', 'web-behind-proxy', 's3', 's3-domain']),
   },
+  oneNode: false,
+  shared: { sets: [...sharedNodeFlags, 'record', 'nodes', 'base-port', 'detach'] },
+  protections: ['chat-invited-only', 'kv-clock-revisions'],
+  startsNodes: { usualFlags: ['nodes', 'role', 'detach', 'base-port', 'dir'] },
   async run({ flags }) {
     const dir = dirOf(flags);
     const interruption = this.armSignals(() => killClusterNow(dir));
@@ -158,7 +163,7 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
       progress.close();
       if (this.jsonEnabled()) this.emit(up);
       else {
-        const isByInvitation = 'chat-invited-only' in flags && flags['chat-invited-only'] === true;
+        const isByInvitation = flags['chat-invited-only'] === true;
         this.print(clusterText(up, this.terminal));
         this.print(`\n${pagesText(up, dirHint(flags), isByInvitation)}`);
       }
@@ -247,6 +252,7 @@ function changing(
   return command(GrpCommand, {
     ...texts,
     args: node,
+    oneNode: false,
     async run({ args, flags }) {
       const changed = await change(dirOf(flags), args.id);
       return this.show(document(schema, changed), () => nodeText(changed));
@@ -269,6 +275,8 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       watch: toggle('update the output until Ctrl-C'),
       interval: duration('how often --watch updates (default: 500ms)'),
     },
+    oneNode: false,
+    shared: { sets: ['watch', 'interval'] },
     async run({ flags }) {
       const dir = dirOf(flags);
       const fetch = async () => clusterDocument(dir, await requireState(dir));
@@ -284,6 +292,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       'The cluster in .grp': 'grp cluster down',
       'Another cluster, with a shorter timeout': 'grp cluster down --dir /tmp/lossy --timeout 1s',
     },
+    oneNode: false,
     async run({ flags }) {
       const down = await bringDown({ dir: dirOf(flags), timeoutMs: flags.timeout ?? 10_000 });
       return this.show({ ...down, schema: 'grp.cluster.down/1' }, () =>
@@ -315,6 +324,8 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     },
     args: node,
     flags: { empty: toggle('delete its data first') },
+    oneNode: false,
+    shared: { deletes: ['empty'] },
     async run({ args, flags }) {
       const timeoutMs = flags.timeout ?? 30_000;
       const changed = await restartNode(dirOf(flags), args.id, { empty: flags.empty, timeoutMs });
@@ -329,6 +340,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       'One node alone': 'grp cluster partition n1/n2,n3 --json',
     },
     args: { sides: argument('the parts, separated by /; nodes separated by commas') },
+    oneNode: false,
     async run({ args, flags }) {
       const result = await partition(dirOf(flags), parseGroups(args.sides));
       return this.show(
@@ -341,6 +353,7 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
     summary: 'Connect all nodes again after "cluster partition"',
     description: 'The member lists become complete by themselves. "cluster wait --for converged" waits for this.',
     examples: { Heal: 'grp cluster heal', 'In a script': 'grp cluster heal --dir /tmp/lossy --json' },
+    oneNode: false,
     async run({ flags }) {
       const result = await heal(dirOf(flags));
       return this.show(document('grp.cluster.heal/1', result), () => `Healed.${skippedText(result)}`);
@@ -358,6 +371,9 @@ With --watch, the table is updated. Without a terminal or with --json, each chan
       follow: toggle('show new lines until Ctrl-C'),
       lines: whole('number of lines (default: 100)', 0, 1_000_000),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['follow', 'lines'] },
     async run({ args, flags }) {
       const dir = dirOf(flags);
       const { id } = requireNode(await requireState(dir), args.id);
@@ -384,6 +400,8 @@ Exit code 5: not reached within --timeout (30s).`,
       'At most ten seconds, in a script': 'grp cluster wait --for ready --timeout 10s --json',
     },
     flags: { for: choice('what to wait for (default: ready)', ['ready', 'converged', 'leader']) },
+    oneNode: false,
+    shared: { sets: ['for'] },
     async run({ flags }) {
       const dir = dirOf(flags);
       const goal = flags.for ?? 'ready';

@@ -20,6 +20,7 @@ PowerShell: grp completion powershell >> $PROFILE`,
       ignoreStdin: true,
     }),
   },
+  oneNode: false,
   async run({ args }) {
     const shell = args.shell as keyof typeof files;
     // The plugin writes the scripts of all shells into the cache directory; its own command only explains where.

@@ -111,6 +111,8 @@ If the nodes have a token, name its file in --token-file.`,
     'For nodes with a token': 'grp console --token-file cluster.token --no-open',
   },
   flags: { 'no-open': toggle('only print the URL; without a display nothing is opened in any case') },
+  oneNode: false,
+  shared: { sets: ['no-open'] },
   async run({ flags }) {
     const clients = await this.namedClients(flags);
     const client = await this.client(flags);

@@ -28,6 +28,8 @@ export const Demo = command(GrpCommand, {
     keep: toggle('leave the cluster running, and print the URL of its web page'),
     act: Flags.string({ description: 'only this part; can be repeated', options: [...actNames], multiple: true }),
   },
+  oneNode: false,
+  shared: { sets: ['keep', 'act'] },
   async run({ flags }) {
     const dir = await mkdtemp(join(tmpdir(), 'grp-demo-'));
     const interruption = this.armSignals(() => killClusterNow(dir));

@@ -38,6 +38,7 @@ Exit code 1: some files could not be read. The command lists them; all others ar
     'To another host': 'grp dfs backup - | ssh backup "cat > files.backup"',
   },
   args: { file: argument('file to write, or - for stdout') },
+  oneNode: false,
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
     const { saveFiles } = await import('./backup.ts');
@@ -67,6 +68,8 @@ Exit code 1: some files are missing.`,
   },
   args: { dir: pathArgument('directory to write to; created if it does not exist') },
   flags: { prefix: verbatim('only files whose names start with this', 'PREFIX') },
+  oneNode: false,
+  shared: { selects: ['prefix'] },
   async run({ args, flags }) {
     const { dir } = args;
     const { exportFiles } = await import('./export.ts');
@@ -114,6 +117,8 @@ To save all files of a directory: grp dfs export DIR --prefix logs/`,
     ...flagsOf(fileQuery.get),
     range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
   },
+  oneNode: false,
+  shared: { sets: ['local'], selects: ['version', 'range'] },
   async run({ args, flags }) {
     this.sayIfLocal(flags.local);
     const name = await this.storedName(flags, args.name, flags.local);
@@ -171,6 +176,8 @@ If the store keeps fewer than N versions, the command saves all of them. It keep
     folder: pathArgument('directory to write to; created if it does not exist'),
   },
   flags: flagsOf({ local: fileQuery.get.local }),
+  oneNode: false,
+  shared: { sets: ['local'] },
   async run({ args, flags }) {
     const { folder } = args;
     const { local } = flags;
@@ -245,6 +252,10 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
     'skip-unchanged': toggle('with -r: leave out files whose newest version has the same content'),
     ...flagsOf(fileQuery.put),
   },
+  oneNode: false,
+  formatLevel: ({ flags }) => (flags.keep === undefined ? 1 : 2),
+  shared: { sets: ['if-version', 'if-absent', 'replicas'], selects: ['recursive'], deletes: ['keep'] },
+  protections: ['if-absent'],
   async run({ args, flags }) {
     const conditions = { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
     if (flags.recursive && args.src !== '-' && (await stat(args.src).catch(() => undefined))?.isDirectory()) {
@@ -345,6 +356,10 @@ Exit code 1: the store has other versions of a file, a version stays unreadable,
     'no-s3-keys': toggle('restore no S3 keys, even with --s3-keys'),
     'dry-run': toggle('compare, and list what would be restored'),
   },
+  oneNode: false,
+  formatLevel: 6,
+  shared: { selects: ['only', 'prefix', 'bucket', 's3-keys', 'check', 'dry-run'] },
+  protections: ['check', 'dry-run'],
   async run({ args: { file }, flags }) {
     const { checkFiles, restoreFiles } = await import('./restore-report.ts');
     if (flags.check) return checkFiles(this, file);
@@ -363,6 +378,7 @@ To list them: grp dfs versions NAME`,
     'For a program': 'grp dfs restore-version config.json 42 --json',
   },
   args: { name: argument('name in the store'), version: argument('its number from "dfs versions"') },
+  oneNode: false,
   async run({ args, flags }) {
     const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
     const name = await this.storedName(flags, args.name);
@@ -378,15 +394,38 @@ To list them: grp dfs versions NAME`,
 const jsonBytesMax = 8_388_608;
 
 export const dfsCommands = {
-  'dfs:ls': buildCommand(dfsApi.ls, DfsCommand),
-  'dfs:versions': buildCommand(dfsApi.versions, DfsCommand),
-  'dfs:stat': buildCommand(dfsApi.stat, DfsCommand),
-  'dfs:store': buildCommand(dfsApi.store, DfsCommand),
-  'dfs:keys': buildCommand(s3Api.keys),
-  'dfs:key': buildCommand(s3Api.key),
-  'dfs:revoke': buildCommand(s3Api.revoke),
-  'dfs:buckets': buildCommand(s3Api.buckets),
-  'dfs:bucket': buildCommand(s3Api.bucket),
+  'dfs:ls': buildCommand(dfsApi.ls, {
+    Base: DfsCommand,
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['local'], selects: ['limit', 'after'] },
+  }),
+  'dfs:versions': buildCommand(dfsApi.versions, {
+    Base: DfsCommand,
+    oneNode: false,
+    shared: { sets: ['local'], selects: ['limit', 'before'] },
+  }),
+  'dfs:stat': buildCommand(dfsApi.stat, {
+    Base: DfsCommand,
+    oneNode: false,
+    shared: { sets: ['verify'] },
+    protections: ['verify'],
+  }),
+  'dfs:store': buildCommand(dfsApi.store, { Base: DfsCommand, oneNode: false }),
+  'dfs:keys': buildCommand(s3Api.keys, { oneNode: false }),
+  'dfs:key': buildCommand(s3Api.key, {
+    oneNode: false,
+    formatLevel: 2,
+    shared: { sets: ['readOnly', 'noNewBuckets'] },
+    protections: ['readOnly', 'noNewBuckets'],
+  }),
+  'dfs:revoke': buildCommand(s3Api.revoke, { oneNode: false }),
+  'dfs:buckets': buildCommand(s3Api.buckets, { oneNode: false }),
+  'dfs:bucket': buildCommand(s3Api.bucket, {
+    oneNode: false,
+    formatLevel: 3,
+    shared: { sets: ['owner', 'allow', 'quota'], deletes: ['versions'] },
+  }),
   'dfs:backup': DfsBackup,
   'dfs:export': DfsExport,
   'dfs:get': DfsGet,
@@ -412,6 +451,8 @@ With --json, prints one document with text, or base64 if the content is not UTF-
       ...flagsOf(fileQuery.get),
       range: text('only these bytes: 0-99, 100-, or -100 for the last hundred', 'FROM-TO'),
     },
+    oneNode: false,
+    shared: { sets: ['local'], selects: ['version', 'range'] },
     async run({ args, flags }) {
       this.sayIfLocal(flags.local);
       const name = await this.storedName(flags, args.name, flags.local);

@@ -47,6 +47,10 @@ ${removedHint}`,
       removed: toggle('with -r --erase: erase the files that are already removed, and no others'),
       ...flagsOf(fileQuery.delete),
     },
+    oneNode: false,
+    formatLevel: ({ flags }) => (flags.erase ? 2 : 1),
+    shared: { sets: ['if-version'], deletes: ['erase'] },
+    typedOnly: ['recursive', 'yes'],
     async run({ args, flags }) {
       if (flags.removed && !(flags.recursive && flags.erase)) throw usageError('--removed needs -r and --erase.');
       if (flags.recursive) {

@@ -120,6 +120,9 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
     lower: toggle('also change versions with a higher factor, and delete their surplus replicas'),
     'no-wait': toggle('do not wait for the new replicas'),
   },
+  oneNode: false,
+  formatLevel: 5,
+  shared: { sets: ['no-wait'], deletes: ['lower'] },
   async run({ args, flags }) {
     const { prefix = '' } = args;
     const replicas = parseWhole(args.replicas, 1, 16);
@@ -208,6 +211,9 @@ With --status, the command only shows the state. Idle means that there is nothin
     watch: toggle('update the output until Ctrl-C'),
     interval: duration('how often --watch updates (default: 500ms)'),
   },
+  oneNode: false,
+  shared: { sets: ['status', 'no-wait', 'watch', 'interval'] },
+  protections: ['status'],
   async run({ flags }) {
     const { terminal } = this;
     const waits = !flags.status && !flags['no-wait'] && !flags.watch;

@@ -286,6 +286,9 @@ Writes and removes a small file in --data-dir, and changes nothing else. Exit co
     label: text('label of the cluster; pings to peers use it', 'LABEL'),
     'data-dir': verbatim('directory on the disk to check (default: the current directory)', 'DIR'),
   },
+  oneNode: true,
+  shared: { sets: ['bind', 'peer', 'key-file', 'label', 'data-dir'] },
+  nodeFile: { takesAll: true, skips: ['timeout'] },
   async run({ flags }) {
     const { host, port } = parseAddress(flags.bind ?? '127.0.0.1:7946', 7_946);
     const peers = flags.peer ?? [];

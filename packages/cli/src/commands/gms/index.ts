@@ -30,6 +30,8 @@ With --watch, the output is updated. Without a terminal or with --json, each cha
       'According to the third one, for a script': 'grp gms view --node n3 --json',
     },
     flags: { watch: toggle('update the output until Ctrl-C') },
+    oneNode: false,
+    shared: { sets: ['watch'] },
     async run({ flags }) {
       const client = await this.client(flags);
       let remedies: Remedies = [];
@@ -52,6 +54,8 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
     },
     args: { message: argument('text of the message, up to 1 MiB') },
     flags: { count: whole('send it this many times', 1, 1_000_000) },
+    oneNode: false,
+    shared: { sets: ['count'] },
     async run({ args, flags }) {
       const began = performance.now();
       const sent = await this.request(gmsApi.mcast, { payload: args.message, count: flags.count ?? 1 }, flags);
@@ -75,6 +79,9 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
       count: whole('stop after this many messages', 1, 1_000_000_000),
       duration: duration('stop after this time'),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['count', 'duration'] },
     async run({ flags }) {
       await this.request(gmsApi.view, {}, flags); // without the role, no message would ever come
       const limits = { ...flags };
@@ -103,6 +110,8 @@ Exit code 7: this node cannot reach a majority. Exit code 5: not delivered withi
     examples: { 'At once': 'grp gms kill n1', 'After seven more sends': 'grp gms kill n1 --after-sends 7 --json' },
     args: { id: argument('a node of the local cluster: n1') },
     flags: { 'after-sends': whole('crash when it sends its N-th message from now', 1, 1_000_000) },
+    oneNode: false,
+    shared: { sets: ['after-sends'] },
     async run({ args, flags }) {
       const dir = dirOf(flags);
       const afterSends = flags['after-sends'];

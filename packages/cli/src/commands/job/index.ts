@@ -56,6 +56,7 @@ function changing(action: 'run' | 'pause' | 'resume' | 'remove', summary: string
     },
     args: { name: argument('name of the job') },
     flags: kvFlags,
+    oneNode: false,
     async run({ args: { name }, flags }) {
       const { changeJob } = await import('@grp/jobs');
       await this.withKv(flags, (kv) => changeJob(kv, name, action, { now: Date.now() }));
@@ -86,6 +87,23 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       ...jobFlags,
       ttl: duration('after this time, another host takes over if this one crashes (default: 10s)'),
       'shutdown-wait': duration('after SIGTERM or SIGINT, let the command continue for this time (default: 0s)'),
+    },
+    oneNode: false,
+    shared: {
+      sets: [
+        'cron',
+        'time-zone',
+        'overlap',
+        'missed',
+        'not-later-than',
+        'retries',
+        'retry-pause',
+        'after-crash',
+        'time-limit',
+        'hook',
+        'ttl',
+        'shutdown-wait',
+      ],
     },
     async run({ args: { name }, flags, argv }) {
       const words = argv.slice(1).map(String);
@@ -154,6 +172,8 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       'Shows the next run of each job, and when, where and how the last one ended. A job is overdue if its next run should have begun more than a minute ago.',
     examples: { 'All jobs': 'grp job ls', 'Those that fail': 'grp job ls --failed' },
     flags: { ...kvFlags, failed: toggle('only jobs that fail or are overdue') },
+    oneNode: false,
+    shared: { selects: ['failed'] },
     async run({ flags }) {
       const { listJobs } = await import('@grp/jobs');
       const all = await this.withKv(flags, (kv) => listJobs(kv));
@@ -188,6 +208,8 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
     },
     args: { name: argument('name of the job') },
     flags: { ...kvFlags, failed: toggle('only runs that failed') },
+    oneNode: false,
+    shared: { selects: ['failed'] },
     async run({ args: { name }, flags }) {
       const { listRuns } = await import('@grp/jobs');
       const all = await this.withKv(flags, (kv) => listRuns(kv, name));

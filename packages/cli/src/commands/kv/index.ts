@@ -12,6 +12,7 @@ import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
 import {
   list,
+  connectionFlags,
   deprecated,
   duration,
   argument,
@@ -91,9 +92,9 @@ function wrong(problem: string): Error {
 }
 
 /** The flags for the servers. */
-export const kvFlags = {
+export const kvFlags = connectionFlags({
   servers: deprecated(list('the same as --node', 'HOST:PORT')),
-};
+});
 
 interface KvFlagValues extends GlobalFlags {
   readonly servers?: string[] | undefined;
@@ -359,6 +360,8 @@ function removeCommand(verb: 'rm' | 'del') {
     examples: { 'One key': `grp kv ${verb} colour`, 'All keys with a prefix': `grp kv ${verb} host/ --prefix` },
     args: { key: argument('the key') },
     flags: { ...kvFlags, prefix: toggle('all keys that begin with KEY') },
+    oneNode: false,
+    shared: { deletes: ['prefix'] },
     async run({ args, flags }) {
       const deleted = await this.withKv(flags, (kv) => kv.delete(flags.prefix ? { prefix: args.key } : args.key));
       const text = (): string => `${deleted} ${deleted === 1 ? 'key' : 'keys'} deleted`;
@@ -378,6 +381,8 @@ export const kvCommands = {
       prefix: toggle('all keys that begin with KEY, with their values'),
       ...readFlags,
     },
+    oneNode: false,
+    shared: { sets: ['local'], selects: ['prefix', 'revision', 'limit'] },
     async run({ args, flags }) {
       const { local, revision, limit, prefix } = flags;
       const entries = await this.withKv(flags, (kv) =>
@@ -400,6 +405,8 @@ export const kvCommands = {
     examples: { 'A setting': 'grp kv put colour blue', 'The content of a file': 'grp kv put config - < config.json' },
     args: { key: argument('the key'), value: argument('its value, or -') },
     flags: { ...kvFlags, lease: text('the key is deleted when this lease ends: an id of "kv lease grant"', 'ID') },
+    oneNode: false,
+    shared: { deletes: ['lease'] },
     async run({ args, flags }) {
       const lease = flags.lease === undefined ? undefined : parseLeaseId(flags.lease);
       const value = args.value === '-' ? await buffer(process.stdin) : args.value;
@@ -413,6 +420,8 @@ export const kvCommands = {
     examples: { 'All keys': 'grp kv ls', 'Those with a prefix': 'grp kv ls host/' },
     args: { prefix: optionalArgument('only keys that begin with this') },
     flags: { ...kvFlags, ...readFlags },
+    oneNode: false,
+    shared: { sets: ['local'], selects: ['revision', 'limit'] },
     async run({ args: { prefix = '' }, flags }) {
       const { local, revision, limit } = flags;
       const entries = await this.withKv(flags, (kv) => kv.list({ prefix }, { local, revision, limit, keysOnly: true }));
@@ -439,6 +448,9 @@ export const kvCommands = {
       from: whole('the first revision (default: the next one)', 1, Number.MAX_SAFE_INTEGER),
       count: whole('stop after this many changes', 1, 1_000_000_000),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['count'], selects: ['prefix', 'from'] },
     async run({ args, flags }) {
       const { signal: interrupted, markUnfinished } = this.armSignals();
       const keys = flags.prefix ? { prefix: args.key } : args.key;
@@ -488,6 +500,8 @@ export const kvCommands = {
     },
     args: { json: argument('the transaction; - reads it from stdin') },
     flags: kvFlags,
+    oneNode: false,
+    formatLevel: 6,
     async run({ args, flags }) {
       const transaction = parseTransaction(args.json === '-' ? await readStdin() : args.json);
       const { succeeded, revision, results } = await this.withKv(flags, (kv) => kv.txn(transaction));
@@ -511,6 +525,7 @@ export const kvCommands = {
       value: optionalArgument('seconds, or the id of the lease'),
     },
     flags: kvFlags,
+    oneNode: false,
     async run({ args, flags }) {
       const { what, value } = args;
       if (!['grant', 'renew', 'revoke', 'list'].includes(what))
@@ -544,6 +559,7 @@ export const kvCommands = {
     examples: { 'Keep revision 120 and later ones': 'grp kv compact 120', 'For a script': 'grp kv compact 120 --json' },
     args: { revision: argument('the oldest revision to keep; "kv members --json" shows the newest') },
     flags: kvFlags,
+    oneNode: false,
     async run({ args, flags }) {
       const revision = parseWhole(args.revision, 1, Number.MAX_SAFE_INTEGER);
       await this.withKv(flags, (kv) => kv.compact(revision));
@@ -568,6 +584,8 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
         duration('for cron jobs: do nothing if a run that succeeded on any host was started within this time'),
       ),
     },
+    oneNode: false,
+    shared: { sets: ['ttl', 'wait', 'once'] },
     async run({ args, flags, argv }) {
       await this.hold(flags, args.name, hostname(), argv.slice(1).map(String));
     },
@@ -589,6 +607,9 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
       value: verbatim('text that others see for this candidate (default: the host name)', 'TEXT'),
       show: toggle('only print who leads'),
     },
+    oneNode: false,
+    shared: { sets: ['ttl', 'wait', 'value', 'show'] },
+    protections: ['show'],
     async run({ args, flags, argv }) {
       const { name } = args;
       if (!flags.show) {
@@ -610,6 +631,7 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
       'Of other hosts, through any of them': 'grp kv members --node 10.0.0.1',
     },
     flags: kvFlags,
+    oneNode: false,
     async run({ flags }) {
       const { servers, revision, keys, notReady } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
       // The leader notices a stopped follower only when it is needed, so each server is asked.
@@ -634,6 +656,7 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
 If you ask from another host, servers whose HTTP API listens on loopback are left out.`,
     examples: { 'Of the local cluster': 'grp kv endpoints', 'As a program reads them': 'grp kv endpoints --json' },
     flags: kvFlags,
+    oneNode: false,
     async run({ flags }) {
       let endpoints: readonly string[] = [];
       const knowsAll = async (): Promise<boolean> => {

@@ -81,6 +81,8 @@ Exit code 8: a check failed that this level should pass.`,
     },
     args: { scenario: argument('name of the lesson or study; see "lab ls"') },
     flags: { ...choiceFlags, out: verbatim('save the run to this file, for "lab replay"', 'FILE'), ...lessonFlags },
+    oneNode: false,
+    shared: { sets: ['level', 'seed', 'out', 'rows', 'ascii', 'events'] },
     async run({ args, flags }) {
       const { requireLesson, runLesson, writeRecording } = await import('./lessons.ts');
       const run = await runLesson(requireLesson(args.scenario), flags.level, flags.seed);
@@ -103,6 +105,8 @@ Exit code 8: a check failed that this level should pass.`,
       port: whole(`port to serve the page on (default: ${labPort}, or a free one if that is in use)`, 0, 65_535),
       'no-open': toggle('only print the URL; without a display nothing is opened in any case'),
     },
+    oneNode: false,
+    shared: { sets: ['level', 'seed', 'port', 'no-open'] },
     async run({ args, flags }) {
       const { requireLesson } = await import('./lessons.ts');
       const { name, variant, variants, seed: ownSeed } = requireLesson(args.scenario ?? 'gms2-crash');
@@ -138,6 +142,7 @@ Exit code 8: a check failed that this level should pass.`,
     description: 'With a name, shows its question and the protocol levels that fail. "lab run NAME" gives the answer.',
     examples: { 'All of them': 'grp lab ls', 'The question of one': 'grp lab ls gms4-join' },
     args: { scenario: optionalArgument('only this one') },
+    oneNode: false,
     async run({ args }) {
       const { chapters, labLessons, levels } = await import('@grp/lab');
       const { requireLesson } = await import('./lessons.ts');
@@ -178,6 +183,8 @@ Exit code 8: the hash differs, or a check failed.`,
     },
     args: { file: someFiles('a file of lab run --out, sim run --trace or node start --record') },
     flags: lessonFlags,
+    oneNode: false,
+    shared: { sets: ['rows', 'ascii', 'events'] },
     async run({ args, flags }) {
       const { openSource, recordingDocument, seedDocument, traceText } = await import('./lessons.ts');
       const source = await openSource([args.file].flat(), replayOf(this));
@@ -210,6 +217,8 @@ html: a web page that needs no network. shiviz: a log with vector clocks. perfet
       level: text('of a lesson or study: the level or variant', 'LEVEL'),
       seed: whole('of a lesson or study: the seed', 0, 4_294_967_295),
     },
+    oneNode: false,
+    shared: { sets: ['format', 'out', 'level', 'seed'] },
     async run({ args, flags }) {
       const { traceToExport, exportText, writeText } = await import('./lessons.ts');
       const format = flags.format ?? 'html';
@@ -250,6 +259,9 @@ Reads and writes Maelstrom's messages on stdin and stdout. The log goes to stder
         default: 'lan',
       })(),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['workload', 'preset'] },
     async run({ flags }) {
       const { runMaelstromNode } = await import('./lessons.ts');
       const { workload, preset } = flags;

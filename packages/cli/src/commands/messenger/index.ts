@@ -51,6 +51,30 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
     'key-file': verbatim('file with a key in base64 (mode 600) that encrypts messages between members', 'FILE'),
     tls: toggle('use TLS for the tracker; checks its certificate with --tls-ca or the CAs known to Node.js'),
   },
+  oneNode: false,
+  // A conversation first sends the lines of a pipe or file.
+  onlyPrints: () => process.stdin.isTTY === true,
+  shared: {
+    sets: [
+      'tracker',
+      'nick',
+      'reserve',
+      'order',
+      'group',
+      'group-key-file',
+      'data-dir',
+      'plain',
+      'commands',
+      'stay',
+      'metrics-out',
+      'bind',
+      'advertise',
+      'key-file',
+      'tls',
+    ],
+  },
+  protections: ['tls'],
+  nodeFile: { skips: ['group'], alwaysSkips: ['data-dir'] },
   async run({ flags }) {
     const isTerminal = process.stdin.isTTY && process.stdout.isTTY && !flags.plain && !this.jsonEnabled();
     if (flags.nick === undefined && !isTerminal)

@@ -113,6 +113,7 @@ export const metricsCommands = {
       'Add the file to rule_files in prometheus.yml': 'grp metrics rules > grp.rules.yml',
       'For a script': 'grp metrics rules --json',
     },
+    oneNode: false,
     async run() {
       const { stringify } = await import('yaml');
       const rules = prometheusRules();
@@ -126,6 +127,7 @@ export const metricsCommands = {
       'Import the file in Grafana': 'grp metrics dashboard > grp.dashboard.json',
       'For a script': 'grp metrics dashboard --json',
     },
+    oneNode: false,
     async run() {
       const dashboard = grafanaDashboard();
       return this.show(document('grp.metrics.dashboard/1', { dashboard }), () => JSON.stringify(dashboard, null, 2));

@@ -88,6 +88,9 @@ The answer holds for one node at a time. In a rolling upgrade, ask again before 
     wait: toggle('ask again until the answer is yes, or --timeout has passed (default: no limit)'),
     ignore: list('groups and roles that you are removing, named as in the output', 'NAME'),
   },
+  oneNode: ({ args }) => args.name === undefined,
+  shared: { sets: ['disk', 'wait', 'ignore'] },
+  protections: ['disk'],
   async run({ args, flags }) {
     const client = await this.client({ ...flags, timeout: undefined }, responseTimeoutMsOf(flags));
     const deadline = flags.wait ? performance.now() + (flags.timeout || Infinity) : 0;
@@ -134,6 +137,8 @@ Exit code 7: --timeout has passed. Without that flag: it has been unknown for 15
   },
   args: { name: nameArgument },
   flags: { cancel: toggle('let the node take votes and files again') },
+  oneNode: ({ args }) => args.name === undefined,
+  shared: { sets: ['cancel'] },
   async run({ args, flags }) {
     const deadline = performance.now() + (flags.timeout || Infinity);
     let knownAt = performance.now();
@@ -190,6 +195,8 @@ Exit code 6: the node still runs. Exit code 7: a group may still have it; the ou
   },
   args: { name: argument('name of the node') },
   flags: { 'declare-dead': toggle('let a blocked multicast group continue without it; split brain if it still runs') },
+  oneNode: false,
+  formatLevel: 4,
   async run({ args, flags }) {
     // Nodes up to 0.6.0 refuse this parameter.
     const input = { name: args.name, ...(flags['declare-dead'] && { declareDead: true }) };
@@ -221,6 +228,9 @@ Nothing is deleted. To read the old data, start a node alone with the new direct
     group: text('Raft group: chat, dfs-meta, kv, raft or your role (default: all)', 'NAME'),
     'keep-files': toggle('after "raft recover" on another node: leave the stored files, which the group uses again'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'keep-files'], selects: ['group'] },
+  protections: ['keep-files'],
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');

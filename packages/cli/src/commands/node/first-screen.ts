@@ -6,6 +6,7 @@ import type { NodeStatus } from '@grp/node';
 import { invocation } from '../../frame/errors.ts';
 import { hanging, textWidth, wrapAdvice, type Colours } from '../../frame/output.ts';
 import { defaultBasePort, portOffsets } from '../../frame/values.ts';
+import { clusterWideFlags, securityFlags } from './flags.ts';
 
 /** How a node was started. */
 export interface Start {
@@ -131,38 +132,6 @@ interface Step {
   readonly words: readonly string[];
 }
 
-/** A node works with the others only if it has the same values for these flags. */
-const sharedFlags: readonly string[] = [
-  'role',
-  'expect',
-  'label',
-  'preset',
-  'key-file',
-  'group',
-  'delivery',
-  'quorum',
-  'chat-invited-only',
-  'dfs-replicas',
-  'dfs-voters',
-  'dfs-reads',
-  'kv-clock-revisions',
-  'jobs',
-];
-
-/** Each node serves all data, so one node without these flags would open the whole cluster. */
-const protectingFlags: readonly string[] = [
-  'old-handshake',
-  'raft-plaintext',
-  'allow',
-  'allow-clients',
-  'token-file',
-  'tls-cert',
-  'tls-key',
-  'tls-client-ca',
-  'tls-trust',
-  'tls-ca',
-];
-
 /** The base ports of nodes on one host are this far apart. */
 const portsPerNode = 10;
 
@@ -172,7 +141,7 @@ function joinStep(status: ScreenStatus, members: readonly ScreenMember[], { flag
   const { host, port } = parseAddress(address);
 
   // One replica is for a node that stays alone.
-  const names = [...sharedFlags, ...protectingFlags].filter((name) => name !== 'dfs-replicas' || flags[name] !== 1);
+  const names = [...clusterWideFlags, ...securityFlags].filter((name) => name !== 'dfs-replicas' || flags[name] !== 1);
   const words = ['node start', ...names.flatMap((name) => flagWords(name, flags[name]))];
   const { 'data-dir': dataDir, 'cluster-config': file } = flags;
   if (file !== undefined) {

@@ -5,71 +5,21 @@ import { exitCodes, formatAddress, parseAddress, sanitizeText } from '@grp/core'
 import { isLoopback } from '@grp/core/edge';
 import { bytesText, nodeApi, timeText } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
+import { anyGiven } from '../../frame/traits.ts';
 import { announce, viewFor } from './announce.ts';
 import { type NodeSpec, type NodeTemplate, runNode } from './run.ts';
-import {
-  choice,
-  deprecated,
-  duration,
-  inGroup,
-  list,
-  share,
-  text,
-  toggle,
-  verbatim,
-  whole,
-} from '../../frame/flags.ts';
+import { duration, list, share, toggle, whole } from '../../frame/flags.ts';
 import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
 import type { NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 import { departureCommands } from './departure.ts';
-import { builtInRoleFlags } from '../../roles/flags.ts';
+import { type nodeFlags, sharedNodeFlags, startFlags } from './flags.ts';
 import { builtInOptions, ownRoleSpecs } from '../../roles/options.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 import { readClusterFile } from '../../frame/input.ts';
 
-/** The flags of a node, alone or in a cluster, that belong to no role. */
-export const nodeFlags = {
-  role: list(
-    'roles of the node, separated by commas: swim (default), gms, tracker, raft, chat, dfs, kv, or your own: ./FILE.js or a package',
-    'ROLE',
-  ),
-  preset: choice('timing of the membership (default: lan)', ['local', 'lan', 'wan']),
-  label: text('label of the cluster; nodes with different labels ignore each other', 'LABEL'),
-  expect: whole(
-    'how many nodes must be running before they create a new Raft or multicast group (default: 1)',
-    1,
-    1_000,
-  ),
-  'keep-blocks': deprecated(toggle('the role dfs always keeps its stored content after a restart')),
-  'log-format': choice('format of the log (default: pretty)', ['pretty', 'json']),
-  ...inGroup('security', {
-    'key-file': verbatim('file with the cluster key in base64 (mode 600); encrypts the traffic between nodes', 'FILE'),
-    'old-handshake': choice('with a key: streams with nodes and programs that do not know TLS (default: accept)', [
-      'accept',
-      'refuse',
-    ]),
-    'raft-plaintext': deprecated(
-      choice(
-        'with a key: accept unencrypted raft messages from servers that cannot encrypt them (auto: until each server is upgraded)',
-        ['auto', 'accept', 'refuse'],
-      ),
-    ),
-  }),
-  ...inGroup('fault injection', {
-    loss: share('for tests: lose this share of outgoing datagrams'),
-    delay: duration('for tests: delay outgoing datagrams'),
-    dup: share('for tests: send this share of datagrams twice'),
-    seed: whole(
-      'for tests: the seed that decides which datagrams are lost, delayed or repeated',
-      0,
-      Number.MAX_SAFE_INTEGER,
-    ),
-  }),
-};
-
-/** Converts these flags, those of grp's roles and the sections of the config file to options. `@grp/node` checks the roles. */
+/** Converts `nodeFlags`, those of grp's roles and the sections of the config file to options. `@grp/node` checks the roles. */
 export async function sharedOptions(
   grp: GrpCommand,
   flags: Interfaces.InferredFlags<typeof nodeFlags>,
@@ -111,58 +61,61 @@ A role of your own is a module whose default export comes from defineRole of @gr
     'On a real network, encrypted, with settings from a file':
       'grp node start --bind 0.0.0.0:7946 --advertise 10.0.0.5:7946 --join 10.0.0.1:7946 --key-file cluster.key --config node.yaml',
   },
-  flags: {
-    ...nodeFlags,
-    name: text(
-      'unique name of the node: letters, digits, dots, hyphens (default: host and port of its first role); also --id',
-      'NAME',
-      {
-        aliases: ['id'],
-      },
-    ),
-    bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
-    port: whole('the port of --bind; for a server of the cluster file, its port in that file', 0, 65_535),
-    advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
-    join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
-    http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
-    'data-dir': verbatim('directory for data (default: none, so nothing is stored)', 'DIR'),
-    'cluster-config': verbatim(
-      'file with the first servers; --name says which one this is. Also --config-file, with chat as the default role',
-      'FILE',
-      { aliases: ['config-file'] },
-    ),
-    priority: whole('roles with a replicated log: the server with the highest priority leads', 0, 1_000_000),
-    'never-vote': toggle('roles with a replicated log: keep a replica of the data, but never vote'),
-    'start-command': text(
-      'how to start a node, with {name} for its name; shown when one is down (default: that of systemd or Kubernetes)',
-      'COMMAND',
-    ),
-    'log-file': verbatim(
-      'append the log to this file (mode 600) instead of stderr; for dates, add --log-format json',
-      'FILE',
-    ),
-    'log-level': choice('lowest level that is logged (default: info)', ['debug', 'info', 'warn', 'error']),
-    'ready-file': verbatim('file that the node writes when it works: {pid,name,http,ports}', 'FILE'),
-    record: verbatim('file for a recording of the node, for "lab replay" and "lab export"', 'FILE'),
-    ...inGroup('security', {
-      allow: list(
-        'networks that may reach the ports between nodes and the tracker, not the ports for clients (default: all)',
-        'CIDR',
-      ),
-      'allow-clients': list('networks that may reach any port for clients; loopback always may (default: all)', 'CIDR'),
-      'tls-cert': verbatim('TLS certificate of this node for all ports for clients, in PEM', 'FILE'),
-      'tls-key': verbatim('its private key, in PEM (mode 600)', 'FILE'),
-      'tls-client-ca': verbatim('clients need a certificate of this CA (mTLS), in PEM', 'FILE'),
-      'tls-trust': verbatim('CA that this node trusts when it connects to others, in PEM', 'FILE'),
-      'tls-ca': deprecated(verbatim('sets both --tls-client-ca and --tls-trust', 'FILE')),
-    }),
-    ...builtInRoleFlags(),
-    ...inGroup('role kv', {
-      jobs: verbatim('file with jobs that run on a schedule, on one node at a time (adds the role kv)', 'FILE'),
-      'shutdown-wait': duration(
-        'with --jobs: after SIGTERM, let running commands continue for this time (default: 0s)',
-      ),
-    }),
+  flags: startFlags,
+  oneNode: false,
+  shared: {
+    sets: [
+      ...sharedNodeFlags,
+      'record',
+      'name',
+      'bind',
+      'advertise',
+      'join',
+      'http',
+      'data-dir',
+      'priority',
+      'cluster-config',
+      'never-vote',
+      'start-command',
+      'log-file',
+      'log-level',
+      'ready-file',
+      'allow',
+      'allow-clients',
+      'tls-cert',
+      'tls-key',
+      'tls-client-ca',
+      'tls-trust',
+      'tls-ca',
+      's3',
+      's3-domain',
+      'web',
+      'web-files',
+      'web-behind-proxy',
+      'jobs',
+      'shutdown-wait',
+    ],
+  },
+  protections: ['chat-invited-only', 'kv-clock-revisions', 'never-vote', 'web-behind-proxy'],
+  startsNodes: {
+    usualFlags: ['role', 'name', 'data-dir', 'bind', 'advertise', 'join', 'expect', 'key-file', 'http', 'config'],
+    commonFlags: [
+      'json',
+      'no-color',
+      'dir',
+      'node',
+      'token-file',
+      'tls-ca',
+      'tls-cert',
+      'tls-key',
+      'name',
+      'label',
+      'data-dir',
+      'key-file',
+      'cluster-config',
+      'shutdown-wait',
+    ],
+    networkFlags: ['bind', 'advertise', 'allow'],
   },
   async run({ flags }) {
     const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
@@ -247,6 +200,9 @@ const NodeStatus = command(GrpCommand, {
     'For a script': 'grp node status --json',
   },
   flags: { check: toggle('exit with code 7 if the node is not ready') },
+  oneNode: ({ flags }) => anyGiven(flags.check),
+  shared: { sets: ['check'] },
+  protections: ['check'],
   async run({ flags }) {
     const client = await this.client(flags);
     const status = await client.get<NodeStatusDocument>('/v1/node/status');
@@ -315,7 +271,7 @@ function faultsText(faults: NodeStatusDocument['faults']): string {
 const noFaults = { loss: 0, lossIncoming: 0, duplicate: 0, delayMs: 0, delayJitterMs: 0, block: [] };
 
 export const nodeCommands = {
-  'node:api': buildCommand(nodeApi.api),
+  'node:api': buildCommand(nodeApi.api, { oneNode: false }),
   'node:start': NodeStart,
   'node:status': NodeStatus,
   ...departureCommands,
@@ -329,6 +285,8 @@ export const nodeCommands = {
       'Without telling the others, like a crash': 'grp node stop --no-leave',
     },
     flags: { leave: Flags.boolean({ description: 'tell the other nodes first', default: true, allowNo: true }) },
+    oneNode: true,
+    shared: { sets: ['leave'] },
     async run({ flags }) {
       const timeoutMs = flags.timeout ?? 15_000;
       const client = await this.client(flags);
@@ -350,6 +308,8 @@ export const nodeCommands = {
       'End all of them': 'grp node faults --clear',
     },
     flags: { loss: share('lose this share of outgoing datagrams'), clear: toggle('end all faults') },
+    oneNode: ({ flags }) => anyGiven(flags.loss, flags.clear),
+    shared: { sets: ['loss', 'clear'] },
     async run({ flags }) {
       const { loss, clear } = flags;
       const client = await this.client(flags);
@@ -373,6 +333,9 @@ export const nodeCommands = {
       count: whole('stop after this many events', 1, 1_000_000_000),
       duration: duration('stop after this time'),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['count', 'duration'], selects: ['kinds'] },
     async run({ flags }) {
       await this.follow(flags, flags.kinds ?? []);
     },

@@ -55,6 +55,8 @@ For all groups and the files: grp backup DIR`,
   },
   args: { file: argument('file to write, or - for stdout') },
   flags: groupFlag,
+  oneNode: false,
+  shared: { selects: ['group'] },
   async run({ args, flags }) {
     if (args.file === '-' && this.jsonEnabled()) throw cliError('DFS_STDOUT_TAKEN');
     const { saveGroup } = await import('../backup/save.ts');
@@ -95,6 +97,8 @@ Then run "grp node set-aside --group GROUP --keep-files" on the other servers, a
     'key-file': verbatim('key file of the cluster, to ask the old group whether it still has a leader', 'FILE'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'key-file'], selects: ['group'], deletes: ['accept-data-loss'] },
   async run({ flags }) {
     const dataDir = flags['data-dir'];
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
@@ -133,6 +137,8 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     group: text('Raft group: chat, dfs-meta, kv, raft or your role', 'NAME'),
     'accept-data-loss': toggle('do not ask for confirmation'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir'], selects: ['group'], deletes: ['accept-data-loss'] },
   async run({ flags }) {
     const { group, 'data-dir': dataDir } = flags;
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
@@ -215,6 +221,9 @@ Changes after the backup are lost. People stay logged in.`,
     'data-dir': verbatim('data directory of the first server of the new group', 'DIR'),
     name: text('name of this server', 'NAME'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'name'], selects: ['check'] },
+  protections: ['check'],
   async run({ args, flags }) {
     const { file } = args;
     const { 'data-dir': dataDir, name } = flags;
@@ -278,6 +287,8 @@ Copy the disks of all voters while they are stopped, or take snapshots at the sa
     label: text('label of the new cluster', 'LABEL'),
     'single-copy': toggle('this is the only copy: make its server the only voter'),
   },
+  oneNode: false,
+  shared: { sets: ['data-dir', 'label'], deletes: ['single-copy'] },
   async run({ flags }) {
     const { 'data-dir': dataDir, label } = flags;
     if (dataDir === undefined) throw cliError('RECOVERY_DATA_DIR_NEEDED');
@@ -306,6 +317,8 @@ const RaftMap = command(GrpCommand, {
     value: optionalArgument('the new value'),
   },
   flags: { expected: verbatim('compare-and-set: the present value (default: the key has none)', 'TEXT') },
+  oneNode: false,
+  shared: { sets: ['expected'] },
   async run({ args: { type, key, value }, flags }) {
     if (!mapTypes.includes(type)) throw usageError(`"${type}" is not possible here: use ${mapTypes.join(', ')}.`);
     const takesValue = type === 'put' || type === 'compare-and-set';
@@ -330,15 +343,19 @@ const mapTimeoutMs = 10_000;
 const shownDefault = 100;
 
 export const raftCommands = {
-  'raft:status': buildCommand(raftApi.status, RaftCommand),
-  'raft:promote': buildCommand(raftApi.promote, RaftCommand),
-  'raft:demote': buildCommand(raftApi.demote, RaftCommand),
-  'raft:remove': buildCommand(raftApi.remove, RaftCommand),
-  'raft:transfer': buildCommand(raftApi.transfer, RaftCommand),
-  'raft:snapshot': buildCommand(raftApi.snapshot, RaftCommand),
-  'raft:verify': buildCommand(raftApi.verify, RaftCommand, ({ isEqual }: { readonly isEqual: boolean }) =>
-    isEqual ? undefined : exitCodes['no-quorum'],
-  ),
+  'raft:status': buildCommand(raftApi.status, { Base: RaftCommand, oneNode: false, shared: { sets: ['group'] } }),
+  'raft:promote': buildCommand(raftApi.promote, { Base: RaftCommand, oneNode: false, shared: { sets: ['group'] } }),
+  'raft:demote': buildCommand(raftApi.demote, { Base: RaftCommand, oneNode: false, shared: { sets: ['group'] } }),
+  'raft:remove': buildCommand(raftApi.remove, { Base: RaftCommand, oneNode: false, shared: { sets: ['group'] } }),
+  'raft:transfer': buildCommand(raftApi.transfer, { Base: RaftCommand, oneNode: false, shared: { sets: ['group'] } }),
+  'raft:snapshot': buildCommand(raftApi.snapshot, { Base: RaftCommand, oneNode: true, shared: { sets: ['group'] } }),
+  'raft:verify': buildCommand(raftApi.verify, {
+    Base: RaftCommand,
+    oneNode: false,
+    formatLevel: 4,
+    shared: { sets: ['group', 'clear-alarm'] },
+    exitCodeOf: ({ isEqual }) => (isEqual ? undefined : exitCodes['no-quorum']),
+  }),
   'raft:backup': RaftBackup,
   'raft:fork': RaftFork,
   'raft:map': RaftMap,
@@ -356,6 +373,8 @@ export const raftCommands = {
     },
     args: { id: argument('name of the node, or id of its server from "raft status"') },
     flags: { ...groupFlag, address: text('address for other servers (known for local nodes)', 'H:P') },
+    oneNode: false,
+    shared: { sets: ['group', 'address'] },
     async run({ args, flags }) {
       const { id, address } = await this.serverOf(args.id, flags);
       const reached = flags.address === undefined ? address : withDefaultPort(flags.address, 'raft');
@@ -379,6 +398,9 @@ export const raftCommands = {
       from: whole('from this index on', 1, Number.MAX_SAFE_INTEGER),
       limit: whole('number of entries (default: 100)', 1, 1_000_000_000),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['group', 'data-dir'], selects: ['from', 'limit'] },
     async run({ flags }) {
       const { listGroups } = await import('@grp/host/raft');
       const { readRaftLog } = await import('@grp/node');

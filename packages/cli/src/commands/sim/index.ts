@@ -25,6 +25,9 @@ export const simCommands = {
       duration: duration('virtual time with faults in each run (default: 40s)'),
       trace: verbatim('write what happened to this file, one JSON object per line; only with --seed', 'FILE'),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['seeds', 'seed', 'scenario', 'nodes', 'loss', 'duration', 'trace'] },
     async run({ args, flags }) {
       const { runSimSeeds, requireScenario, writeTrace } = await import('./runs.ts');
       const { from, to } =
@@ -68,6 +71,8 @@ export const simCommands = {
       member: text('only what happened at this member', 'NAME'),
       packets: toggle('also datagrams, streams and disks'),
     },
+    oneNode: false,
+    shared: { sets: ['member', 'packets'] },
     async run({ args, flags }) {
       const { explainTrace, eventText } = await import('./runs.ts');
       const { head, events } = await explainTrace(args.trace, { member: flags.member, packets: flags.packets });

@@ -4,6 +4,7 @@ import type { ClusterOverview } from '@grp/node/api';
 import { swimApi, type KeysDocument, membersText, tagsText, type MembersDocument } from '@grp/swim-server/api';
 import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
+import { anyGiven } from '../../frame/traits.ts';
 import { usageError } from '../../frame/errors.ts';
 import { choice, argument, duration, list, optionalArgument, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
@@ -29,6 +30,9 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
     }),
   },
   flags: { 'key-file': verbatim('file with the key in base64 (mode 600)', 'FILE') },
+  oneNode: false,
+  shared: { sets: ['key-file'] },
+  nodeFile: { alwaysSkips: ['key-file'] },
   async run({ args, flags }) {
     const action = args.action as 'list' | 'install' | 'use' | 'remove';
     const response =
@@ -96,17 +100,18 @@ async function keyFrom(file: string | undefined): Promise<string> {
 }
 
 export const swimCommands = {
-  'swim:health': buildCommand(swimApi.health),
-  'swim:bandwidth': buildCommand(swimApi.bandwidth),
-  'swim:reset': buildCommand(swimApi.reset),
-  'swim:rtt': buildCommand(swimApi.rtt),
-  'swim:join': buildCommand(swimApi.join),
-  'swim:query': buildCommand(swimApi.query),
+  'swim:health': buildCommand(swimApi.health, { oneNode: false }),
+  'swim:bandwidth': buildCommand(swimApi.bandwidth, { oneNode: false }),
+  'swim:reset': buildCommand(swimApi.reset, { oneNode: true }),
+  'swim:rtt': buildCommand(swimApi.rtt, { oneNode: false }),
+  'swim:join': buildCommand(swimApi.join, { oneNode: true }),
+  'swim:query': buildCommand(swimApi.query, { oneNode: false, shared: { selects: ['names', 'tags'] } }),
   'swim:reset_time': command(GrpCommand, {
     summary: 'Another name of "swim reset"',
     hidden: true,
     description: `${swimApi.reset.summary}.`,
     examples: { 'The first local node': 'grp swim reset_time', 'For a script': 'grp swim reset_time --json' },
+    oneNode: true,
     async run({ flags }) {
       const report = await this.request(swimApi.reset, {}, flags);
       return this.show(report, () => swimApi.reset.text?.(report, this.terminal) ?? '');
@@ -128,6 +133,8 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       status: choice('only members with this status', ['alive', 'suspect', 'down', 'left']),
       where: list('only members with these tags', 'KEY=VALUE'),
     },
+    oneNode: false,
+    shared: { sets: ['watch', 'interval'], selects: ['status', 'where'] },
     async run({ flags }) {
       const client = await this.client(flags);
       const wanted = parseTags(flags.where ?? []);
@@ -154,6 +161,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       'The fifth node of the local cluster': 'grp swim leave --node n5',
       'A node elsewhere': 'grp swim leave --node http://127.0.0.1:7961 --json',
     },
+    oneNode: true,
     async run({ flags }) {
       const client = await this.client(flags);
       const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
@@ -174,6 +182,9 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       count: whole('stop after this many events', 1, 1_000_000_000),
       duration: duration('stop after this time'),
     },
+    oneNode: false,
+    onlyPrints: true,
+    shared: { sets: ['count', 'duration'], selects: ['kinds'] },
     async run({ flags }) {
       await this.request(swimApi.members, {}, flags); // without the role, no event would ever come
       await this.follow(flags, flags.kinds ?? ['swim']);
@@ -191,6 +202,8 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       set: list('tags to set, separated by commas', 'KEY=VALUE'),
       delete: list('tags to remove, separated by commas', 'KEY'),
     },
+    oneNode: ({ flags }) => anyGiven(flags.set, flags.delete),
+    shared: { sets: ['set'], deletes: ['delete'] },
     async run({ flags }) {
       const client = await this.client(flags);
       const change = { set: parseTags(flags.set ?? []), delete: flags.delete ?? [] };
@@ -213,6 +226,8 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
     },
     args: { name: argument('name of the event'), payload: optionalArgument('text to send with it') },
     flags: { coalesce: toggle('a newer event of this name replaces it') },
+    oneNode: false,
+    shared: { sets: ['coalesce'] },
     async run({ args, flags }) {
       const { name, payload = '' } = args;
       await this.request(swimApi.event, { name, payload, coalesce: flags.coalesce }, flags);

@@ -619,6 +619,8 @@ Without a terminal, or with --once or --json, it prints the state once.`,
     interval: duration('how often the output is updated (default: 1s; at least 250ms)'),
     once: toggle('print the state once'),
   },
+  oneNode: false,
+  shared: { sets: ['interval', 'once'] },
   async run({ flags }) {
     const fetch = await sampleSource(this, flags);
     if (flags.once || this.jsonEnabled() || !process.stdout.isTTY) {

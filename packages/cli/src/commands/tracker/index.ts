@@ -1,23 +1,25 @@
 import { policyText, trackerApi } from '@grp/node/api';
 import { command, GrpCommand } from '../../frame/base.ts';
+import { anyGiven } from '../../frame/traits.ts';
 import { choice, argument, list, verbatim, whole } from '../../frame/flags.ts';
 import { loadSecret } from '../../frame/input.ts';
 import { Flags } from '../../frame/oclif.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 
 /** `grp tracker …` */
+// Each tracker has its own channels, so a change is about one node.
 export const trackerCommands = {
-  'tracker:groups': buildCommand(trackerApi.groups),
-  'tracker:members': buildCommand(trackerApi.members),
-  'tracker:metrics': buildCommand(trackerApi.metrics),
-  'tracker:kick': buildCommand(trackerApi.kick),
-  'tracker:ban': buildCommand(trackerApi.ban),
-  'tracker:unban': buildCommand(trackerApi.unban),
-  'tracker:invite': buildCommand(trackerApi.invite),
-  'tracker:uninvite': buildCommand(trackerApi.uninvite),
-  'tracker:role': buildCommand(trackerApi.role),
-  'tracker:drop': buildCommand(trackerApi.drop),
-  'tracker:motd': buildCommand(trackerApi.motd),
+  'tracker:groups': buildCommand(trackerApi.groups, { oneNode: false }),
+  'tracker:members': buildCommand(trackerApi.members, { oneNode: false }),
+  'tracker:metrics': buildCommand(trackerApi.metrics, { oneNode: false }),
+  'tracker:kick': buildCommand(trackerApi.kick, { oneNode: true, shared: { sets: ['reason'] } }),
+  'tracker:ban': buildCommand(trackerApi.ban, { oneNode: true, shared: { sets: ['reason'] } }),
+  'tracker:unban': buildCommand(trackerApi.unban, { oneNode: true }),
+  'tracker:invite': buildCommand(trackerApi.invite, { oneNode: true }),
+  'tracker:uninvite': buildCommand(trackerApi.uninvite, { oneNode: true }),
+  'tracker:role': buildCommand(trackerApi.role, { oneNode: true }),
+  'tracker:drop': buildCommand(trackerApi.drop, { oneNode: true }),
+  'tracker:motd': buildCommand(trackerApi.motd, { oneNode: true }),
   'tracker:policy': command(GrpCommand, {
     summary: trackerApi.policy.summary,
     description:
@@ -41,6 +43,18 @@ export const trackerCommands = {
       moderated: Flags.boolean({ description: 'only members with a voice can send', allowNo: true }),
       secret: Flags.boolean({ description: 'hide the channel from the list', allowNo: true }),
     },
+    oneNode: ({ flags }) =>
+      anyGiven(
+        flags.access,
+        flags['group-key-file'],
+        flags.allow,
+        flags.deny,
+        flags.limit,
+        flags.moderated,
+        flags.secret,
+      ),
+    shared: { sets: ['access', 'group-key-file', 'allow', 'deny', 'limit', 'moderated', 'secret'] },
+    protections: ['moderated', 'secret'],
     async run({ args, flags }) {
       const client = await this.client(flags);
       const key = await loadSecret(flags['group-key-file']);

@@ -70,6 +70,9 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
     workers: whole('with --level: how many workers (default: 5)', 1, 16),
     loss: share('with --level: lose this share of the messages'),
   },
+  oneNode: false,
+  onlyPrints: true,
+  shared: { sets: ['rate', 'nodes', 'duration', 'crash-after', 'level', 'workers', 'loss'] },
   async run({ flags }) {
     const wall = new Wall();
     const interruption = this.armSignals();
