@@ -12,6 +12,7 @@ import {
 import { anySignal } from '@grp/core/compat';
 import { mayRetry } from '@grp/core/edge';
 import { otherStoreProblem } from '@grp/core/internal';
+import { raftApi, type RaftStatusDocument } from '@grp/host/api';
 import { cliError } from '../frame/errors.ts';
 import { probeMs, reworded } from './failure.ts';
 import type { NodeClient } from './http-client.ts';
@@ -28,21 +29,8 @@ export interface GroupRequest {
   readonly group?: string | undefined;
 }
 
-/** The fields of `GET /v1/raft/status` that a client needs. Older versions do not send the servers. */
-interface StatusDocument {
-  readonly role: string;
-  readonly group?: string;
-  /** Missing: it is not final yet. */
-  readonly groupId?: string;
-  readonly servers?: readonly Server[];
-}
-
-interface Server {
-  readonly leader: boolean;
-  readonly http: string | null;
-  /** Null: it has not told the node its addresses yet. */
-  readonly answeredAt?: string | null;
-}
+/** Older versions do not send the servers. */
+type StatusDocument = Omit<RaftStatusDocument, 'servers'> & Partial<Pick<RaftStatusDocument, 'servers'>>;
 
 /** After a start, a node may read from its disk for a while before it responds over HTTP. */
 const hedgeMs = 1_000;
@@ -120,8 +108,7 @@ function groupStatus(
   group: string | undefined,
   signal: AbortSignal,
 ): Promise<StatusDocument | undefined> {
-  const path = `/v1/raft/status${group === undefined ? '' : `?group=${encodeURIComponent(group)}`}`;
-  return client.get<StatusDocument>(path, signal).catch(() => undefined);
+  return client.ask(raftApi.status, { group }, { signal }).catch(() => undefined);
 }
 
 /**
@@ -238,7 +225,7 @@ export class GroupClient {
   }
 
   /** Asks a node for the servers of its group. */
-  async #learn(client: NodeClient, group: string | undefined): Promise<readonly Server[]> {
+  async #learn(client: NodeClient, group: string | undefined): Promise<RaftStatusDocument['servers']> {
     const status = await groupStatus(client, group, AbortSignal.timeout(statusMs));
     if (status?.groupId !== undefined && this.#given.includes(new URL(client.url).host)) this.#own = status;
 

@@ -1,7 +1,6 @@
 import type { IncomingMessage, ClientRequest } from 'node:http';
 import { isIP } from 'node:net';
 import type { Readable } from 'node:stream';
-import type { NodeStatus } from '@grp/node';
 import { isRecord, failoverDefaults, GrpError, parseRecord } from '@grp/core';
 import { checkOptions, checkValue, is, required, secret, type OptionChecks, type TokenFile } from '@grp/core/edge';
 import { httpModule, readWhole, type Fields, type Given, type Route } from '@grp/host/api';
@@ -10,8 +9,10 @@ import { openTokenFile } from '../frame/input.ts';
 import { explainFailure, unreachable } from './failure.ts';
 import { readTls, secured, tlsProblem, type TlsFiles, type TlsMaterial } from './tls.ts';
 
-/** The response to `GET /v1/node/status`. Earlier versions do not send all fields. */
-export type NodeStatusDocument = Omit<NodeStatus, 'notReady' | 'disk'> & Partial<Pick<NodeStatus, 'notReady' | 'disk'>>;
+/** The response to an entry of the API's table. */
+export type ResponseOf<Entry extends { readonly answer: (...given: never) => unknown }> = Awaited<
+  ReturnType<Entry['answer']>
+>;
 
 /** An event of a node. `noun` is the part of the node, and `type` says what happened. */
 export interface NodeEvent {

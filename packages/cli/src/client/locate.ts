@@ -8,7 +8,8 @@ import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
 import { defaultBasePort, portOffsets, withoutBarePorts } from '../frame/values.ts';
 import { clusterPortsHint, isClosed, listenerAt, parsePlace, probeMs, reworded } from './failure.ts';
-import { NodeClient, type FileFlags, type NodeStatusDocument } from './http-client.ts';
+import { nodeStatus, type NodeStatusDocument } from './node-status.ts';
+import { NodeClient, type FileFlags } from './http-client.ts';
 
 /** The search for a port waits this long for a host, so that one that is down delays a command only briefly. */
 const hostTimeoutMs = 1_000;
@@ -70,7 +71,7 @@ async function isOnLoopback(node: string, url: string, files: FileFlags): Promis
 
 /** Undefined: another program listens there. */
 async function statusAt(url: string, files: FileFlags): Promise<NodeStatusDocument | undefined> {
-  return (await isNode(url, files)) ? (await NodeClient.open(url, probeMs, files)).get('/v1/node/status') : undefined;
+  return (await isNode(url, files)) ? nodeStatus(await NodeClient.open(url, probeMs, files)) : undefined;
 }
 
 /** Asks without the token, because only a node of grp may get that. */
@@ -102,7 +103,7 @@ export async function serviceAddress(
 ): Promise<string> {
   const { host, port: httpPort } = parsePlace(client.url);
   const over = new AbortController();
-  const asking = client.get<NodeStatusDocument>('/v1/node/status', over.signal);
+  const asking = nodeStatus(client, over.signal);
   const hasResponded = await Promise.race([
     asking.then(Boolean, () => false),
     sleep(hostTimeoutMs, false, { ref: false }),

@@ -28,7 +28,8 @@ import { type ConfigTable, readConfigFile, refuseClusterFile, type Section, pars
 import { type GivenRoles, loadGivenRoles, noRoles } from '../roles/given.ts';
 import { otherRolesIn } from '../roles/names.ts';
 import { probeMs, quorumFailure, reworded, withTokenFile } from '../client/failure.ts';
-import { NodeClient, type NodeEvent, type NodeStatusDocument } from '../client/http-client.ts';
+import { nodeStatus } from '../client/node-status.ts';
+import { NodeClient, type NodeEvent } from '../client/http-client.ts';
 import { locateNode, namedNodes } from '../client/locate.ts';
 import { globalFlags, withVariables } from './flags.ts';
 import { watchLevels } from './level-rise.ts';
@@ -331,9 +332,8 @@ export abstract class GrpCommand extends Command {
   async #reportRespondingNode(client: NodeClient, dir: string): Promise<void> {
     if (this.#hasSaid) return;
     this.#hasSaid = true;
-    const status = await client
-      .get<{ readonly name?: unknown }>('/v1/node/status', AbortSignal.timeout(introductionMs))
-      .catch(() => undefined); // the command itself reports the problem
+    // If this fails, the command itself reports the problem.
+    const status = await nodeStatus(client, AbortSignal.timeout(introductionMs)).catch(() => undefined);
     if (typeof status?.name !== 'string') return;
     this.say(`Asking the node ${sanitizeText(status.name)} at ${client.url}; the cluster in ${dir} is stopped.`);
   }
@@ -441,9 +441,7 @@ export abstract class GrpCommand extends Command {
     const needsQuorum = isOfRole || noun === 'raft' || noun === 'backup';
     if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code))
       return error;
-    const status = await client
-      .get<NodeStatusDocument>('/v1/node/status', AbortSignal.timeout(probeMs))
-      .catch(() => undefined);
+    const status = await nodeStatus(client, AbortSignal.timeout(probeMs)).catch(() => undefined);
     const found = quorumFailure(client.url, status?.notReady ?? [], isOfRole ? noun : undefined);
     if (found === undefined) return error;
     // For `raft verify`, exit code 1 means "not compared", whatever the reason.

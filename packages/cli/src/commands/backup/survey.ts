@@ -2,8 +2,9 @@
 import { lookup } from 'node:dns/promises';
 import { defined, GrpError, problemOf, sanitizeText } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
-import type { MembersDocument, RaftStatusDocument } from '@grp/node/api';
-import { withQuery, type NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
+import { raftApi, swimApi, type MembersDocument, type RaftStatusDocument } from '@grp/node/api';
+import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
+import type { NodeClient } from '../../client/http-client.ts';
 import { raftGroupsOf } from '../raft/base.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import { groupText, type SavedNode } from './runs.ts';
@@ -54,15 +55,15 @@ function unlessNoRoute(cause: unknown): undefined {
 
 /** Undefined: the server does not report it now. If the group cannot be saved either, that error says why. */
 export function groupStatus(client: NodeClient, group: string): Promise<RaftStatusDocument | undefined> {
-  return client.get<RaftStatusDocument>(withQuery('/v1/raft/status', { group })).catch(() => undefined);
+  return client.ask(raftApi.status, { group }).catch(() => undefined);
 }
 
 async function askNode(client: NodeClient): Promise<AskedNode> {
-  const status = await client.get<NodeStatusDocument>('/v1/node/status');
+  const status = await nodeStatus(client);
   const groups = raftGroupsOf(status);
   const [cluster, swim, logs] = await Promise.all([
     client.get<ClusterNodes>('/v1/cluster/nodes').catch(unlessNoRoute),
-    status.roles.includes('swim') ? client.get<MembersDocument>('/v1/swim/members') : undefined,
+    status.roles.includes('swim') ? client.ask(swimApi.members, {}) : undefined,
     Promise.all(groups.map((group) => groupStatus(client, group))),
   ]);
   const [peers, members] = [cluster?.nodes ?? [], swim?.members ?? []];

@@ -8,7 +8,7 @@ import { once } from 'node:events';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { fraction, pick, sample, systemRandom, type Random } from '@grp/core';
 import { readCpuSeconds, percentile, round } from '@grp/host/internal';
-import { timeText, type BandwidthDocument, type MembersDocument } from '@grp/node/api';
+import { swimApi, timeText } from '@grp/node/api';
 import { NodeClient } from '../../client/http-client.ts';
 import { untilReady } from '../cluster/control.ts';
 import { lookUp, nodeFiles } from '../../client/cluster-state.ts';
@@ -98,11 +98,11 @@ export function grpDriver(dir: string, version: string): Driver {
       return { pid, kill, ended: exitCode, ready: listen(slot, pid, onNews) };
     },
     async alive(slot) {
-      const { members } = await clientOf(slot).get<MembersDocument>('/v1/swim/members');
+      const { members } = await clientOf(slot).ask(swimApi.members, {});
       return members.filter(({ status }) => status === 'alive').map(({ name }) => name);
     },
     async sent(slot) {
-      const { total } = await clientOf(slot).get<BandwidthDocument>('/v1/swim/bandwidth');
+      const { total } = await clientOf(slot).ask(swimApi.bandwidth, {});
       return { packets: total.packetsOut, ipBytes: total.bytesOut };
     },
   };

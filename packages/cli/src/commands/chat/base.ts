@@ -3,6 +3,7 @@ import type { ChatClient, ChatMessage } from '@grp/chat';
 import { GrpError, sanitizeText, formatAddress, parseAddress, shellWord, silentLogger } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 import type { Interfaces } from '@oclif/core';
+import { nodeStatus } from '../../client/node-status.ts';
 import { findLogin, keepLearnt, loggedInNames, type Login } from './logins.ts';
 import { withReason } from '../../client/failure.ts';
 import { namedNodes, serviceAddress } from '../../client/locate.ts';
@@ -157,7 +158,7 @@ export abstract class ChatCommand extends GrpCommand {
   /** @throws GrpError CHAT_NO_PAGE */
   async #pageOfNode(flags: ChatFlagValues): Promise<string> {
     const node = await this.client(flags);
-    const { web } = await node.get<{ readonly web?: string }>('/v1/node/status');
+    const { web } = await nodeStatus(node);
     if (web === undefined) throw cliError('CHAT_NO_PAGE', { context: { url: node.url } });
     return web;
   }

@@ -5,8 +5,9 @@ import { rm } from 'node:fs/promises';
 import { dirname, resolve } from 'node:path';
 import { defined, GrpError, type ErrorKind, exitCodes, isRecord, formatAddress, parseAddress } from '@grp/core';
 import { checkOptions, checkValue, is } from '@grp/core/edge';
-import type { MembersDocument } from '@grp/node/api';
-import { NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
+import { nodeApi, swimApi } from '@grp/node/api';
+import { nodeStatus } from '../../client/node-status.ts';
+import { NodeClient } from '../../client/http-client.ts';
 import { document } from '../../frame/output.ts';
 import { waitFor } from '../../frame/wait.ts';
 import { downChecks, restartChecks } from './checks.ts';
@@ -67,8 +68,8 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
   if (isPaused(node)) return { ...seen, state: 'paused' };
   const client = NodeClient.local(http, 1_000);
   const [status, members] = await Promise.all([
-    client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined),
-    client.get<MembersDocument>('/v1/swim/members').catch(() => undefined),
+    nodeStatus(client).catch(() => undefined),
+    client.ask(swimApi.members, {}).catch(() => undefined),
   ]);
   if (status === undefined) return { ...seen, state: node.intended === 'stopped' ? 'stopping' : 'starting' };
   // Without /proc, another process may have this id now, so the node itself is asked.
@@ -345,7 +346,7 @@ export async function heal(dir: string): Promise<Pick<PartitionResult, 'skipped'
 async function block(state: ClusterState, addresses: (id: string) => readonly string[]): Promise<readonly string[]> {
   const reachable = state.nodes.filter((node) => isAlive(node) && !isPaused(node));
   await Promise.all(
-    reachable.map(({ id, http }) => NodeClient.local(http, 5_000).post('/v1/node/faults', { block: addresses(id) })),
+    reachable.map(({ id, http }) => NodeClient.local(http, 5_000).ask(nodeApi.changeFaults, { block: addresses(id) })),
   );
   const notified = new Set(reachable.map(({ id }) => id));
   return state.nodes.map(({ id }) => id).filter((id) => !notified.has(id));

@@ -7,7 +7,9 @@ import { resolve } from 'node:path';
 import { filesGroup, firstNodeOf, groupOfRole } from '@grp/core/judgement';
 import {
   dfsApi,
+  gmsApi,
   raftApi,
+  swimApi,
   type MembersDocument,
   type RaftStatusDocument,
   type RepairDocument,
@@ -130,8 +132,8 @@ export async function untilComplete(nodes: readonly ListTarget[], options: GoalO
   await until('converged', nodes, options, async (node) => {
     const { id, http } = node;
     const client = NodeClient.local(http, 2_000);
-    if (swim.has(id) && !isComplete(await client.get<MembersDocument>('/v1/swim/members'), swim)) return false;
-    if (gms.has(id) && !isWhole(await client.get<ViewDocument>('/v1/gms/view'), gms)) return false;
+    if (swim.has(id) && !isComplete(await client.ask(swimApi.members, {}), swim)) return false;
+    if (gms.has(id) && !isWhole(await client.ask(gmsApi.view, {}), gms)) return false;
     // After a restart, the log lists the file servers before they are ready.
     if (dfs.has(id) && !(isServed(await client.ask(dfsApi.repair, {}), dfs) && (await client.ready()))) return false;
     if (!hasRaft(node)) return true;
@@ -158,9 +160,7 @@ export async function untilLed(nodes: readonly ListTarget[], options: GoalOption
 
 /** The leader that all members name. Undefined: they do not agree yet. */
 async function groupLeader(members: readonly ListTarget[]): Promise<string | undefined> {
-  const views = await Promise.all(
-    members.map(({ http }) => NodeClient.local(http, 2_000).get<ViewDocument>('/v1/gms/view')),
-  );
+  const views = await Promise.all(members.map(({ http }) => NodeClient.local(http, 2_000).ask(gmsApi.view, {})));
   const named = new Set(views.map(({ view, status }) => (status === 'joined' ? view?.members[0]?.name : undefined)));
   return named.size === 1 ? members.find(({ id }) => named.has(id))?.id : undefined;
 }
@@ -174,7 +174,7 @@ async function raftLeader(servers: readonly ListTarget[]): Promise<string | unde
 }
 
 function raftStatus(http: string): Promise<RaftStatusDocument> {
-  return NodeClient.local(http, 2_000).get<RaftStatusDocument>('/v1/raft/status');
+  return NodeClient.local(http, 2_000).ask(raftApi.status, {});
 }
 
 /**

@@ -1,6 +1,7 @@
 import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
 import { tryParseAddress } from '@grp/core';
 import { httpModule, readWhole } from '@grp/node/api';
+import { nodeStatus } from '../../client/node-status.ts';
 import { readTls, type TlsMaterial } from '../../client/tls.ts';
 import { openTokenFile } from '../../frame/input.ts';
 import { cliError } from '../../frame/errors.ts';
@@ -116,7 +117,7 @@ If the nodes have a token, name its file in --token-file.`,
   async run({ flags }) {
     const clients = await this.namedClients(flags);
     const client = await this.client(flags);
-    const status = await client.get<{ readonly name: string; readonly http: string }>('/v1/node/status');
+    const status = await nodeStatus(client);
     const folder = await builtConsole((text) => this.say(text));
     const { url } = client;
     const onMoved = (from: string, to: string): void =>

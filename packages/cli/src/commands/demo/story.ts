@@ -4,12 +4,12 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { randomBytes } from 'node:crypto';
 import { spawn } from 'node:child_process';
 import { createInterface } from 'node:readline';
-import { type MembersDocument, bytesText, type RepairDocument, type ViewDocument } from '@grp/node/api';
+import { bytesText, gmsApi, swimApi, type RepairDocument } from '@grp/node/api';
 import { ChatClient, parseClusterFile } from '@grp/chat';
 import { connectKv, httpTransport, type Kv, type KvTransport } from '@grp/kv';
 import { formatAddress, silentLogger } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
-import { NodeClient, type NodeEvent } from '../../client/http-client.ts';
+import { NodeClient, type NodeEvent, type ResponseOf } from '../../client/http-client.ts';
 import { bringUp, untilLed } from '../cluster/up.ts';
 import { killNode, restartNode, type ObservedNode } from '../cluster/control.ts';
 import { getBytes, putBytes, fetchStat, untilRepaired } from '../dfs/files.ts';
@@ -111,7 +111,7 @@ async function form({ dir, count, signal, narrator }: StoryOptions) {
     const events = await NodeClient.local(http, 30_000).events({ kinds: ['down'], signal });
     follow(id, events).catch(() => {}); // the node has ended, so its list no longer matters
   }
-  narrator.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).get<MembersDocument>('/v1/swim/members'));
+  narrator.members(await NodeClient.local(nodes[0]?.http ?? '', 30_000).ask(swimApi.members, {}));
   return {
     stage: { dir, nodes, downs, signal, narrator },
     facts: [{ what: 'all lists complete after the start', measured: formed }],
@@ -188,7 +188,7 @@ async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: st
   if (dead === undefined) throw cliError('DEMO_FAILED', { context: { reason: `${leader} is missing.` } });
   narrator.chapter(`The leader, ${leader}, crashes while it sends a message.`);
   const killedAt = performance.now();
-  await NodeClient.local(dead.http, 30_000).post('/v1/gms/kill', { afterSends: sendsBeforeCrash });
+  await NodeClient.local(dead.http, 30_000).ask(gmsApi.kill, { afterSends: sendsBeforeCrash });
   const noticed = () => downs.filter(({ member, at }) => member === leader && at >= killedAt);
   await waitFor(() => noticed().length === others.length, { timeoutMs: 15_000, everyMs: 10, signal });
   const crash = spreadOf(
@@ -216,7 +216,7 @@ async function crashLeader({ nodes, downs, narrator, signal }: Stage, leader: st
 
 /** The member that leads the group, according to a node. */
 async function leaderAt({ http }: { readonly http: string }): Promise<string> {
-  const { view } = await NodeClient.local(http, 30_000).get<ViewDocument>('/v1/gms/view');
+  const { view } = await NodeClient.local(http, 30_000).ask(gmsApi.view, {});
   return view?.members[0]?.name ?? '';
 }
 
@@ -298,7 +298,10 @@ export async function multicastAlways(
   let acknowledged = 0;
   for (let number = 1; !signal.aborted; number++) {
     const payload = `${id}-${number}`;
-    const sent = await client.post<{ sequence: number }>('/v1/gms/mcast', { payload }).catch(() => undefined);
+    // `ask` would replace the node's own time limit.
+    const sent = await client
+      .post<ResponseOf<typeof gmsApi.mcast>>(gmsApi.mcast.path, { payload })
+      .catch(() => undefined);
     if (sent !== undefined) {
       record.receipts.set(payload, sent.sequence);
       acknowledged++;
@@ -313,7 +316,7 @@ export async function settledMarks(nodes: readonly GroupNode[], timeoutMs: numbe
   let marks: Awaited<ReturnType<typeof fetchMark>>[] = [];
   const fetchMark = async ({ id, http }: GroupNode) => {
     const view = await NodeClient.local(http, 2_000)
-      .get<ViewDocument>('/v1/gms/view')
+      .ask(gmsApi.view, {})
       .catch(() => undefined);
     if (view === undefined) return { id, status: 'silent', mark: '' };
     return { id, status: view.status, mark: `${view.delivered.sequence} ${view.delivered.orderHash}` };

@@ -4,9 +4,9 @@ import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { GrpError, parseAddress, sanitizeText } from '@grp/core';
-import { withoutGroupAdvice, type ClusterOverview } from '@grp/node/api';
+import { swimApi, withoutGroupAdvice, type ClusterOverview } from '@grp/node/api';
 import { withTokenFile } from '../../client/failure.ts';
-import type { NodeStatusDocument } from '../../client/http-client.ts';
+import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { list, text, verbatim } from '../../frame/flags.ts';
@@ -204,7 +204,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   const client = await grp.client({ ...flags, node }, 1_000);
   let status: NodeStatusDocument;
   try {
-    status = await client.get<NodeStatusDocument>('/v1/node/status');
+    status = await nodeStatus(client);
   } catch (cause) {
     return unaskedNode(cause, flags);
   }
@@ -213,9 +213,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   const reasons =
     notReady.map(({ role, reason }) => `${role}: ${withoutGroupAdvice(reason)}`).join('; ') || `it is ${status.state}`;
   const ports = Object.values(status.ports).filter((port) => port !== undefined);
-  const health = roles.includes('swim')
-    ? await client.get<{ readonly unreachedAt?: string }>('/v1/swim/health').catch(() => undefined)
-    : undefined;
+  const health = roles.includes('swim') ? await client.ask(swimApi.health, {}).catch(() => undefined) : undefined;
   const findings = [
     ready
       ? ok('node-running', `${runs} and is ready.`)

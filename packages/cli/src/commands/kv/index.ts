@@ -7,6 +7,7 @@ import type { KvTransaction, Kv, KvEntry, KvLock } from '@grp/kv';
 import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { missingApiHint, reworded } from '../../client/failure.ts';
+import { nodeStatus } from '../../client/node-status.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
@@ -147,7 +148,7 @@ export abstract class KvCommand extends GrpCommand {
   async answers(flags: KvFlagValues, http: string | null): Promise<boolean | undefined> {
     if (http === null) return undefined;
     const client = await this.client({ ...flags, node: http, timeout: responseTimeoutMs });
-    return client.get('/v1/node/status').then(
+    return nodeStatus(client).then(
       () => true,
       () => false,
     );

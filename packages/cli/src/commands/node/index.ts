@@ -10,7 +10,8 @@ import { announce, viewFor } from './announce.ts';
 import { type NodeSpec, type NodeTemplate, runNode } from './run.ts';
 import { duration, list, share, toggle, whole } from '../../frame/flags.ts';
 import { document, hanging, statusText, tableWidth } from '../../frame/output.ts';
-import type { NodeStatusDocument, NodeClient } from '../../client/http-client.ts';
+import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
+import type { NodeClient } from '../../client/http-client.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 import { departureCommands } from './departure.ts';
 import { type nodeFlags, sharedNodeFlags, startFlags } from './flags.ts';
@@ -205,7 +206,7 @@ const NodeStatus = command(GrpCommand, {
   protections: ['check'],
   async run({ flags }) {
     const client = await this.client(flags);
-    const status = await client.get<NodeStatusDocument>('/v1/node/status');
+    const status = await nodeStatus(client);
     if (flags.check && !status.ready) process.exitCode = exitCodes['no-quorum'];
     return this.show(status, () => nodeText(this, status));
   },
@@ -290,7 +291,7 @@ export const nodeCommands = {
     async run({ flags }) {
       const timeoutMs = flags.timeout ?? 15_000;
       const client = await this.client(flags);
-      const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
+      const { name, id } = await nodeStatus(client);
       await client.ask(nodeApi.stop, { leave: flags.leave });
       await untilSilent(client, id, timeoutMs);
       return this.show(
@@ -344,8 +345,7 @@ export const nodeCommands = {
 
 /** Waits until no node responds there, or the node has restarted. */
 async function untilSilent(client: NodeClient, id: string, timeoutMs: number): Promise<void> {
-  const isSilent = async (): Promise<boolean> =>
-    (await client.get<NodeStatusDocument>('/v1/node/status').catch(() => undefined))?.id !== id;
+  const isSilent = async (): Promise<boolean> => (await nodeStatus(client).catch(() => undefined))?.id !== id;
   if (!(await waitFor(isSilent, { timeoutMs, everyMs: 50 })))
     throw cliError('CLI_NODE_TIMEOUT', { context: { url: client.url, timeoutMs } });
 }

@@ -2,7 +2,8 @@
 import { sanitizeText } from '@grp/core';
 import { groupOfRole } from '@grp/core/judgement';
 import { raftApi, type Fields, type Given, type Route } from '@grp/host/api';
-import { NodeClient, type NodeStatusDocument } from '../../client/http-client.ts';
+import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
+import { NodeClient } from '../../client/http-client.ts';
 import { dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { text } from '../../frame/flags.ts';
 import { hasRaft, isAlive, readState } from '../../client/cluster-state.ts';
@@ -66,7 +67,7 @@ export abstract class RaftCommand extends GrpCommand {
 
     const client = NodeClient.local(node.http, 5_000);
     const { id } = await client.ask(raftApi.status, { group: flags.group });
-    const { ports } = await client.get<NodeStatusDocument>('/v1/node/status');
+    const { ports } = await nodeStatus(client);
     const { hostname } = new URL(node.http);
     return { id, address: `${hostname}:${ports['raft']}` };
   }
@@ -94,7 +95,7 @@ export async function groupsLeftOut(grp: GrpCommand, flags: RaftFlagValues, hint
   if (flags.group !== undefined) return {};
   try {
     const client = await grp.client(flags);
-    const groups = raftGroupsOf(await client.get<NodeStatusDocument>('/v1/node/status'));
+    const groups = raftGroupsOf(await nodeStatus(client));
     if (groups.length < 2) return {};
     return sayLeftOut(grp, groups, (await client.ask(raftApi.status, {})).group, hint);
   } catch {

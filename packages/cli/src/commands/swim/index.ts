@@ -8,7 +8,7 @@ import { anyGiven } from '../../frame/traits.ts';
 import { usageError } from '../../frame/errors.ts';
 import { choice, argument, duration, list, optionalArgument, toggle, verbatim, whole } from '../../frame/flags.ts';
 import { document } from '../../frame/output.ts';
-import type { NodeStatusDocument } from '../../client/http-client.ts';
+import { nodeStatus } from '../../client/node-status.ts';
 import { parseTags } from '../../frame/values.ts';
 import { buildCommand } from '../../frame/route-command.ts';
 
@@ -164,7 +164,7 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
     oneNode: true,
     async run({ flags }) {
       const client = await this.client(flags);
-      const { name, id } = await client.get<NodeStatusDocument>('/v1/node/status');
+      const { name, id } = await nodeStatus(client);
       await client.ask(hostApi.leave, {});
       return this.show(document('grp.swim.leave/1', { name, id, state: 'stopping' }), () => `${name} is leaving.`);
     },

@@ -1,7 +1,7 @@
 // Workers that are nodes with the role gms.
 import { causeText, GrpError, isRecord, systemErrorCode } from '@grp/core';
 import { gmsApi, type ViewDocument } from '@grp/node/api';
-import type { NodeClient } from '../../../client/http-client.ts';
+import type { NodeClient, ResponseOf } from '../../../client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode } from '../../cluster/control.ts';
 import { lookUp, requireNode, requireState } from '../../../client/cluster-state.ts';
 import { repeat } from '../../../frame/wait.ts';
@@ -13,7 +13,7 @@ export interface WallNode {
   readonly client: NodeClient;
 }
 
-type WorkerDocument = ReturnType<(typeof gmsApi.workers)['answer']>;
+type WorkerDocument = ResponseOf<typeof gmsApi.workers>;
 
 /** The part of `/v1/cluster/nodes` that the wall reads. */
 interface ClusterNodes {
@@ -21,7 +21,7 @@ interface ClusterNodes {
     readonly name: string;
     readonly reach: string;
     readonly reason?: string;
-    readonly documents: { readonly 'gms.workers'?: Awaited<WorkerDocument>; readonly 'gms.view'?: ViewDocument };
+    readonly documents: { readonly 'gms.workers'?: WorkerDocument; readonly 'gms.view'?: ViewDocument };
   }[];
 }
 
@@ -113,7 +113,7 @@ function showCluster(wall: Wall, group: string, { nodes }: ClusterNodes): void {
   }
 }
 
-function showWorker(wall: Wall, id: string, worker: Awaited<WorkerDocument>): void {
+function showWorker(wall: Wall, id: string, worker: WorkerDocument): void {
   const { status, view, leads, colour, founding, delivered } = worker;
   wall.update(id, { status, reason: undefined, view, leads });
   // A joining worker already has a sequence, but not the colour for it.
@@ -134,7 +134,7 @@ function showMessage(wall: Wall, id: string, event: Readonly<Record<string, unkn
 }
 
 async function paintThrough({ id, client }: WallNode): Promise<void> {
-  await client.post('/v1/gms/mcast', { payload: `colour ${Math.floor(Math.random() * 256)} from ${id}` }, 5_000);
+  await client.post(gmsApi.mcast.path, { payload: `colour ${Math.floor(Math.random() * 256)} from ${id}` }, 5_000);
 }
 
 /** Executes the action of a key on one node of the local cluster. */
