@@ -1,7 +1,7 @@
 import { createServer, type IncomingHttpHeaders, type RequestListener } from 'node:http';
 import { freePorts } from '@grp/testkit/free-ports';
 import { expect, onTestFinished, test } from 'vitest';
-import { openRelay } from '../src/commands/console/index.ts';
+import { openRelay } from '../src/commands/console/relay.ts';
 
 async function node(name: string) {
   const seen: IncomingHttpHeaders[] = [];

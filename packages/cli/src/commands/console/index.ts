@@ -1,102 +1,35 @@
-import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
-import { tryParseAddress } from '@grp/core';
-import { httpModule, readWhole } from '@grp/node/api';
+// `grp console`: finds the URL of the page, and starts a relay if no single node can serve it.
+import type { nodeApi } from '@grp/node/api';
+import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
-import { readTls, type TlsMaterial } from '../../client/tls.ts';
-import { openTokenFile } from '../../frame/input.ts';
-import { cliError } from '../../frame/errors.ts';
-import { openBrowser } from '../../frame/browser.ts';
-import { pageOf, serveHere, type LocalServer } from './local-server.ts';
-import { builtConsole } from './page.ts';
+import { readTls } from '../../client/tls.ts';
 import { command, GrpCommand } from '../../frame/base.ts';
+import { openBrowser } from '../../frame/browser.ts';
+import { cliError } from '../../frame/errors.ts';
 import { toggle } from '../../frame/flags.ts';
+import { openTokenFile } from '../../frame/input.ts';
 import { document } from '../../frame/output.ts';
-import { firstResponse } from '../../client/group-client.ts';
-
-interface RelayOptions {
-  /** URLs of the nodes that the user named. */
-  readonly urls: readonly string[];
-  readonly tls: TlsMaterial;
-  /** The page, for nodes that do not serve it. */
-  readonly page?: RequestListener | undefined;
-  /** Called when another node responds. */
-  readonly onMoved: (from: string, to: string) => void;
-}
-
-/** A node asks the others for 0.8 s; one that takes longer counts as unreachable. */
-const responseTimeoutMs = 3_000;
-const bodyBytesMax = 1_048_576;
+import { pageOf } from './local-server.ts';
+import { builtConsole } from './page.ts';
+import { openRelay } from './relay.ts';
 
 /**
- * Serves the console on loopback and forwards each request to a node. If that node does not respond, the next one is
- * asked. The headers of the page are forwarded, too, so the node checks the permissions. The relay has no token.
+ * Whether the node serves the files of the page itself. A node inside a program may have only the routes with the data.
+ * @throws GrpError CONSOLE_NOT_SERVED if it has neither
  */
-export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
-  let [current = ''] = urls;
-  async function relay(asked: IncomingMessage, reply: ServerResponse): Promise<void> {
-    // Another host name or origin means an attack by a web page (DNS rebinding).
-    const { host, origin } = asked.headers;
-    const isOwn =
-      tryParseAddress(host ?? '', 80)?.host === '127.0.0.1' && (origin === undefined || origin === server.url);
-    const body = isOwn ? await readWhole(asked.iterator({ destroyOnReturn: false }), bodyBytesMax) : undefined;
-    asked.resume(); // the rest of a refused body would block the connection
-    if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
-    if (page !== undefined && /^\/(?:$|[?]|assets\/)/.test(asked.url ?? '/')) return page(asked, reply);
-
-    const at = urls.indexOf(current);
-    const nodes = [...urls.slice(at), ...urls.slice(0, at)].map((url) => ({ url }));
-    const response = await firstResponse(nodes, async ({ url }) => {
-      const found = await ask(url, asked, body, tls);
-      if (found === undefined) throw new Error('no response');
-      if (current !== url) onMoved(current, url);
-      current = url;
-      return found;
-    }).catch(() => undefined);
-    if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
-
-    reply.writeHead(response.statusCode ?? 502, response.headers);
-    response.pipe(reply);
-    // An event stream ends with its node; the page then opens the next one.
-    response.on('error', () => reply.destroy());
-    reply.on('close', () => response.destroy());
-  }
-
-  const server = await serveHere((asked, reply) => void relay(asked, reply));
-  return server;
+async function servesPage(client: NodeClient): Promise<boolean> {
+  // `/v1` has the response of `nodeApi.api`, but is no entry of the table.
+  const { routes } = await client.get<ResponseOf<typeof nodeApi.api>>('/v1');
+  const paths = routes.map(({ path }) => path);
+  if (paths.includes('/')) return true;
+  if (paths.includes('/v1/cluster/overview')) return false;
+  throw cliError('CONSOLE_NOT_SERVED', { context: { url: client.url } });
 }
 
-/** Undefined: no response in time, so another node can be asked. */
-function ask(
-  url: string,
-  asked: IncomingMessage,
-  body: Buffer,
-  tls: TlsMaterial,
-): Promise<IncomingMessage | undefined> {
-  const target = new URL(asked.url ?? '/', url);
-  if (target.origin !== new URL(url).origin) return Promise.resolve(undefined);
-  const { host: _host, connection: _connection, origin, ...kept } = asked.headers;
-  const headers = { ...kept, host: target.host, ...(origin !== undefined && { origin: target.origin }) };
-  return new Promise((resolve) => {
-    const sent = httpModule(target.href).request(
-      target,
-      { method: asked.method, headers, agent: false, ...tls },
-      (response) => {
-        clearTimeout(timer);
-        resolve(response);
-      },
-    );
-    const timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
-    sent.on('error', () => {
-      clearTimeout(timer);
-      resolve(undefined);
-    });
-    sent.end(body);
-  });
-}
-
-function refuse(reply: ServerResponse, status: number, message: string): void {
-  reply.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' });
-  reply.end(JSON.stringify({ error: { code: 'CONSOLE_RELAY', message } }));
+/** The token is in the fragment, which a browser does not send. */
+function pageUrl(server: string, token: string | undefined): string {
+  const fragment = token === undefined ? '/' : `token=${encodeURIComponent(token)}`;
+  return `${server.replace(/\/$/, '')}/#${fragment}`;
 }
 
 export const Console = command(GrpCommand, {
@@ -119,23 +52,21 @@ If the nodes have a token, name its file in --token-file.`,
     const client = await this.client(flags);
     const status = await nodeStatus(client);
     const folder = await builtConsole((text) => this.say(text));
-    const { url } = client;
+
+    const files = (await servesPage(client)) ? undefined : pageOf(folder);
+    const urls = clients.map(({ url }) => url);
     const onMoved = (from: string, to: string): void =>
       this.say(`${from} does not respond: ${to} tells of the cluster now.`);
-    const urls = clients.map((one) => one.url);
-    const { routes } = await client.get<{ readonly routes: readonly { readonly path: string }[] }>('/v1');
-    const serves = (wanted: string): boolean => routes.some(({ path }) => path === wanted);
-    if (!serves('/') && !serves('/v1/cluster/overview')) throw cliError('CONSOLE_NOT_SERVED', { context: { url } });
-    const files = serves('/') ? undefined : pageOf(folder);
     const isRelayed = urls.length > 1 || files !== undefined;
     const relay = isRelayed ? await openRelay({ urls, tls: await readTls(flags), page: files, onMoved }) : undefined;
+
     const token = (await openTokenFile(flags['token-file']))?.token;
-    const page = `${(relay?.url ?? url).replace(/\/$/, '')}/#${token === undefined ? '/' : `token=${encodeURIComponent(token)}`}`;
-    const body = { url: page, node: status.name, readOnly: token === undefined };
+    const page = pageUrl(relay?.url ?? client.url, token);
+    const result = document('grp.console.open/1', { url: page, node: status.name, readOnly: token === undefined });
     const interruption = this.armSignals();
     if (!flags['no-open'] && !this.jsonEnabled()) openBrowser(page);
-    const result = document('grp.console.open/1', body);
     if (relay === undefined) return this.show(result, () => page);
+
     if (this.jsonEnabled()) this.emit(result);
     this.print(page);
     this.say('Ctrl-C ends.');

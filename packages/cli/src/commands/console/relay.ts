@@ -1,0 +1,103 @@
+// A reverse proxy on loopback for the console's page. It fails over among the nodes that the user has named.
+// It has no token of its own: it forwards the headers of the page, so the node checks the permissions.
+import type { IncomingMessage, RequestListener, ServerResponse } from 'node:http';
+import { tryParseAddress } from '@grp/core';
+import { httpModule, readWhole } from '@grp/host/api';
+import { firstResponse } from '../../client/group-client.ts';
+import type { TlsMaterial } from '../../client/tls.ts';
+import { serveHere, type LocalServer } from './local-server.ts';
+
+interface RelayOptions {
+  /** URLs of the nodes that the user named. */
+  readonly urls: readonly string[];
+  readonly tls: TlsMaterial;
+  /** The page, for nodes that do not serve it. */
+  readonly page?: RequestListener | undefined;
+  /** Called when another node responds. */
+  readonly onMoved: (from: string, to: string) => void;
+}
+
+/** A node asks the others for 0.8 s; one that takes longer counts as unreachable. */
+const responseTimeoutMs = 3_000;
+const bodyBytesMax = 1_048_576;
+/** The paths of the page's own files. */
+const pagePaths = /^\/(?:$|[?]|assets\/)/;
+
+/** Starts the relay. Each request goes to the node that has responded last, and then to the following ones. */
+export async function openRelay({ urls, tls, page, onMoved }: RelayOptions): Promise<LocalServer> {
+  let [current = ''] = urls;
+
+  async function forwardToAny(request: IncomingMessage, body: Buffer): Promise<IncomingMessage> {
+    const at = urls.indexOf(current);
+    const nodes = [...urls.slice(at), ...urls.slice(0, at)].map((url) => ({ url }));
+    return firstResponse(nodes, async ({ url }) => {
+      const response = await forward(url, request, body, tls);
+      if (response === undefined) throw new Error('no response');
+      if (current !== url) onMoved(current, url);
+      current = url;
+      return response;
+    });
+  }
+
+  async function relay(request: IncomingMessage, reply: ServerResponse): Promise<void> {
+    const isOwn = isFromOwnPage(request, server.url);
+    const body = isOwn ? await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax) : undefined;
+    request.resume(); // the rest of a refused body would block the connection
+    if (body === undefined) return refuse(reply, isOwn ? 413 : 403, 'The relay accepts only requests of its own page.');
+    if (page !== undefined && pagePaths.test(request.url ?? '/')) return page(request, reply);
+
+    const response = await forwardToAny(request, body).catch(() => undefined);
+    if (response === undefined) return refuse(reply, 502, `None of the nodes responds: ${urls.join(', ')}.`);
+
+    reply.writeHead(response.statusCode ?? 502, response.headers);
+    response.pipe(reply);
+    // An event stream ends with its node; the page then opens the next one.
+    response.on('error', () => reply.destroy());
+    reply.on('close', () => response.destroy());
+  }
+
+  const server = await serveHere((request, reply) => void relay(request, reply));
+  return server;
+}
+
+/**
+ * The relay's security check. `forward` replaces `Host` and `Origin`, so the node cannot check them. Another host name
+ * means DNS rebinding, and another origin means a request from a foreign web page.
+ */
+function isFromOwnPage({ headers: { host = '', origin } }: IncomingMessage, ownUrl: string): boolean {
+  const isOwnHost = tryParseAddress(host, 80)?.host === '127.0.0.1';
+  return isOwnHost && (origin === undefined || origin === ownUrl);
+}
+
+/** Sends a request to one node. Returns undefined if there is no response in time, so that another node can be asked. */
+function forward(
+  url: string,
+  request: IncomingMessage,
+  body: Buffer,
+  tls: TlsMaterial,
+): Promise<IncomingMessage | undefined> {
+  const target = new URL(request.url ?? '/', url);
+  // A path such as `//example.org/` names another host.
+  if (target.origin !== new URL(url).origin) return Promise.resolve(undefined);
+
+  const { host: _host, connection: _connection, origin, ...kept } = request.headers;
+  const headers = { ...kept, host: target.host, ...(origin !== undefined && { origin: target.origin }) };
+  const options = { method: request.method, headers, agent: false, ...tls };
+  return new Promise((resolve) => {
+    const sent = httpModule(target.href).request(target, options, (response) => {
+      clearTimeout(timer);
+      resolve(response);
+    });
+    const timer = setTimeout(() => sent.destroy(), responseTimeoutMs);
+    sent.on('error', () => {
+      clearTimeout(timer);
+      resolve(undefined);
+    });
+    sent.end(body);
+  });
+}
+
+function refuse(reply: ServerResponse, status: number, message: string): void {
+  reply.writeHead(status, { 'content-type': 'application/json; charset=utf-8', 'cache-control': 'no-store' });
+  reply.end(JSON.stringify({ error: { code: 'CONSOLE_RELAY', message } }));
+}
