@@ -1,31 +1,51 @@
-import { existsSync, readFileSync, statSync } from 'node:fs';
+import { existsSync, globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 
 const root = join(import.meta.dirname, '..', '..');
+const packages = join(root, 'packages');
 const page = readFileSync(join(root, 'docs', 'ARCHITECTURE.md'), 'utf8');
-/** Each path in backticks below `packages/`, with the functions that the same row or sentence names. */
-const rows = page.split('\n').flatMap((line) => {
-  const names = [...line.matchAll(/`([^`]+)`/g)].map(([, name = '']) => name);
-  const files = names.filter((name) => /^[\w-]+\/(?:src|test|bench)\/[\w./-]+$/.test(name));
-  const functions = names.filter((name) => /^[A-Za-z]\w*(?:\.\w+)?$/.test(name) && !name.endsWith('.ts'));
-  return files.map((file) => ({ file, functions: line.startsWith('|') ? functions : [] }));
-});
+const sources = globSync('*/src/**/*.ts', { cwd: packages }).map((file) => file.replaceAll('\\', '/'));
+
+/** The names of code in a text in backticks: `drive`, `Suspicion.deadline`, or those in a call. */
+function namesIn(span: string): readonly string[] {
+  if (span.endsWith('.ts') || span.endsWith('.md') || span.endsWith('.json')) return [];
+  const names = /^[A-Za-z][\w.]*(?:\(.*\))?$/.test(span) ? (span.match(/[A-Za-z]\w*/g) ?? []) : [];
+  return names.filter((name) => !existsSync(join(packages, name))); // not those of packages
+}
+
+/** Each row of a table and each paragraph, with the files and the names that it has in backticks. */
+const passages = page
+  .replaceAll(/```[^]*?```/g, '')
+  .split(/\n\n|\n(?=\|)/)
+  .map((text) => {
+    const spans = [...text.matchAll(/`([^`]+)`/g)].map(([, span = '']) => span);
+    return {
+      files: spans.filter((span) => /^[\w-]+\/(?:src|test|bench)\/[\w./-]+$/.test(span)),
+      /** Such as `src/ports.ts`, which many packages have. */
+      partialPaths: spans.filter((span) => /^(?:src\/)?[\w-]+\.ts$/.test(span)),
+      names: spans.flatMap(namesIn),
+    };
+  });
 
 test('the page about the architecture names only files that are there', () => {
-  expect(rows.length).toBeGreaterThan(30);
-  expect(rows.map(({ file }) => file).filter((file) => !existsSync(join(root, 'packages', file)))).toEqual([]);
+  const files = passages.flatMap((passage) => passage.files);
+  expect(files.length).toBeGreaterThan(30);
+  expect(files.filter((file) => !existsSync(join(packages, file)))).toEqual([]);
+  const partialPaths = passages.flatMap((passage) => passage.partialPaths);
+  expect(partialPaths.filter((end) => !sources.some((file) => file.endsWith(`/${end}`)))).toEqual([]);
 });
 
-test('the files have the functions that the page names beside them', () => {
-  const missing = rows.flatMap(({ file, functions }) => {
-    const path = join(root, 'packages', file);
-    if (!existsSync(path) || statSync(path).isDirectory()) return [];
-    const code = readFileSync(path, 'utf8');
-    return functions.flatMap((name) =>
-      name.split('.').every((part) => new RegExp(`\\b${part}\\b`).test(code)) ? [] : [`${file}: ${name}`],
-    );
+test('each function is in a file that its row or paragraph names, or in any source if that names none', () => {
+  const wordsOf = (files: readonly string[]): ReadonlySet<string> =>
+    new Set(files.flatMap((file) => readFileSync(join(packages, file), 'utf8').match(/\w+/g) ?? []));
+  // `turbo.json` has the name of a package's row.
+  const anywhere = wordsOf([...sources, ...globSync('*/turbo.json', { cwd: packages })]);
+  const missing = passages.flatMap(({ files, names }) => {
+    const words = files.length === 0 ? anywhere : wordsOf(files);
+    return names.filter((name) => !words.has(name)).map((name) => `${name} in ${files.join(', ')}`);
   });
+  expect(passages.flatMap(({ names }) => names)).toEqual(expect.arrayContaining(['advanceCommit', 'buildCommand']));
   expect(missing).toEqual([]);
 });
 
