@@ -21,8 +21,8 @@ async function adviceLines(waitingFor: string, reach?: string): Promise<readonly
     { name: 'n1', isSelf: true, http: 'http://127.0.0.1:7953', reach: 'ok', documents },
     { name: 'n2', reach },
   ];
-  const get = async () => (reach === undefined ? Promise.reject(new Error('no such route')) : { nodes });
-  const remedies = await remediesAt({ get } as unknown as NodeClient, view);
+  const ask = async () => (reach === undefined ? Promise.reject(new Error('no such route')) : { nodes });
+  const remedies = await remediesAt({ ask } as unknown as NodeClient, view);
   return viewText(view, remedies, coloursFor({ isTTY: false }, true))
     .split('\n')
     .slice(1, -1);

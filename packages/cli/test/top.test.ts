@@ -211,9 +211,9 @@ describe('in a local cluster whose reports are late', () => {
   const documentsOf = (name: string, ageMs = 0) =>
     ({ 'node.status': { name, version: '1.0.0', process: { wallMs: Date.now() - ageMs } } }) as never;
   const nodes = [
-    { name: 'n1', isSelf: true, http: null, reach: 'ok', documents: documentsOf('n1', 60_000) },
-    { name: 'n2', isSelf: false, http: null, reach: 'silent', documents: {} },
-    { name: 'n3', isSelf: false, http: null, reach: 'ok', documents: {} },
+    { name: 'n1', isSelf: true, http: null, reach: 'ok' as const, documents: documentsOf('n1', 60_000) },
+    { name: 'n2', isSelf: false, http: null, reach: 'silent' as const, documents: {} },
+    { name: 'n3', isSelf: false, http: null, reach: 'ok' as const, documents: {} },
   ];
   async function verdict(responding: readonly string[]): Promise<readonly string[]> {
     const all = await withLateReports(nodes, running, async (http) => {

@@ -15,7 +15,7 @@ import { otherStoreProblem } from '@grp/core/internal';
 import { raftApi, type RaftStatusDocument } from '@grp/host/api';
 import { cliError } from '../frame/errors.ts';
 import { probeMs, reworded } from './failure.ts';
-import type { NodeClient } from './http-client.ts';
+import type { NodeClient, WithOptional } from './http-client.ts';
 
 /** The clients of at least one node. */
 export type NodeClients = readonly [NodeClient, ...NodeClient[]];
@@ -29,8 +29,7 @@ export interface GroupRequest {
   readonly group?: string | undefined;
 }
 
-/** Older versions do not send the servers. */
-type StatusDocument = Omit<RaftStatusDocument, 'servers'> & Partial<Pick<RaftStatusDocument, 'servers'>>;
+type StatusDocument = WithOptional<RaftStatusDocument, 'servers'>;
 
 /** After a start, a node may read from its disk for a while before it responds over HTTP. */
 const hedgeMs = 1_000;

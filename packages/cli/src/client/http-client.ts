@@ -14,6 +14,10 @@ export type ResponseOf<Entry extends { readonly answer: (...given: never) => unk
   ReturnType<Entry['answer']>
 >;
 
+/** A response in which older nodes leave out these fields. */
+export type WithOptional<Response, Field extends keyof Response> = Omit<Response, Field> &
+  Partial<Pick<Response, Field>>;
+
 /** An event of a node. `noun` is the part of the node, and `type` says what happened. */
 export interface NodeEvent {
   readonly schema: string;

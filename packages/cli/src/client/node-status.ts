@@ -1,12 +1,11 @@
 // The status of a node, which commands of all topics ask for.
 import type { nodeApi } from '@grp/node/api';
-import type { NodeClient, ResponseOf } from './http-client.ts';
+import type { NodeClient, ResponseOf, WithOptional } from './http-client.ts';
 
 type Status = ResponseOf<typeof nodeApi.status>;
-type NewerFields = 'notReady' | 'disk';
 
-/** The response to `nodeApi.status`. Earlier versions do not send all fields. */
-export type NodeStatusDocument = Omit<Status, NewerFields> & Partial<Pick<Status, NewerFields>>;
+/** The response to `nodeApi.status`. */
+export type NodeStatusDocument = WithOptional<Status, 'notReady' | 'disk'>;
 
 /** @throws GrpError as `NodeClient.get` */
 export async function nodeStatus(client: NodeClient, signal?: AbortSignal): Promise<NodeStatusDocument> {

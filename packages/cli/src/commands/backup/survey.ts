@@ -4,19 +4,11 @@ import { defined, GrpError, problemOf, sanitizeText } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
 import { raftApi, swimApi, type MembersDocument, type RaftStatusDocument } from '@grp/node/api';
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
+import { clusterNodes, type NodesDocument } from '../../client/cluster-nodes.ts';
 import type { NodeClient } from '../../client/http-client.ts';
 import { raftGroupsOf } from '../raft/base.ts';
 import { isBuiltInRole } from '../../roles/names.ts';
 import { groupText, type SavedNode } from './runs.ts';
-
-/** The part of `/v1/cluster/nodes` that says what other nodes store. */
-interface ClusterNodes {
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly http: string | null;
-    readonly documents: { readonly 'node.status'?: NodeStatusDocument };
-  }[];
-}
 
 /** What the other nodes know of a node that has not reported its status. */
 export interface SilentNode {
@@ -42,7 +34,7 @@ export interface AskedNode {
   readonly client: NodeClient;
   readonly status: NodeStatusDocument;
   readonly groups: readonly string[];
-  readonly peers: ClusterNodes['nodes'];
+  readonly peers: NodesDocument['nodes'];
   readonly members: MembersDocument['members'];
   readonly logs: readonly RaftStatusDocument[];
 }
@@ -62,7 +54,7 @@ async function askNode(client: NodeClient): Promise<AskedNode> {
   const status = await nodeStatus(client);
   const groups = raftGroupsOf(status);
   const [cluster, swim, logs] = await Promise.all([
-    client.get<ClusterNodes>('/v1/cluster/nodes').catch(unlessNoRoute),
+    clusterNodes(client).catch(unlessNoRoute),
     status.roles.includes('swim') ? client.ask(swimApi.members, {}) : undefined,
     Promise.all(groups.map((group) => groupStatus(client, group))),
   ]);
@@ -113,7 +105,7 @@ function silentNode(name: string, asked: readonly AskedNode[]): SilentNode {
 }
 
 /** The node with this URL. Nodes know each other by IP address, and the DNS name of a stopped container may be gone. */
-async function nameAt(url: string, peers: ClusterNodes['nodes']): Promise<string | undefined> {
+async function nameAt(url: string, peers: NodesDocument['nodes']): Promise<string | undefined> {
   const { hostname, port } = new URL(url);
   const addresses = await lookup(hostname, { all: true }).catch(() => []);
   const hosts = new Set([

@@ -2,7 +2,8 @@ import { randomBytes } from 'node:crypto';
 import { sanitizeText } from '@grp/core';
 import type { ChatRoom } from '@grp/chat';
 import { Args } from '../../frame/oclif.ts';
-import type { Terminal } from '@grp/node/api';
+import type { chatApi, Terminal } from '@grp/node/api';
+import type { ResponseOf } from '../../client/http-client.ts';
 import { cliError, usageError } from '../../frame/errors.ts';
 import { readStdin } from '../../frame/input.ts';
 import { document, jsonText } from '../../frame/output.ts';
@@ -67,13 +68,8 @@ function roomsText(rooms: readonly ChatRoom[], { table }: Terminal): string {
   ]);
 }
 
-/** The response of a node. Older ones send fewer fields. */
-interface ClosedAccount {
-  readonly keysEnded?: boolean;
-  /** The newest of the links that still work. */
-  readonly invitations?: readonly { readonly id: string; readonly room: string; readonly from: string }[];
-  readonly invitationCount?: number;
-}
+/** Older nodes send fewer fields. */
+type ClosedAccount = Partial<ResponseOf<typeof chatApi.closeAccount>>;
 
 function openLinksText(name: string, { invitations = [], invitationCount = 0 }: ClosedAccount): string {
   const lines = [
@@ -298,12 +294,13 @@ export const chatCommands = {
     args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
     oneNode: false,
     async run({ args: { name }, flags }) {
+      const { chatApi } = await import('@grp/node/api');
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
       await this.askLeader(
         flags,
-        (client) => client.post('/v1/chat/create-account', { name, password }, timeoutMs),
+        (client) => client.ask(chatApi.createAccount, { name, password }, { timeoutMs }),
         options,
       );
       return this.show(
@@ -323,9 +320,10 @@ export const chatCommands = {
     args: { name: argument('name of the account') },
     oneNode: false,
     async run({ args: { name }, flags }) {
+      const { chatApi } = await import('@grp/node/api');
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
-      await this.askLeader(flags, (client) => client.post('/v1/chat/password', { name, password }, timeoutMs), {
+      await this.askLeader(flags, (client) => client.ask(chatApi.password, { name, password }, { timeoutMs }), {
         isRepeatable: true,
         timeoutMs,
         group: 'chat',
@@ -348,15 +346,16 @@ export const chatCommands = {
     oneNode: false,
     formatLevel: 4,
     async run({ args: { name }, flags }) {
+      const { chatApi } = await import('@grp/node/api');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
       const {
         keysEnded = false,
         invitations = [],
         invitationCount = 0,
-      } = await this.askLeader(
+      } = await this.askLeader<ClosedAccount>(
         flags,
-        (client) => client.post<ClosedAccount>('/v1/chat/close-account', { name }, timeoutMs),
+        (client) => client.ask(chatApi.closeAccount, { name }, { timeoutMs }),
         options,
       );
       if (!keysEnded)

@@ -1,6 +1,8 @@
 // The chat commands for rooms, their members and their messages.
 import type { ChatClient } from '@grp/chat';
-import { defined, sanitizeText } from '@grp/core';
+import { sanitizeText } from '@grp/core';
+import type { chatApi } from '@grp/node/api';
+import type { ResponseOf } from '../../client/http-client.ts';
 import {
   ChatCommand,
   isMissingRoom,
@@ -65,11 +67,8 @@ function memberCommand(id: string, method: 'addMember' | 'removeMember', summary
   });
 }
 
-interface Retention {
-  /** Of all rooms; 0: none. */
-  readonly days: number;
-  readonly rooms: readonly { readonly room: string; readonly days: number }[];
-}
+/** `days` is for all rooms; 0: messages stay. */
+type Retention = Omit<ResponseOf<typeof chatApi.retention>, 'schema'>;
 
 function retentionText({ days, rooms }: Retention): string {
   const after = (count: number): string => `messages are forgotten after ${count} ${count === 1 ? 'day' : 'days'}`;
@@ -147,7 +146,8 @@ export const roomCommands = {
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      await this.askLeader(flags, (client) => client.post('/v1/chat/close-room', { room }, timeoutMs), options);
+      const { chatApi } = await import('@grp/node/api');
+      await this.askLeader(flags, (client) => client.ask(chatApi.closeRoom, { room }, { timeoutMs }), options);
       return this.show(document('grp.chat.close-room/1', { room }), () => `${sanitizeText(room)} is deleted.`);
     },
   }),
@@ -167,11 +167,13 @@ export const roomCommands = {
     shared: { deletes: ['days'] },
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
-      const path = '/v1/chat/retention';
-      const body = flags.days === undefined ? undefined : { ...defined({ room }), days: flags.days };
+      const { chatApi } = await import('@grp/node/api');
       const { days, rooms } = await this.askLeader(
         flags,
-        (client) => (body === undefined ? client.get<Retention>(path) : client.post<Retention>(path, body, timeoutMs)),
+        (client) =>
+          flags.days === undefined
+            ? client.ask(chatApi.retention, {})
+            : client.ask(chatApi.setRetention, { room, days: flags.days }, { timeoutMs }),
         { isRepeatable: true, timeoutMs, group: 'chat' },
       );
       return this.show(document('grp.chat.retention/1', { days, rooms }), () => retentionText({ days, rooms }));

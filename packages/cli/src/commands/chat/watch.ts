@@ -230,7 +230,7 @@ export const ChatWatch = command(ChatCommand, {
   },
   oneNode: false,
   // A conversation first sends the lines of a pipe or file.
-  onlyPrints: ({ flags }) => !flags.talk || process.stdin.isTTY === true,
+  onlyPrints: ({ flags }) => !flags.talk || process.stdin.isTTY,
   shared: { sets: ['count', 'talk'], selects: ['after'] },
   async run({ args, flags }) {
     const { signal, markUnfinished } = this.armSignals();

@@ -1,5 +1,5 @@
 // `grp console`: finds the URL of the page, and starts a relay if no single node can serve it.
-import type { nodeApi } from '@grp/node/api';
+import { clusterApi, type nodeApi } from '@grp/node/api';
 import type { NodeClient, ResponseOf } from '../../client/http-client.ts';
 import { nodeStatus } from '../../client/node-status.ts';
 import { readTls } from '../../client/tls.ts';
@@ -22,7 +22,7 @@ async function servesPage(client: NodeClient): Promise<boolean> {
   const { routes } = await client.get<ResponseOf<typeof nodeApi.api>>('/v1');
   const paths = routes.map(({ path }) => path);
   if (paths.includes('/')) return true;
-  if (paths.includes('/v1/cluster/overview')) return false;
+  if (paths.includes(clusterApi.overview.path)) return false;
   throw cliError('CONSOLE_NOT_SERVED', { context: { url: client.url } });
 }
 

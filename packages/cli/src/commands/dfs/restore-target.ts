@@ -11,7 +11,7 @@ import {
   type SavedVersion,
   type VersionFacts,
 } from '@grp/dfs/internal';
-import { dfsApi, s3Api } from '@grp/dfs-server/api';
+import { dfsApi, restoreApi, s3Api } from '@grp/dfs-server/api';
 import type { NodeClient } from '../../client/http-client.ts';
 import { filePath, hashed, objectHeaders, sendFile } from './files.ts';
 
@@ -32,7 +32,6 @@ interface Stored {
   readonly refused: readonly string[];
 }
 
-const lookupPath = '/v1/dfs/restore-lookup';
 /** Requests at the same time, where each file needs its own. */
 const requestsAtOnce = 16;
 /** Short pieces are sent together. */
@@ -45,7 +44,7 @@ const verifyBytesPerMs = 1_000;
 export async function targetAt(client: NodeClient, signal: AbortSignal): Promise<Target> {
   const { servers } = await client.ask(dfsApi.repair, {}, { signal });
   const common = { client, serverCount: servers.filter(({ up }) => up).length };
-  const found = await client.post<RestoreLookup>(lookupPath, { names: [] }).catch(unlessNotFound);
+  const found = await client.ask(restoreApi.lookup, { names: [] }).catch(unlessNotFound);
   if (found !== undefined) return { ...common, isOlder: false, hadKeys: found.hadKeys };
 
   const { keys = [] } = (await client.ask(s3Api.keys, {}).catch(unlessNotFound)) ?? {};
@@ -64,7 +63,7 @@ export async function fetchVersions(
   { client, isOlder }: Target,
   names: readonly string[],
 ): Promise<RestoreLookup['files']> {
-  if (!isOlder) return (await client.post<RestoreLookup>(lookupPath, { names })).files;
+  if (!isOlder) return (await client.ask(restoreApi.lookup, { names })).files;
   return someAtOnce(names, async (name) => {
     const { versions = [] } = (await client.ask(dfsApi.versions, { name }).catch(unlessNotFound)) ?? {};
     // Such a node does not say which versions have parts.
@@ -92,7 +91,7 @@ export interface Numbers {
 /** Moves the store's position beyond that of a backup with this time. */
 export async function advance({ client, isOlder }: Target, position: number, at: string): Promise<Numbers> {
   if (isOlder) return { position: 0, problem: 'the node has an older release' };
-  return client.post<Numbers>('/v1/dfs/restore-position', { position, atMs: Math.max(0, Date.parse(at) || 0) });
+  return client.ask(restoreApi.position, { position, atMs: Math.max(0, Date.parse(at) || 0) });
 }
 
 /** Stores versions with their numbers, in one request. */
@@ -115,9 +114,7 @@ export async function findUnreadable(
     2 ** 31 - 1,
     stored.reduce((sum, { bytes }) => sum + bytes / verifyBytesPerMs, verifyMs),
   );
-  const request = client
-    .post<{ readonly unreadable: readonly number[] }>('/v1/dfs/restore-verify', { versions }, timeoutMs)
-    .catch(unlessNotFound);
+  const request = client.ask(restoreApi.verify, { versions }, { timeoutMs }).catch(unlessNotFound);
 
   await settlesWithin(systemClock(), request, { signal });
   signal.throwIfAborted();

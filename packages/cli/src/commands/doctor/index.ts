@@ -4,7 +4,7 @@ import { isIPv6 } from 'node:net';
 import { randomUUID } from 'node:crypto';
 import { dirname, join, resolve } from 'node:path';
 import { GrpError, parseAddress, sanitizeText } from '@grp/core';
-import { swimApi, withoutGroupAdvice, type ClusterOverview } from '@grp/node/api';
+import { clusterApi, swimApi, withoutGroupAdvice } from '@grp/node/api';
 import { withTokenFile } from '../../client/failure.ts';
 import { nodeStatus, type NodeStatusDocument } from '../../client/node-status.ts';
 import { ok, problem, warning, type Finding } from './finding.ts';
@@ -250,9 +250,8 @@ async function clusterFindings(
   flags: GlobalFlags,
 ): Promise<{ readonly findings: readonly Finding[]; readonly isServing: boolean }> {
   try {
-    const { findings: reported } = await (
-      await grp.client(flags, overviewMs)
-    ).get<ClusterOverview>('/v1/cluster/overview');
+    const client = await grp.client(flags, overviewMs);
+    const { findings: reported } = await client.ask(clusterApi.overview, {});
     const findings = reported.flatMap(({ level, what, why, effect, todo, commands = [] }) => {
       const message = `${what}${why === undefined ? '' : `: ${why}`}. ${effect ?? ''}`.trim();
       if (level === 'well') return [ok('cluster', message)];

@@ -1,6 +1,7 @@
 // The output of `grp gms view` for people.
 import { plural, sanitizeText } from '@grp/core';
 import {
+  clusterApi,
   findingText,
   groupRemedies,
   LastResponses,
@@ -21,7 +22,7 @@ export async function remediesAt(client: NodeClient, { waitingFor = '' }: ViewDo
     return [];
   }
   // Without the role console, or the right to read, nothing more is known about them.
-  const nodes = await client.get('/v1/cluster/nodes').catch(() => ({}));
+  const nodes = await client.ask(clusterApi.nodes, {}).catch(() => ({}));
   return groupRemedies(blocked, new LastResponses().take(nodes, Date.now()));
 }
 

@@ -8,7 +8,8 @@ import { cliError, errorFromResponse, valueError } from '../../frame/errors.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { missingApiHint, reworded } from '../../client/failure.ts';
 import { nodeStatus } from '../../client/node-status.ts';
-import { NodeClient } from '../../client/http-client.ts';
+import type { kvApi } from '@grp/node/api';
+import { NodeClient, type ResponseOf, type WithOptional } from '../../client/http-client.ts';
 import { readTls } from '../../client/tls.ts';
 import { waitingText, watchTransport } from '../../client/waiting.ts';
 import {
@@ -105,6 +106,16 @@ const timeoutMsDefault = 10_000;
 /** A running server responds to a status request within a few milliseconds. */
 const responseTimeoutMs = 2_000;
 
+type Status = ResponseOf<typeof kvApi.status>;
+type StatusDocument = Omit<WithOptional<Status, 'notReady'>, 'servers'> & {
+  readonly servers: readonly WithOptional<Status['servers'][number], 'alive'>[];
+};
+
+/** This names the path itself, because the entry would load the tables of all roles whenever a command fails. */
+function storeStatus(client: NodeClient): Promise<StatusDocument> {
+  return client.get('/v1/kv/status');
+}
+
 /** The base of the kv commands. It finds the servers. */
 export abstract class KvCommand extends GrpCommand {
   /** Runs `work` with a client, and closes it. */
@@ -133,9 +144,9 @@ export abstract class KvCommand extends GrpCommand {
     }
   }
 
-  /** Asks the servers one after another until one responds. */
-  async askNode<Document extends object>(flags: KvFlagValues, path: string): Promise<Document> {
-    return firstResponse(await this.#clients(flags), (client) => client.get<Document>(path));
+  /** Asks the servers for the status of the store, one after another until one responds. */
+  async askStatus(flags: KvFlagValues): Promise<StatusDocument> {
+    return firstResponse(await this.#clients(flags), storeStatus);
   }
 
   /** For the nodes that flags name, or all living nodes of the local cluster with the role, or the default port. */
@@ -163,7 +174,7 @@ async function explainFailure(
 ): Promise<GrpError | undefined> {
   const { timeout: timeoutMs = timeoutMsDefault } = flags;
   const ask = async (url: string): Promise<StatusDocument> =>
-    (await NodeClient.open(url, responseTimeoutMs, flags)).get('/v1/kv/status');
+    storeStatus(await NodeClient.open(url, responseTimeoutMs, flags));
   const asked = await Promise.allSettled(urls.map(ask));
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
@@ -327,23 +338,6 @@ async function refuseOwnLock(kv: Kv, name: string): Promise<void> {
 function lastRunText(name: string, at: Millis, everyMs: Millis): string {
   if (Number.isNaN(at)) return `${name} has already run.`;
   return `${name} has already run, at ${localTime(at)}.\n  With --once, it can run again from ${localTime(at + everyMs)}.`;
-}
-
-interface StatusDocument {
-  readonly revision: number;
-  readonly keys: number;
-  /** Why the server that responds cannot serve. Older versions do not send it. */
-  readonly notReady?: string | null;
-  readonly servers: readonly {
-    readonly id: string;
-    readonly voter: boolean;
-    readonly leader: boolean;
-    readonly http: string | null;
-    /** Whether the other servers reach it. Older versions do not send it. */
-    readonly alive?: boolean;
-    /** The address for etcd's clients. Null: other hosts cannot reach it. */
-    readonly etcd: string | null;
-  }[];
 }
 
 const readFlags = {
@@ -634,7 +628,7 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     flags: kvFlags,
     oneNode: false,
     async run({ flags }) {
-      const { servers, revision, keys, notReady } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
+      const { servers, revision, keys, notReady } = await this.askStatus(flags);
       // The leader notices a stopped follower only when it is needed, so each server is asked.
       const responses = await Promise.all(servers.map(({ http }) => this.answers(flags, http)));
       const lines = servers.map(({ id, voter, leader, http, alive }, index) => {
@@ -661,7 +655,7 @@ If you ask from another host, servers whose HTTP API listens on loopback are lef
     async run({ flags }) {
       let endpoints: readonly string[] = [];
       const knowsAll = async (): Promise<boolean> => {
-        const { servers } = await this.askNode<StatusDocument>(flags, '/v1/kv/status');
+        const { servers } = await this.askStatus(flags);
         endpoints = servers.flatMap(({ etcd }) => etcd ?? []);
         return servers.length > 0 && endpoints.length === servers.length;
       };

@@ -53,7 +53,7 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
   },
   oneNode: false,
   // A conversation first sends the lines of a pipe or file.
-  onlyPrints: () => process.stdin.isTTY === true,
+  onlyPrints: () => process.stdin.isTTY,
   shared: {
     sets: [
       'tracker',

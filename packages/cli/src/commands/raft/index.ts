@@ -300,7 +300,7 @@ Copy the disks of all voters while they are stopped, or take snapshots at the sa
   },
 });
 
-const mapTypes = ['get', 'put', 'delete', 'compare-and-set'];
+const mapTypes = ['get', 'put', 'delete', 'compare-and-set'] as const;
 
 const RaftMap = command(GrpCommand, {
   summary: 'Read or change the small replicated map of the role raft',
@@ -319,16 +319,18 @@ const RaftMap = command(GrpCommand, {
   flags: { expected: verbatim('compare-and-set: the present value (default: the key has none)', 'TEXT') },
   oneNode: false,
   shared: { sets: ['expected'] },
-  async run({ args: { type, key, value }, flags }) {
-    if (!mapTypes.includes(type)) throw usageError(`"${type}" is not possible here: use ${mapTypes.join(', ')}.`);
+  async run({ args: { type: word, key, value }, flags }) {
+    const type = mapTypes.find((one) => one === word);
+    if (type === undefined) throw usageError(`"${word}" is not possible here: use ${mapTypes.join(', ')}.`);
     const takesValue = type === 'put' || type === 'compare-and-set';
     if (takesValue !== (value !== undefined)) throw usageError(`${type} ${takesValue ? 'needs a' : 'takes no'} value.`);
     const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
     if (expected !== undefined && type !== 'compare-and-set')
       throw usageError('Only compare-and-set takes --expected.');
-    const response = await this.askLeader<{ readonly holds: boolean; readonly value: string | null }>(
+    const { mapApi } = await import('@grp/node/api');
+    const response = await this.askLeader(
       flags,
-      (client) => client.post('/v1/raft/map', { type, key, value, expected }, timeoutMs),
+      (client) => client.ask(mapApi.map, { type, key, value, expected }, { timeoutMs }),
       { isRepeatable: type === 'get', timeoutMs, group: 'raft' },
     );
     const isMissing = type === 'get' && response.value === null;

@@ -1,6 +1,5 @@
 import { sanitizeText } from '@grp/core';
 import { hostApi } from '@grp/http-server/api';
-import type { ClusterOverview } from '@grp/node/api';
 import { swimApi, type KeysDocument, membersText, tagsText, type MembersDocument } from '@grp/swim-server/api';
 import { Args } from '../../frame/oclif.ts';
 import { command, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
@@ -54,7 +53,9 @@ Keys are shown as the first 16 digits of: base64 -d KEY_FILE | sha256sum`,
 
 /** The voters that a change of the keys does not reach. Nodes without the console's routes name none. */
 async function stoppedVoters(grp: GrpCommand, flags: GlobalFlags): Promise<readonly string[]> {
-  const overview = await (await grp.client(flags)).get<ClusterOverview>('/v1/cluster/overview').catch(() => undefined);
+  const { clusterApi } = await import('@grp/node/api');
+  const client = await grp.client(flags);
+  const overview = await client.ask(clusterApi.overview, {}).catch(() => undefined);
   const seats = overview?.services.flatMap((service) => service.seats ?? []) ?? [];
   const voters = seats.filter(({ part }) => part === 'voter' || part === 'leader').map(({ node }) => node);
   const isLiving = (name: string): boolean =>

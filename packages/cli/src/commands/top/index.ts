@@ -6,11 +6,12 @@ import { builtInGroups } from '@grp/core/judgement';
 import {
   LastResponses,
   bytesText,
+  clusterApi,
   documentsOneByOne,
   findingText,
+  peerApi,
   summarize,
   withoutGroupAdvice,
-  type BandwidthDocument,
   type ClusterSummary,
   type Finding,
   type Headline,
@@ -18,6 +19,7 @@ import {
   type RaftStatusDocument,
   type ViewDocument,
 } from '@grp/node/api';
+import { clusterNodes, type NodeDocuments, type NodesDocument } from '../../client/cluster-nodes.ts';
 import { firstResponse, isUnreachable } from '../../client/group-client.ts';
 import { readKeys } from '../../frame/keyboard.ts';
 import { openTokenFile } from '../../frame/input.ts';
@@ -133,7 +135,7 @@ function withOwnClock(node: ClusterNodes[number]): ClusterNodes[number] {
 async function ownDocumentsAt(http: string, timeoutMs: number): Promise<NodeDocuments | undefined> {
   const client = NodeClient.local(http, timeoutMs);
   try {
-    const { documents } = await client.get<{ readonly documents: NodeDocuments }>('/v1/cluster/self?members=true');
+    const documents = (await client.ask(peerApi.self, { members: 'true' })).documents as NodeDocuments;
     return documents['node.status'] === undefined ? await documentsAt(client) : documents;
   } catch (cause) {
     return isUnreachable(cause) ? undefined : documentsAt(client);
@@ -146,15 +148,6 @@ function sampleWithoutVerdict(nodes: ClusterNodes): TopSample {
       ? { level: 'trouble', loses: 'service', what: 'No node responds' }
       : { level: 'notice', what: 'It is not known whether the cluster works', why: 'no node reports on the others' };
   return sampleOf(nodes, '', { findings: [finding], nodes: [] });
-}
-
-/** The documents of one node, as in `/v1/cluster/nodes`. Only for roles that it runs. */
-interface NodeDocuments {
-  readonly 'node.status'?: NodeStatusDocument;
-  readonly 'swim.members'?: MembersDocument;
-  readonly 'swim.bandwidth'?: BandwidthDocument;
-  readonly 'gms.view'?: ViewDocument;
-  readonly [status: `raft.status ${string}`]: RaftStatusDocument | undefined;
 }
 
 const raftPrefix = 'raft.status ';
@@ -262,17 +255,6 @@ function nodeChanges(old: TopNode, node: TopNode): readonly string[] {
   return lines;
 }
 
-/** The response to `/v1/cluster/nodes`: the whole cluster, starting with the asked node. */
-interface NodesDocument {
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly isSelf: boolean;
-    readonly http: string | null;
-    readonly reach: string;
-    readonly documents: NodeDocuments;
-  }[];
-}
-
 type ClusterNodes = NodesDocument['nodes'];
 
 /** Reads the state of a cluster. `complete` can add reports before they are checked. */
@@ -284,12 +266,10 @@ interface Endpoint {
   readonly ask: () => Promise<NodesDocument>;
 }
 
-const path = '/v1/cluster/nodes';
-
 /** Asks a node for all nodes. Some older releases cannot report on the others, so those are only known as members. */
 async function nodesAt(client: NodeClient): Promise<NodesDocument> {
   try {
-    return await client.get<NodesDocument>(path);
+    return await clusterNodes(client);
   } catch (cause) {
     const isOld = cause instanceof GrpError && ['NODE_INTERNAL', 'NODE_ROUTE_UNKNOWN'].includes(cause.code);
     const documents = isOld ? await documentsAt(client) : undefined;
@@ -300,7 +280,7 @@ async function nodesAt(client: NodeClient): Promise<NodesDocument> {
       name: one.name,
       isSelf: false,
       http: null,
-      reach: 'unseen',
+      reach: 'unseen' as const,
       documents: {},
     }));
     return { nodes: [{ name, isSelf: true, http: client.url, reach: 'ok', documents }, ...others] };
@@ -328,10 +308,11 @@ export function clusterSource(
 
   /** Never sends the token to an address from a member, unless a certificate proves the node's identity. */
   const askLearned = async (url: string, node: string, aheadMs: number): Promise<NodesDocument> => {
-    if (token === undefined || url.startsWith('https:')) return clients[0].at(url).get<NodesDocument>(path);
+    if (token === undefined || url.startsWith('https:')) return clusterNodes(clients[0].at(url));
     const { provePeer } = await import('@grp/node');
-    const authorization = provePeer(token, { method: 'GET', path, node }, Date.now() + aheadMs);
-    return NodeClient.local(url, 2_000, authorization).get<NodesDocument>(path);
+    const { method, path } = clusterApi.nodes;
+    const authorization = provePeer(token, { method, path, node }, Date.now() + aheadMs);
+    return clusterNodes(NodeClient.local(url, 2_000, authorization));
   };
 
   /** Nodes that another one reaches by an address that is not its own loopback are likely to be reached from here, too. */

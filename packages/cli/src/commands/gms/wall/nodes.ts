@@ -1,6 +1,7 @@
 // Workers that are nodes with the role gms.
 import { causeText, GrpError, isRecord, systemErrorCode } from '@grp/core';
-import { gmsApi, type ViewDocument } from '@grp/node/api';
+import { gmsApi } from '@grp/node/api';
+import { clusterNodes, type NodesDocument } from '../../../client/cluster-nodes.ts';
 import type { NodeClient, ResponseOf } from '../../../client/http-client.ts';
 import { killNode, pauseNode, restartNode, resumeNode } from '../../cluster/control.ts';
 import { lookUp, requireNode, requireState } from '../../../client/cluster-state.ts';
@@ -14,16 +15,6 @@ export interface WallNode {
 }
 
 type WorkerDocument = ResponseOf<typeof gmsApi.workers>;
-
-/** The part of `/v1/cluster/nodes` that the wall reads. */
-interface ClusterNodes {
-  readonly nodes: readonly {
-    readonly name: string;
-    readonly reach: string;
-    readonly reason?: string;
-    readonly documents: { readonly 'gms.workers'?: WorkerDocument; readonly 'gms.view'?: ViewDocument };
-  }[];
-}
 
 const pollIntervalMs = 500;
 /** With five nodes, a multicast has four sends. So the leader crashes after the first send of the second one. */
@@ -87,7 +78,7 @@ export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerS
       };
       const followStatus = async (): Promise<void> => {
         try {
-          showCluster(wall, group, await client.get<ClusterNodes>('/v1/cluster/nodes', signal));
+          showCluster(wall, group, await clusterNodes(client, signal));
         } catch (cause) {
           if (!signal.aborted) for (const { id } of wall.state.workers) showUnseen(wall, id, causeText(cause));
         }
@@ -99,7 +90,7 @@ export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerS
 }
 
 /** Shows the members of the group, and keeps showing those that were members before. */
-function showCluster(wall: Wall, group: string, { nodes }: ClusterNodes): void {
+function showCluster(wall: Wall, group: string, { nodes }: NodesDocument): void {
   const inGroup = nodes.filter(({ documents }) => documents['gms.view']?.group === group);
   const members = inGroup.flatMap(({ documents }) => documents['gms.view']?.view?.members ?? []);
   const known = wall.state.workers.map(({ id }) => id);
