@@ -277,7 +277,8 @@ export class LogWriter {
     const batch = this.#batch();
     const segment = this.#active as SegmentFile;
     const bytes = frameBytes(payload.length);
-    this.#chain = batch.add({ type, epoch: this.#epoch, index, term, previous: this.#chain, payload });
+    const batchStart = batch.start;
+    this.#chain = batch.add({ type, epoch: this.#epoch, index, term, previous: this.#chain, batchStart, payload });
     const position = { segment: segment.id, offset: this.#offset, bytes };
     this.#offset += bytes;
     if (entryChanges.has(type)) batch.changesEnd = this.#offset;
@@ -312,12 +313,13 @@ export class LogWriter {
   }
 
   async #flush(batch: Batch): Promise<void> {
-    // Waits for both writes before another attempt, because they must not overlap.
     const hasNews = batch.hasHardState || this.#savedId !== this.#durableId;
-    const writes = [this.#write(batch), ...(hasNews ? [this.saveState()] : [])];
-    const outcomes = await Promise.allSettled(writes);
+    const problems: unknown[] = [];
+    // Waits for both writes before another attempt, because they must not overlap. The batch's error is reported first.
+    const writing = this.#write(batch).catch((cause: unknown) => problems.unshift(cause));
+    if (hasNews) await this.saveState().catch((cause: unknown) => problems.push(cause));
+    await writing;
     if (this.#isStopped) return;
-    const problems = outcomes.flatMap((outcome) => (outcome.status === 'rejected' ? [outcome.reason as unknown] : []));
     // If one of them has lost data, waiting for free space does not help.
     const lost = problems.find((cause) => !isFullError(cause));
     if (problems.length === 0) this.#finish(batch);
@@ -406,14 +408,14 @@ class Batch {
   }
 
   /** Adds a frame, and returns its checksum. */
-  add(fields: Omit<FrameFields, 'batchStart'>): number {
+  add(fields: FrameFields): number {
     const bytes = frameBytes(fields.payload.length);
     // A terminator follows the last frame.
     if (this.usedBytes + bytes + frameHeaderBytes > this.buffer.length)
       this.#grow(this.usedBytes + bytes + frameHeaderBytes);
     const at = this.usedBytes;
     this.usedBytes += bytes;
-    return writeFrame(this.#view, this.buffer, at, this.segment.id, { ...fields, batchStart: this.start });
+    return writeFrame(this.#view, this.buffer, at, this.segment.id, fields);
   }
 
   /** Returns the frames and the terminator, which is zeros. */
