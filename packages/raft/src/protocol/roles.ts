@@ -77,8 +77,9 @@ export const lagMsMax: Millis = 60_000;
 export const slowBeatMs: Millis = 400;
 
 /** Whether this server asks for fewer heartbeats. No election and no commit waits for a learner. */
-export function wantsSlowBeats({ isVoter, peers }: RaftState): boolean {
-  return !isVoter && peers.length >= smallGroupMax;
+export function wantsSlowBeats(state: RaftState): boolean {
+  // Each read of `peers` builds a list, and a voter gets here with each message.
+  return !state.isVoter && state.peers.length >= smallGroupMax;
 }
 
 export function waitForElection(state: RaftState, at: Millis): void {
