@@ -2,7 +2,7 @@ import { GrpError, type Address, type Clock, type Millis, type Random, type Stre
 import type { Membership } from '@grp/host';
 import { Forwarding, replicatedLog, type GroupLevel, type HostedGroup } from '@grp/host/raft';
 import { kvError, type KvMember, type ReplicatedLog } from '@grp/kv';
-import { positionInRefusal } from '@grp/raft/internal';
+import { positionInRefusal, summaryOf } from '@grp/raft/internal';
 
 interface KvLogOptions {
   readonly group: HostedGroup;
@@ -65,7 +65,8 @@ export class KvLog implements ReplicatedLog {
 
   position(): number {
     const { group } = this.#options;
-    return group.serving ? group.raft.status().appliedIndex : 0;
+    const summary = group.serving ? summaryOf(group.raft) : undefined;
+    return summary?.appliedIndex ?? 0;
   }
 
   leaderTerm(): number | undefined {

@@ -1,7 +1,7 @@
 import { GrpError, type Clock } from '@grp/core';
 import { anySignal } from '@grp/core/compat';
 import { retryUntil } from '@grp/core/edge';
-import { withPosition } from '@grp/raft/internal';
+import { summaryOf, withPosition } from '@grp/raft/internal';
 import { raftError, type GroupLevel } from '@grp/raft/protocol';
 import type { Impaired, Unready } from '../health/codes.ts';
 import type { RoleStop } from '../network/ports.ts';
@@ -82,7 +82,7 @@ export function replicatedLog<Leader extends string>(
     /** The text by which clients recognize the group. */
     storeName: (): string => group.manager.storeName,
     get leading(): boolean {
-      return group.serving && group.raft.status().role === 'leader';
+      return group.serving && summaryOf(group.raft)?.role === 'leader';
     },
     get serving(): boolean {
       return group.serving && !group.consistency.check.isAside;
@@ -102,7 +102,7 @@ export function underOneLeader(
   { signal, timeoutMs = attemptMs, caller }: Asking & { readonly caller?: AbortSignal | undefined },
   propose: (wait: Asking) => Promise<Uint8Array>,
 ): Promise<Uint8Array> {
-  const first = timeoutMs > attemptMs ? group.raft.status() : undefined;
+  const first = timeoutMs > attemptMs ? summaryOf(group.raft) : undefined;
   if (first?.leader === undefined)
     return propose({ ...(signal && { signal }), timeoutMs: Math.min(timeoutMs, attemptMs) });
 
@@ -112,7 +112,7 @@ export function underOneLeader(
     timeoutMs,
   });
   const check = (): void => {
-    const now = group.serving ? group.raft.status() : undefined;
+    const now = group.serving ? summaryOf(group.raft) : undefined;
     if (now?.term === first.term && now.leader === first.leader && caller?.aborted !== true)
       cancel = clock.wakeAt(clock.now() + leaderCheckMs, check);
     else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));

@@ -132,7 +132,7 @@ function smallerOf(known: Smallest, server: string, reported: unknown): Smallest
 /** The server whose proposals a budget judges. */
 interface Proposer {
   readonly id: ServerId;
-  readonly replica: Pick<Replica, 'propose' | 'read' | 'status'>;
+  readonly replica: Pick<Replica, 'propose' | 'read' | 'status'> & Partial<Pick<Replica, 'summary'>>;
   /** Whether the session of a command would not apply it. */
   readonly isSettled: (command: Command) => boolean;
 }

@@ -23,7 +23,7 @@ export interface GatedRequest {
 }
 
 interface GatePorts {
-  readonly replica: Pick<Replica, 'read' | 'status'>;
+  readonly replica: Pick<Replica, 'read' | 'status'> & Partial<Pick<Replica, 'summary'>>;
   readonly propose: (payload: Command, done: Done) => void;
   /** The first response to a request. Undefined: the state does not know its id. */
   readonly responseTo: (id: string, command: Uint8Array) => Uint8Array | undefined;
@@ -58,7 +58,7 @@ export class RequestGate {
   propose(request: GatedRequest): void {
     const { replica, responseTo, forgottenThrough } = this.#ports;
     const { id, payload, position = Infinity, done } = request;
-    const { role, term, leader, appliedIndex } = replica.status();
+    const { role, term, leader, appliedIndex } = replica.summary?.() ?? replica.status();
     if (role !== 'leader') return done({ type: 'not-done', reason: 'not-leader', leader });
     if (term !== this.#caughtUpTerm) return this.#waitForEarlierEntries(request, term);
 

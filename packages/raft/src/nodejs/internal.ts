@@ -14,6 +14,7 @@ export { notReadyBy, notReadyByConflict, roleNews } from '../managed/readiness.t
 export { isListOf, isOptional, isText } from '../managed/shapes.ts';
 export { withPosition } from '../position.ts';
 export { allServers } from '../protocol/configurations.ts';
+export { summaryOf } from '../server/node.ts';
 export { indexAfterLoss } from '../server/offline.ts';
 export { isOutOfMemory } from '../state/callbacks.ts';
 export { formatVersion as sessionsVersion } from '../state/sessions.ts';

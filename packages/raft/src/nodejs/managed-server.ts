@@ -22,7 +22,7 @@ import { allVoters } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 import { refuseLoss } from '../server/lone-server.ts';
-import { createRaft } from '../server/node.ts';
+import { createRaft, summaryOf } from '../server/node.ts';
 import type { Raft, RaftEvent, RaftOptions, ReadOptions } from '../server/api.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
@@ -180,7 +180,7 @@ export class ManagedServer {
 
   /** Whether it has read its disk, lacks no acknowledged entries, and is in the right group. */
   get isServing(): boolean {
-    return this.#refusal === undefined && this.status()?.isRecovering === false;
+    return this.#refusal === undefined && summaryOf(this.current)?.isRecovering === false;
   }
 
   /** Whether it has no log yet and belongs to no group. */

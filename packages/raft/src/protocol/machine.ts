@@ -60,6 +60,9 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly votes: readonly ServerId[];
 }
 
+/** The part of the status that each request needs. */
+export type RaftSummary = Pick<RaftStatus, 'role' | 'term' | 'leader' | 'appliedIndex' | 'isRecovering'>;
+
 export interface FollowerStatus {
   readonly match: LogIndex;
   readonly next: LogIndex;
@@ -120,6 +123,12 @@ export class RaftMachine implements Machine<Input, Effect> {
   /** Whether a linearizable read of the state machine needs no message now (Ongaro 2014, §6.4.1). */
   isLeased(now: Millis): boolean {
     return this.#state.stoppedFor === undefined && reads.isLeased(this.#state, now);
+  }
+
+  /** Much cheaper than `status`, which also describes each follower. */
+  summary(): RaftSummary {
+    const { role, term, leader, applied, recovery } = this.#state;
+    return { role, term, leader, appliedIndex: applied, isRecovering: recovery.isNeeded };
   }
 
   status(): RaftStatus {

@@ -57,7 +57,7 @@ import {
 import { openRaftStorage, type LogStorage, type OpenedStorage } from './log-storage.ts';
 import { lossOf, lossText } from './loss.ts';
 import { commandHeadBytesMax, PayloadCodec } from '../protocol/payload.ts';
-import { RaftMachine, type RaftStatus } from '../protocol/machine.ts';
+import { RaftMachine, type RaftStatus, type RaftSummary } from '../protocol/machine.ts';
 import type { ConfigurationEntry } from '../protocol/configurations.ts';
 import type { Restored } from '../protocol/state.ts';
 import { Replica, type ReadEnded } from './replica.ts';
@@ -90,6 +90,11 @@ export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
   if (checked.stateMachine.inPieces !== undefined)
     checkValue('createRaft', 'stateMachine.inPieces', checked.stateMachine.inPieces, is.boolean);
   return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
+}
+
+/** The part of a server's status that each request needs. Undefined: the server has not started, or has stopped. */
+export function summaryOf(raft: Raft | undefined): RaftSummary | undefined {
+  return raft instanceof RaftNode ? RaftNode.summaryOf(raft) : raft?.status();
 }
 
 const portChecks: OptionChecks<RaftPorts> = {
@@ -183,6 +188,11 @@ class RaftNode implements Raft {
     this.#config = raftConfig.resolve({ ...raftPresets[options.preset ?? 'lan'], ...options.config });
     this.#commandBytesMax = Math.min(commandBytesMax, (log.entryBytesMax ?? Infinity) - commandHeadBytesMax);
     this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
+  }
+
+  /** No method, because programs get this object. */
+  static summaryOf(node: RaftNode): RaftSummary | undefined {
+    return node.#endedFor === undefined ? node.#parts?.replica.summary() : undefined;
   }
 
   async start(): Promise<void> {

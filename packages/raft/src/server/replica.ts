@@ -11,7 +11,7 @@ import type {
   Ticket,
 } from '../protocol/effects.ts';
 import type { Message } from '../protocol/messages.ts';
-import type { RaftMachine, RaftStatus } from '../protocol/machine.ts';
+import type { RaftMachine, RaftStatus, RaftSummary } from '../protocol/machine.ts';
 import type { Outcome, SessionedStateMachine, SnapshotPieces } from '../state/state-machine.ts';
 import type { Entry, LogIndex, ServerId, SnapshotInfo, Term } from '../protocol/types.ts';
 
@@ -200,6 +200,11 @@ export class Replica {
       isLasting,
       ...(to !== undefined && { to }),
     }));
+  }
+
+  /** Much cheaper than `status`. */
+  summary(): RaftSummary {
+    return this.#options.machine.summary();
   }
 
   status(): RaftStatus {
