@@ -169,6 +169,37 @@ describe('a server', () => {
     expect(invitationsAt(200)).toEqual([isInvited]);
   });
 
+  test.each<[finds: string, differences: Partial<GroupFacts>, isInvited: boolean]>([
+    ['the same server', {}, true],
+    ['a server of another group with the same name', { groupId: { value: 'y', state: 'final' } }, false],
+    ['a recovered server with the same name', { lineage: 'other' }, false],
+    ['an empty server with the same name', { phase: 'looking', groupId: undefined }, false],
+  ])('without a leader asks at the address of a former contact, and finds %s', (_, differences, isInvited) => {
+    const given = { status: { role: 'follower', leader: undefined }, peers: { b: {} } } as const;
+    const machine = machineOf(given);
+    const surroundings = { contacts: [], members: ['b:1'], announced: [] };
+    const requests = machine
+      .step([{ type: 'observed', status: statusOf(given), surroundings }], 200)
+      .flatMap((effect) => (effect.type === 'ask' ? effect.request : []));
+    expect(requests).toMatchObject([{ isInvited: true, invitedGroup: 'x+' }]);
+
+    const view = { ...viewOf(machine.state), ...differences };
+    const response = { node: 'b', id: 'b', peer: 'b:1', wantsIn: false, view, hasRemovedYou: false };
+    machine.step([{ type: 'answered', from: 'b:1', response }], 201);
+    expect(machine.state.peers.get('b:1')?.isInvited).toBe(isInvited);
+  });
+
+  test.each([
+    ['any server', undefined, true],
+    ['its group', 'x+', true],
+    ['another group', 'y+', false],
+  ])('gets an invitation for %s', (_, invitedGroup, isInvited) => {
+    const machine = machineOf({});
+    const from = { node: 'z', id: 'z', peer: 'z:1', wantsIn: false, view: viewOf(machine.state) };
+    machine.step([{ type: 'asked', request: { from, isInvited: true, invitedGroup } }], 1);
+    expect(machine.state.peers.get('z:1')?.isInvited).toBe(isInvited);
+  });
+
   test('takes no id from a server of another lineage', () => {
     const groupId: GroupId = { value: 'y', state: 'assigned' };
     expect(nextGroupId(stateOf({ groupId, peers: { b: { groupId: final } } }))).toEqual(final);

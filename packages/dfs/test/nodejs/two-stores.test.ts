@@ -7,7 +7,7 @@ test.each([
   ['exchanged disks', 1],
   ['lost metadata', 1],
 ])('two file stores keep their own files after the episode "%s" (seed %i)', async (episode, seed) => {
-  const { violations, counts } = await twoStoresRun(seed, episode);
+  const { violations, counts } = await twoStoresRun(seed, [episode]);
   expect(violations).toEqual([]);
   expect(counts?.['read']).toBeGreaterThan(10);
 });

@@ -140,8 +140,8 @@ async function recover(
   }
 }
 
-/** Runs some episodes, and then reads every acknowledged file. @param only the name of the only kind of episode */
-export async function twoStoresRun(seed: number, only?: string): Promise<SeedOutcome> {
+/** Runs some episodes, and then reads every acknowledged file. @param kinds default: two that the seed chooses */
+export async function twoStoresRun(seed: number, kinds?: readonly string[]): Promise<SeedOutcome> {
   const machines = new Machines(seed, deployments, (node, host) => void write(run, node, host));
   const run: Run = { machines, acknowledged: new Set(), tried: [], violations: new Set(), counts: {}, isPaused: false };
   const { world } = machines;
@@ -150,8 +150,8 @@ export async function twoStoresRun(seed: number, only?: string): Promise<SeedOut
     machines.start(...machines.nodes);
     await settle(run, 'the founding');
     await world.run(2_000 + below(random, 2_000));
-    for (let left = only === undefined ? 2 : 1; left > 0; left--) {
-      const kind = only ?? (pick(random, Object.keys(episodes)) as string);
+    for (let at = 0; at < (kinds?.length ?? 2); at++) {
+      const kind = kinds?.[at] ?? (pick(random, Object.keys(episodes)) as string);
       const [own = [], other = []] = shuffle(random, deployments).map((one) => shuffle(random, machines.of(one)));
       count(run, kind);
       await episodes[kind]?.(run, own, other);

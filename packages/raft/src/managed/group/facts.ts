@@ -138,6 +138,8 @@ export interface PeerQuestion {
   readonly from?: PeerFacts | undefined;
   /** The sender was told that the receiver belongs to its cluster: by seeds, the membership or a list of servers. */
   readonly isInvited?: boolean | undefined;
+  /** The invitation holds only for a server with this `groupKey`. Releases up to 0.7.0 ignore that. */
+  readonly invitedGroup?: string | undefined;
 }
 
 /** The response to a `PeerQuestion`. */
@@ -165,8 +167,9 @@ export function isPeerFacts(value: unknown): value is PeerFacts {
 /** Whether a value from the network has the fields of `PeerQuestion`. */
 export function isPeerQuestion(value: unknown): value is PeerQuestion {
   if (!isRecord(value)) return false;
-  const { id, configurationIndex, from } = value;
-  return isOptional(id, isText) && isOptional(configurationIndex, isWhole) && isOptional(from, isPeerFacts);
+  const { id, configurationIndex, from, invitedGroup } = value;
+  const hasNames = isOptional(id, isText) && isOptional(invitedGroup, isText);
+  return hasNames && isOptional(configurationIndex, isWhole) && isOptional(from, isPeerFacts);
 }
 
 /** Whether a value from the disk or the network has the fields of `GroupMemory`. */

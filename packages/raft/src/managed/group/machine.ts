@@ -24,6 +24,7 @@ import {
   type Verdict,
 } from './facts.ts';
 import { isChecking, mayBeInGroup, mustStartOver, nextGroupId, peerOf, supersedes } from './identity.ts';
+import { invitationFor, invitesThisServer, mayBeOtherServer } from './invitations.ts';
 import { isChangePending, mayLeave, nextSteps, noteAbsences } from './leader.ts';
 import { busyMs, duePeers, needsMemory, needsProgress, plansAtPolls, pollPause } from './pace.ts';
 import { isAwaited, settledPins } from './pinned.ts';
@@ -268,9 +269,9 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   const before = peer.facts;
   // A request brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
   if (!hasSameMembership(before, facts)) peer.verdict = undefined;
-  // Another node has this address now.
-  if (before !== undefined && before.node !== facts.node)
+  if (before !== undefined && mayBeOtherServer(before, facts)) {
     peer.isInvited = state.surroundings.contacts.includes(peer.address);
+  }
   peer.isInvited ||= isAwaited(state, facts);
   peer.facts = facts;
   peer.heardAt = state.now;
@@ -284,11 +285,12 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
     state.effects.push({ type: 'learn', id, address: facts.peer });
 }
 
-function onRequest(state: GroupState, { from, isInvited }: PeerQuestion): void {
+function onRequest(state: GroupState, request: PeerQuestion): void {
+  const { from } = request;
   const peer = from !== undefined && isRelevant(state, from) ? want(state, from.peer) : undefined;
   if (from === undefined || peer === undefined) return;
   hear(state, peer, from);
-  peer.isInvited ||= isInvited === true;
+  peer.isInvited ||= invitesThisServer(state, request);
 }
 
 function onResponse(state: GroupState, from: string, response: PeerAnswer | 'silent' | 'refused'): void {
@@ -407,7 +409,7 @@ function followReferrals(state: GroupState): void {
 }
 
 function askPeers(state: GroupState): void {
-  const { now, status, identity, options, surroundings } = state;
+  const { now, status, identity, options } = state;
   const due = duePeers(state);
   if (due.length === 0) return;
   const from = factsOf(state);
@@ -417,12 +419,8 @@ function askPeers(state: GroupState): void {
     peer.isAsked = true;
     peer.hasNews = false;
     peer.askedAt = now;
-    // Whether this server invites the peer. One that has merely invited this server need not be invited back.
-    const isInvited =
-      surroundings.contacts.includes(peer.address) ||
-      (peer.isInvited && status?.leader === undefined) ||
-      (peer.facts !== undefined && isAwaited(state, peer.facts));
-    state.effects.push({ type: 'ask', to: peer.address, request: { id, configurationIndex, from, isInvited } });
+    const request = { id, configurationIndex, from, ...invitationFor(state, peer) };
+    state.effects.push({ type: 'ask', to: peer.address, request });
   }
 }
 
