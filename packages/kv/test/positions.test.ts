@@ -1,8 +1,10 @@
 // The parts of a server and of a client in applying a write once. `scripts/test/kv-once.test.ts` runs them together.
 import { GrpError, systemClock } from '@grp/core';
 import { create } from '@grp/core/wire';
+import { createWorld } from '@grp/sim';
 import { expect, test } from 'vitest';
 import { encodeCommand } from '../src/codec.ts';
+import { Positions, type Positioned } from '../src/http/positions.ts';
 import { connectKv, kvError, KvMachine, KvService, type ExecuteOptions, type KvTransport } from '../src/index.ts';
 import { LeaseKeepAliveRequest } from '../src/messages.ts';
 import { put } from './support.ts';
@@ -72,8 +74,11 @@ test('the renewal of a lease names no position', async () => {
 const systemError = (code: string) => Object.assign(new Error(code), { code });
 const refusal = { isTooOld: true, position: 900 };
 
-/** Returns the positions of a client's attempts at one put, and how it ends. */
-async function atClient(status: object, responses: readonly object[]) {
+/**
+ * Returns the positions of a client's attempts at one put, and how it ends.
+ * @param read the response to a read (default: that to the status)
+ */
+async function atClient(status: object, responses: readonly object[], read = status) {
   const positions: (number | undefined)[] = [];
   const respond = async (response: object) => {
     if (response instanceof Error) throw response;
@@ -82,7 +87,8 @@ async function atClient(status: object, responses: readonly object[]) {
     })();
   };
   const transport: KvTransport = {
-    post: (_server, _path, _body, { position }) => respond(responses[positions.push(position) - 1] ?? { revision: 2 }),
+    post: (_server, path, _body, { position }) =>
+      respond(path === '/v1/kv/range' ? read : (responses[positions.push(position) - 1] ?? { revision: 2 })),
     get: () => respond(status),
   };
   await using kv = connectKv({ servers: ['one:1', 'two:1'], transport });
@@ -108,16 +114,71 @@ test.each([
     'KV_UNAVAILABLE',
   ],
   ['names no position to a server of 0.7.0', {}, [], [undefined], 2],
-  ['writes although a proxy hangs up on the status', systemError('ECONNRESET'), [refusal], [0, 900], 2],
+  ['writes although a proxy hangs up on the status and on reads', systemError('ECONNRESET'), [refusal], [0, 900], 2],
   ['writes although its transport has no status', new TypeError('no get'), [refusal], [0, 900], 2],
 ])('a client %s', async (_, status, responses, positions, outcome) => {
   expect(await atClient(status, responses)).toEqual([positions, outcome]);
+});
+
+test.each([
+  ['refuses', new GrpError({ code: 'KV_UNAVAILABLE', kind: 'not-found', message: 'status 404' })],
+  ['hangs up on', systemError('ECONNRESET')],
+])('if a proxy %s the status, a read gives a new client the position for all attempts', async (_, status) => {
+  expect(await atClient(status, [systemError('ECONNRESET')], { position: 7 })).toEqual([[7, 7], 2]);
+});
+
+/** Starts three writes of a new client. Each request for the status waits until the test responds to it. */
+async function threeWrites() {
+  const world = createWorld({ seed: 1, nodes: ['client'], start: () => {} });
+  await world.run(1);
+  const positions = new Positions(world.host('client').clock);
+  const fetches: PromiseWithResolvers<Positioned>[] = [];
+  const sent: (number | undefined)[] = [];
+  const status = (): Promise<Positioned> => {
+    const fetch = Promise.withResolvers<Positioned>();
+    fetches.push(fetch);
+    return fetch.promise;
+  };
+  const send = async (position: number | undefined): Promise<Positioned> => {
+    sent.push(position);
+    return {};
+  };
+  const attempt = { server: 'one:1', signal: new AbortController().signal, status, read: status, send };
+  for (let count = 0; count < 3; count++) {
+    positions
+      .beginWrite()(attempt)
+      .catch(() => {});
+  }
+  await world.run(1);
+  return { world, fetches, sent };
+}
+
+test('writes that start together share one request for the status', async () => {
+  const { world, fetches, sent } = await threeWrites();
+  fetches[0]?.resolve({ position: 7 });
+  await world.run(1);
+  expect([fetches.length, sent]).toEqual([1, [7, 7, 7]]);
+});
+
+test.each([
+  ['fails', 1],
+  ['stays silent', 1_001],
+])('if the shared request for the status %s, the other writes send their own', async (fate, waitMs) => {
+  const { world, fetches, sent } = await threeWrites();
+  if (fate === 'fails') fetches[0]?.reject(systemError('ECONNREFUSED'));
+  await world.run(waitMs);
+  for (const { resolve } of fetches.slice(1)) {
+    resolve({ position: 8 });
+  }
+  await world.run(1);
+  expect(sent).toEqual([8, 8]);
 });
 
 /** A client of the servers with these statuses. `writes` gets the server and the position of each attempt at a put. */
 function clientOf(statuses: Readonly<Record<string, object>>, writes: string[]) {
   const transport: KvTransport = {
     async post(server, path, _body, { position }) {
+      if (path === '/v1/kv/range' && statuses[server] instanceof Error) throw statuses[server];
       if (path !== '/v1/kv/range') writes.push(`${server} ${position}`);
       return lineOf({ revision: 2, ...(path === '/v1/kv/range' && { position: 3 }) });
     },

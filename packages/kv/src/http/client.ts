@@ -143,6 +143,11 @@ function laneOf(request: CommandRequest): Lane {
   return request.case === 'leaseRevoke' || (request.case === 'put' && request.value.lease !== 0n) ? 'leased' : 'usual';
 }
 
+/** A read for the head of its response. */
+function cheapestRead(): RangeRequest {
+  return create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
+}
+
 const unreached = 'Check the addresses of the servers, and that they run. An unanswered write may still take effect.';
 
 /** Speaks to the servers of a store as if they were one. */
@@ -212,10 +217,7 @@ export class KvHttpClient implements KvBackend {
       clock,
       closed: this.#over.signal,
       open: (watches, signal) => this.#open(watches, signal),
-      revision: async (signal) => {
-        const request = create(RangeRequest, { key: new Uint8Array(1), countOnly: true });
-        return (await this.range(request, { signal, timeoutMs: Infinity })).revision;
-      },
+      revision: async (signal) => (await this.range(cheapestRead(), { signal, timeoutMs: Infinity })).revision,
       onFull: (error) => {
         if (clock.now() - this.#warnedAt < fullWarningMs) return;
         this.#warnedAt = clock.now();
@@ -339,7 +341,9 @@ export class KvHttpClient implements KvBackend {
           return response;
         };
         const status = (): Promise<StatusDocument> => this.#status(server, { signal: over, timeoutMs: leftMs });
-        return write === undefined ? post() : write({ server, signal: over, status, send: post });
+        const read = (): Promise<Positioned> =>
+          this.#exchange(server, 'range', jsonOf(RangeRequest, cheapestRead()), { signal: over, timeoutMs: leftMs });
+        return write === undefined ? post() : write({ server, signal: over, status, read, send: post });
       };
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
       if (response.isTooOld === true) throw forgottenError();

@@ -1,5 +1,6 @@
 // A client's part in applying a write once: all attempts of a write name a log position from before the first one.
 import { GrpError, type Clock, type Millis } from '@grp/core';
+import { settlesWithin } from '@grp/core/edge';
 import { kvError } from '../errors.ts';
 
 /** The fields that a server adds to its responses. Servers up to 0.7.0 have neither. */
@@ -20,6 +21,8 @@ interface Attempt {
   readonly signal: AbortSignal;
   /** Asks the server for its position. */
   readonly status: () => Promise<Status>;
+  /** A linearizable read, whose response has a position, too. */
+  readonly read: () => Promise<Positioned>;
   readonly send: (position: number | undefined) => Promise<Positioned>;
 }
 
@@ -32,6 +35,8 @@ export class Positions {
   /** Undefined: the last server has named none, so writes name none either. */
   #position: number | undefined = 0;
   #heardAt: Millis = -Infinity;
+  /** The requests for a position that are under way, by server. They never reject. */
+  readonly #fetching = new Map<string, Promise<unknown>>();
 
   constructor(clock: Clock) {
     this.#clock = clock;
@@ -57,7 +62,7 @@ export class Positions {
     const passedOver = new Map<string, number>();
     return async (attempt) => {
       const { signal, send } = attempt;
-      if (doubtCount === 0 && this.#clock.now() - this.#heardAt > freshMs) await this.#fetch(attempt, passedOver);
+      if (doubtCount === 0 && this.#isOld()) await this.#renew(attempt, passedOver);
       for (;;) {
         signal.throwIfAborted();
         if (doubtCount === 0) position = this.#position;
@@ -71,6 +76,25 @@ export class Positions {
         if (doubtCount > 0) return response;
       }
     };
+  }
+
+  #isOld(): boolean {
+    return this.#clock.now() - this.#heardAt > freshMs;
+  }
+
+  /** Writes that start together share one request. If it fails, is aborted or stays silent, each of them sends its own. */
+  async #renew(attempt: Attempt, passedOver: Map<string, number>): Promise<void> {
+    const { server, signal } = attempt;
+    const shared = this.#fetching.get(server);
+    if (shared === undefined) {
+      const own = this.#fetch(attempt, passedOver).finally(() => this.#fetching.delete(server));
+      this.#fetching.set(server, Promise.allSettled([own]));
+      await own;
+      return;
+    }
+    await settlesWithin(this.#clock, shared, { ms: freshMs, signal });
+    signal.throwIfAborted();
+    if (this.#isOld()) await this.#fetch(attempt, passedOver);
   }
 
   /**
@@ -94,19 +118,30 @@ export class Positions {
 }
 
 /**
- * Undefined: a proxy or a transport does not offer the status. Then the old position serves, and a refusal brings a new one.
+ * Undefined: a proxy or a transport offers no position. Then the old one serves, and a refusal brings a new one.
  * If a connection fails for the second time, that may be how a proxy refuses.
  * @throws if the write would fail at this server, too, and then with an unknown outcome
  */
-async function statusOf({ server, status }: Attempt, passedOver: Map<string, number>): Promise<Status | undefined> {
+async function statusOf(attempt: Attempt, passedOver: Map<string, number>): Promise<Status | undefined> {
+  const { server, status, read } = attempt;
   try {
-    return await status();
+    return await status().catch((cause: unknown) => {
+      attempt.signal.throwIfAborted();
+      if (!mayBeRefusalOfProxy(cause)) throw cause;
+      return read();
+    });
   } catch (cause) {
     if (isOutage(cause)) throw cause;
     if (!isConnectionError(cause) || passedOver.has(server)) return undefined;
     passedOver.set(server, 0);
     throw cause;
   }
+}
+
+/** A proxy that passes only some routes responds with an error, or hangs up. */
+function mayBeRefusalOfProxy(cause: unknown): boolean {
+  if (isOutage(cause) || hasNotArrived(cause)) return false;
+  return cause instanceof GrpError || isConnectionError(cause);
 }
 
 function isOutage(cause: unknown): boolean {
