@@ -9,6 +9,7 @@ import {
   type OpenOptions,
   type Random,
   type Setback,
+  type StreamEnd,
   GrpError,
   type Millis,
 } from '@grp/core';
@@ -65,6 +66,8 @@ interface Attempting {
 const localAddress = '';
 /** Metadata comes from memory, and elections are short, so a client does not wait long for one node. */
 const timings = { hedgeMs: 100, backoffMinMs: failoverDefaults.backoffMinMs, backoffMaxMs: 250 };
+/** The end of a connection that has never opened, so no request on it has arrived. */
+const closedPort: StreamEnd = 'refused';
 const noResponse = new Error('no node responded');
 
 /**
@@ -263,15 +266,15 @@ export class MetaClient {
     const { local, peers, waits } = this.#context;
     const server = address || 'this node';
     let reply: MetaReply | undefined;
-    let isOtherStore = false;
+    let failure: unknown;
     const leader = this.#leader;
     try {
       if (address === localAddress) reply = await local?.(request);
       else reply = decodeReply(await peers.at(address).meta(encodeRequest(request), onProgress));
     } catch (cause) {
-      // Otherwise, it cannot be reached.
-      isOtherStore = cause instanceof GrpError && cause.context['problem'] === `${address}: ${otherStore}`;
+      failure = cause instanceof GrpError ? cause.context['problem'] : undefined;
     }
+    const isOtherStore = failure === `${address}: ${otherStore}`;
     this.#position.note(reply, this.#context.clock.now());
     if (reply !== undefined || isOtherStore) waits.noteReached();
     // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
@@ -288,15 +291,16 @@ export class MetaClient {
     if (isOtherStore) this.#failovers.otherStore(server);
     else if (!this.#closed.signal.aborted) this.#failovers.retry(server, problem);
     waits.noteSetback(address, problem);
-    if (reply === undefined) return { type: 'setback', outcome: 'unreached', problem };
+    const wasNotSent = failure === `${address}: ${closedPort}`;
+    if (reply === undefined) return { type: 'setback', outcome: wasNotSent ? 'unreached' : 'unknown', problem };
     return { type: 'setback', outcome: 'refused', problem, leader: reply.leader };
   }
 }
 
-/** Undefined: the server has not responded. */
+/** Undefined: the server may have executed the request, and has not responded. */
 function replyIn(result: MetaReply | Setback): MetaReply | undefined {
   if ('kind' in result) return result;
-  return result.outcome === 'refused' ? { kind: 'not-leader' } : undefined;
+  return result.outcome === 'unknown' ? undefined : { kind: 'not-leader' };
 }
 
 /**
