@@ -117,6 +117,27 @@ describe('a connection that breaks', () => {
     expect((await settle(listed)).groups.map(({ group }) => group)).toEqual(['cake', 'tea']);
   });
 
+  test('repeats more requests than the tracker keeps responses, and none takes effect again', async () => {
+    const { world, chatter, settle } = await teaParty('ann', 'bob');
+    const { client } = chatter('bob');
+    const wait = { timeoutMs: 30_000 };
+    const texts = Array.from({ length: 18 }, (_, at) => `topic ${at}`);
+    world.network.cut({ from: 'tracker', to: 'bob' });
+    const calls = [
+      client.request('away', { text: 'busy' }, wait),
+      client.join('cake', { create: true, order: 'total', ...wait }),
+      ...texts.map((text) => client.request('topic', { group: 'tea', text }, wait)),
+    ].map((call) => call.then(() => 'done', codeOf));
+    await world.runUntil(() => client.state !== 'ready');
+    world.network.heal();
+
+    const outcomes = await settle(Promise.all(calls));
+    await world.run(500);
+    expect(chatter('ann').events.flatMap((event) => (event.type === 'topic' ? event.text : []))).toEqual(texts);
+    expect(outcomes.slice(0, 3)).toEqual(['done', 'done', 'TRACKER_LOST']);
+    expect(outcomes.at(-1)).toBe('done');
+  });
+
   test('makes requests fail with a code in time, or when they are aborted', async () => {
     const { world, chatter, settle } = await teaParty('ann', 'bob');
     world.network.partition(['bob'], ['tracker', 'ann']);

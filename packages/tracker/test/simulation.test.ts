@@ -22,6 +22,8 @@ interface Weather {
   readonly views: Map<string, string>;
   /** Where each client wants to be. */
   readonly wishes: Map<string, Set<string>>;
+  /** The topics that were sent since the last start of the tracker. A restart forgets the responses. */
+  readonly topics: Set<string>;
 }
 
 function violate({ violations }: Weather, checker: string, message: string): void {
@@ -35,6 +37,12 @@ function noteView(weather: Weather, group: string, { number, members }: TrackerV
   const known = weather.views.get(key);
   if (known === undefined) weather.views.set(key, text);
   else if (known !== text) violate(weather, 'view agreement', `${key}: ${known} and ${text}`);
+}
+
+/** Each topic is sent once, so a second notice of it shows a second effect. @param seen by one client */
+function noteTopic(weather: Weather, seen: Set<string>, text: string): void {
+  if (seen.has(text) && weather.topics.has(text)) violate(weather, 'once', `${text} took effect again`);
+  seen.add(text);
 }
 
 /** The smallest tables of those that drop their oldest entries. Every third seed has them. */
@@ -57,7 +65,9 @@ function startClient(host: Host, weather: Weather): TrackerClient {
   const ports = { streams: host.streams(0), crypto, clock, random, logger };
   const client = createTrackerClient({ ...ports, tracker, nick: name, address, signer: signerOf(name) });
   const numbers = new Map<string, number>();
+  const topics = new Set<string>();
   client.on((event) => {
+    if (event.type === 'topic' && event.by !== '') noteTopic(weather, topics, event.text);
     if (event.type === 'removed') numbers.delete(event.group);
     if (event.type !== 'view') return;
     noteView(weather, event.group, event.view);
@@ -94,10 +104,29 @@ function act(weather: Weather, name: string): void {
   wishes.set(name, wanted);
 }
 
+/** A member sends more commands than the tracker keeps responses, and hears nothing until it has given up its connection. */
+function sendBurst({ world, topics }: Weather, name: string): void {
+  if (world.state(name) !== 'running') return;
+  const client = world.node(name) as TrackerClient;
+  const group = groups.find((one) => client.group(one) !== undefined);
+  if (group === undefined) return;
+  for (let count = 0; count < 24; count++) {
+    const text = `topic ${count} of ${name} at ${world.now}`;
+    topics.add(text);
+    client.request('topic', { group, text }, { timeoutMs: 30_000 }).catch(() => {});
+  }
+  const pair = { from: 'tracker', to: name };
+  world.network.cut(pair);
+  world.at(world.now + 6_500, () => world.network.mend(pair));
+}
+
 async function run(seed: number): Promise<SeedOutcome> {
   const world = createWorld<Tracker | TrackerClient>({ seed, nodes: [] });
-  const weather: Weather = { world, violations: [], views: new Map(), wishes: new Map() };
-  world.addNode('tracker', (host) => startTracker(host, seed % 3 === 0 ? tinyTables : {}));
+  const weather: Weather = { world, violations: [], views: new Map(), wishes: new Map(), topics: new Set() };
+  world.addNode('tracker', (host) => {
+    weather.topics.clear();
+    return startTracker(host, seed % 3 === 0 ? tinyTables : {});
+  });
   for (const name of names) world.addNode(name, (host) => startClient(host, weather));
   const kinds = [
     'loss',
@@ -122,6 +151,7 @@ async function run(seed: number): Promise<SeedOutcome> {
       world.at(world.now + 6_000, () => world.setClock(name, { jumpMs: -jumpMs }));
     }
     act(weather, pick(world.random, names) ?? '');
+    if (turn % 10 === 8) sendBurst(weather, pick(world.random, names) ?? '');
   }
   const counts = { ...storm.report() };
   world.calm();
@@ -184,11 +214,13 @@ test('bad weather: one view for one number, rising, and in the end everyone wher
 
 test('the checkers see what is wrong', () => {
   const world = createWorld<Tracker | TrackerClient>({ seed: 1 });
-  const weather: Weather = { world, violations: [], views: new Map(), wishes: new Map() };
+  const weather: Weather = { world, violations: [], views: new Map(), wishes: new Map(), topics: new Set(['a']) };
   const member = (id: string) => ({ id, since: 1_000 }) as unknown as TrackerView['members'][number];
   noteView(weather, 'tea', { number: 1_000, members: [member('a')] });
   noteView(weather, 'tea', { number: 1_000, members: [member('a')] });
   expect(weather.violations).toEqual([]);
   noteView(weather, 'tea', { number: 1_000, members: [member('a'), member('b')] });
   expect(weather.violations).toMatchObject([{ checker: 'view agreement' }]);
+  noteTopic(weather, new Set(['a']), 'a');
+  expect(weather.violations[1]).toMatchObject({ checker: 'once' });
 });

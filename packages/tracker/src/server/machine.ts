@@ -15,6 +15,7 @@ import * as groups from './groups.ts';
 import { hostOf } from '../hosts.ts';
 import { restore, saveRunTime } from './records.ts';
 import * as reports from './reports.ts';
+import { lostResponse } from './responses.ts';
 import {
   groupInfo,
   lineOf,
@@ -202,18 +203,17 @@ const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
   motd: { limit: 'change', handle: setMotd },
 };
 
-/** Responses that are kept for repeated commands. */
-const responsesMax = 16;
-
 /**
  * Undefined: the command must run. The first response to a join may be outdated. So a member's join runs again for the
  * present state, and keeps only its owner token. It does not undo a kick, a leave or a drop.
  */
 function repeatedResponse(session: Session, id: number, command: Command): Body | undefined {
+  if (!session.answers.has(id)) return undefined;
   const first = session.answers.get(id);
-  if (first === undefined || command.do !== 'join' || first['error'] !== undefined) return first;
+  if (command.do !== 'join') return first ?? lostResponse();
+  if (first?.['error'] !== undefined) return first;
   if (session.groups.has(foldName(command.group))) return undefined;
-  return { error: toWire(trackerError('TRACKER_NOT_MEMBER', { group: String(first['group']) })) };
+  return { error: toWire(trackerError('TRACKER_NOT_MEMBER', { group: command.group })) };
 }
 
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
@@ -232,8 +232,6 @@ function onCommand(tracker: TrackerState, connection: Connection, id: number, co
     const response = { ...defined({ ownerToken }), ...body };
     once?.pending.delete(id);
     once?.answers.set(id, response);
-    const [oldest = id] = once?.answers.keys() ?? [];
-    if (once !== undefined && once.answers.size > responsesMax) once.answers.delete(oldest);
     const target = session?.connection ?? tracker.connections.get(connection.number);
     if (target !== undefined) tracker.send(target, lineOf(id, response));
   };

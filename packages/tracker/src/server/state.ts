@@ -31,6 +31,7 @@ import {
   type LeaveReason,
   type NoticeName,
 } from '../wire/messages.ts';
+import { Responses } from './responses.ts';
 import { flag, listOf, optional, text, whole, type ValueOf } from '../wire/fields.ts';
 
 // What the tracker knows, and what goes into and out of its machine. The rules are functions in the other files: each takes
@@ -302,7 +303,7 @@ export class Session {
   readonly groups = new Map<string, Group>();
   readonly notices: NoticeLog;
   /** Responses to commands that change something, so that a repeated command is executed only once. */
-  readonly answers = new Map<number, Body>();
+  readonly answers = new Responses();
   /** The ids of such commands that are still running. */
   readonly pending = new Set<number>();
   readonly reports = new Map<string, GroupReport>();
