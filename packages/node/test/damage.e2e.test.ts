@@ -7,6 +7,8 @@ import { forkGroups, goOnFromSurvivor, setAside } from '../src/recovery.ts';
 import { DamagedCluster } from './support/damage-sweep.ts';
 import { ask } from './support/damaged-roles.ts';
 
+const recordFile = 'dfs/grp-store.json';
+
 test.each([
   ['kv', 1, /first-limits.json flipped at 83/, 'refused'],
   ['kv', 1, /server.json cut to 0/, 'whole'],
@@ -175,7 +177,7 @@ test('recover keeps the content of the files that it forgets, without copying it
   await using cluster = await DamagedCluster.open('dfs', 1);
   await cluster.stop();
   await rot(cluster, 'dfs-meta', 'item-8');
-  const content = (await cluster.files()).filter((file) => file.startsWith('dfs/'));
+  const content = (await cluster.files()).filter((file) => file.startsWith('dfs/') && file !== recordFile);
   const { lost } = await goOnFromSurvivor({ dataDir: cluster.folder, confirm: async () => {} });
   const inodes = (folder: string) =>
     Promise.all(content.map(async (file) => (await stat(join(folder, file.slice('dfs/'.length)))).ino));
@@ -191,14 +193,17 @@ test('recover keeps the content of the files that it forgets, without copying it
 });
 
 test.each([
-  ['a recovery', (dataDir: string) => goOnFromSurvivor({ dataDir, confirm: async () => {} })],
-  ['a fork', (dataDir: string) => forkGroups({ dataDir, label: 'staging' })],
-  ['set-aside with the files in place', (dataDir: string) => setAside({ dataDir, keepFiles: true })],
-])('%s lets the next store write its own record', async (_, command) => {
+  ['a recovery', (dataDir: string) => goOnFromSurvivor({ dataDir, confirm: async () => {} }), 1],
+  ['a fork', (dataDir: string) => forkGroups({ dataDir, label: 'staging' }), 0],
+  ['set-aside with the files in place', (dataDir: string) => setAside({ dataDir, keepFiles: true }), 1],
+])('%s lets the next store write its own record, and changes no copy', async (_, command, copyCount) => {
   await using cluster = await DamagedCluster.open('dfs', 1);
   await cluster.stop();
-  const record = () => readFile(join(cluster.folder, 'dfs/grp-store.json'), 'utf8');
-  expect(JSON.parse(await record())).toEqual({ store: expect.stringMatching(/^\w+\+$/) });
+  const read = (file: string) => readFile(join(cluster.folder, file), 'utf8');
+  const record = await read(recordFile);
+  expect(JSON.parse(record)).toEqual({ store: expect.stringMatching(/^\w+\+$/) });
   await command(cluster.folder);
-  expect(await record()).toBe('');
+  const records = (await cluster.files()).filter((file) => file.endsWith('grp-store.json'));
+  expect(records).not.toContain(recordFile);
+  expect(await Promise.all(records.map(read))).toEqual(Array(copyCount).fill(record));
 });

@@ -183,5 +183,5 @@ export async function recoverNode(host: Host, marks: LevelMarks): Promise<void> 
 
 /** As the offline commands that give the content to another store. */
 export function renewRecord(host: Host): Promise<void> {
-  return recordOn(host).write('');
+  return recordOn(host).remove();
 }

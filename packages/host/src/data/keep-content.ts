@@ -1,7 +1,6 @@
-import { copyFile, link, lstat, open, rm } from 'node:fs/promises';
+import { copyFile, link, lstat, rm } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing } from '@grp/core';
-import { diskSpace, isFolder, keptPlace, type Move } from '@grp/storage/internal';
+import { diskSpace, exists, isFolder, keptPlace, type Move } from '@grp/storage/internal';
 import { makeFolder, syncFolder } from '@grp/storage/node';
 import { recoveryError } from '../raft/backup.ts';
 import { listContent, storeRecordName } from './layout.ts';
@@ -49,15 +48,12 @@ export async function keepContent(from: string, wanted: string, own?: RegExp): P
 }
 
 /**
- * Empties the record in a directory of content, which needs no space. The next store then takes the content over, and writes its
- * own record. With the old one, it would keep all content without a name, and warn.
+ * Removes the record from a directory of content. The next store then takes the content over, and writes its own record. With
+ * the old one, it would keep all content without a name, and warn. The hard link of `keepContent` still has the old record.
  */
 export async function renewStoreRecord(folder: string): Promise<void> {
-  const file = await open(join(folder, storeRecordName), 'r+').catch(unlessMissing);
-  try {
-    await file?.truncate();
-    await file?.sync();
-  } finally {
-    await file?.close();
-  }
+  const file = join(folder, storeRecordName);
+  if (!(await exists(file))) return;
+  await rm(file);
+  await syncFolder(folder);
 }

@@ -28,7 +28,7 @@ export interface SmallFile {
 
 /** Whose content a directory has. */
 interface StoreRecord {
-  /** The id of the store. Absent: the directory is new or of an earlier release, or a recovery or a fork has emptied its record. */
+  /** The id of the store. Absent: the directory is new or of an earlier release, or `renewStoreRecord` has removed the file. */
   readonly store?: string | undefined;
   /** The store and the server that have written a mark for this directory. It may have content of both stores. */
   readonly markedBy?: string | undefined;
