@@ -111,6 +111,20 @@ describe('a leader whose queue keeps ageing', () => {
     expect(group.server('c').status()).toMatchObject({ role: 'leader', term: 2 });
   });
 
+  test('yields before its calls time out, also if the responses of its followers arrive in bursts', () => {
+    const script = new Script({ voters: names });
+    script.live(500);
+    for (let turn = 0; turn < 48; turn++) {
+      script.propose('c');
+      if (turn % 6 === 0) {
+        const first = script.flying.find(({ to }) => to === (turn % 12 === 0 ? 'a' : 'b'));
+        script.deliver((flying) => flying === first || flying.to === 'c');
+      }
+      script.pass(100);
+    }
+    expect(script.status('c')).toMatchObject({ role: 'follower', isSlow: true });
+  });
+
   test('starts no election while its former followers still receive a queue that its host cannot drop', () => {
     const script = new Script({ voters: names });
     script.live(500);

@@ -1,4 +1,4 @@
-// Slow-leader detection (ADR 38). If a queued entry is as old as the default timeout of a call while requests keep
+// Slow-leader detection (ADR 38). If a queued entry is nearly as old as the default timeout of a call while requests keep
 // arriving, the leader yields: it steps down, and starts a cooldown of at least five minutes. A second stall of a server's
 // disk within ten minutes starts the cooldown, too. Leadership is not handed to a lagging follower.
 //
@@ -16,6 +16,8 @@ import type { Progress } from './progress.ts';
 import { endHandover, lagMsMax, stepDown, waitForElection } from './roles.ts';
 import { quarantinePriority, type RaftState } from './state.ts';
 
+/** A call also needs time to reach the leader and to return, so it times out before its entry is as old as the timeout. */
+const queueAgeMsMax: Millis = responseTimeoutMs - 1_000;
 /** The cooldown of level 1. */
 const cooldownMs: Millis = 300_000;
 /** During that cooldown, a new leader stays at least this long, even if it is no faster. */
@@ -31,6 +33,11 @@ const reportMs: Millis = 60_000;
 /** The longest replication lag of a healthy follower: 2 s with the preset `lan`, and 4.8 s with `wan`. */
 function normalLagMs({ config }: RaftState): Millis {
   return Math.max(2_000, 2 * config.quorumTimeoutMs);
+}
+
+/** Whether a follower that was last heard then still responds. On a saturated link, TCP delivers in bursts. */
+function isResponding({ config, now }: RaftState, heardAt: Millis): boolean {
+  return now - heardAt <= config.quorumTimeoutMs + patienceAfter(Infinity);
 }
 
 function doubled(firstMs: Millis, level: number): Millis {
@@ -78,9 +85,9 @@ export function wasSlow({ slowness, now }: RaftState): boolean {
 }
 
 /**
- * Whether requests still arrive although an entry has waited behind another one for the default timeout of a call.
+ * Whether requests still arrive although an entry has waited behind another one for `queueAgeMsMax`.
  *
- * Invariant: a leader whose calls end within that timeout stays. Example: eight writers that wait for each response fill
+ * Invariant: a leader whose calls end within that time stays. Example: eight writers that wait for each response fill
  * a link of 10 Mbit/s with values of 100 KB. The queue never drains, but no entry gets older than 0.65 s.
  *
  * One long command or one burst ends by itself, and would have to be sent again after an election. Slow disks do not
@@ -88,21 +95,22 @@ export function wasSlow({ slowness, now }: RaftState): boolean {
  */
 function isQueueTooOld(state: RaftState): boolean {
   const { confirmedAt, uncommitted, usedAt } = state.leading;
-  const ageMsMax = Math.max(responseTimeoutMs, normalLagMs(state));
+  const ageMsMax = Math.max(queueAgeMsMax, normalLagMs(state));
   const roundAgeMs = state.now - confirmedAt;
-  if (roundAgeMs <= ageMsMax || state.now < state.graceUntil) return false;
+  if (roundAgeMs <= normalLagMs(state) || state.now < state.graceUntil) return false;
   const queuedAt = uncommitted[1]?.at ?? Infinity;
   return usedAt - queuedAt > ageMsMax || roundAgeMs > lagMsMax;
 }
 
 /** Whether a quorum without this server responds, and could commit entries. */
-function canOthersServe({ configuration, leading, config, now }: RaftState): boolean {
+function canOthersServe(state: RaftState): boolean {
+  const { configuration, leading } = state;
   const heardAt = quorumValue(configuration, (voter) => {
     const progress = leading.followers.get(voter);
     if (progress === undefined || progress.recovery !== undefined || progress.isLowOnSpace) return -Infinity;
     return progress.heardAt;
   });
-  return now - heardAt <= config.quorumTimeoutMs;
+  return isResponding(state, heardAt);
 }
 
 /**
@@ -173,7 +181,7 @@ export function sitOutElection(state: RaftState): void {
 export function updateLag(state: RaftState, progress: Progress): void {
   const { config, commit, now } = state;
   const { goal, heardAt, match, mode } = progress;
-  if (mode !== 'replicate' || now - heardAt > config.quorumTimeoutMs + patienceAfter(Infinity)) {
+  if (mode !== 'replicate' || !isResponding(state, heardAt)) {
     progress.goal = undefined;
     progress.isSlow = false;
     return;
