@@ -7,7 +7,7 @@ import { guardOutput } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
 import { jsonText, tableWidth, visibleText, wrapAdvice } from './frame/output.ts';
 import { exitCodeOf, toGrpError } from './frame/exit.ts';
-import { builtManifest } from './source-options.ts';
+import { builtOptions } from './source-options.ts';
 
 export { sourceOptions } from './source-options.ts';
 
@@ -47,7 +47,7 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
   try {
     const { run, settings } = await import('./frame/oclif.ts');
     settings.enableAutoTranspile = false; // not needed, because Node.js runs the sources directly
-    const commands = pjson === undefined ? { pjson: builtManifest(root, argv) } : { pjson, ignoreManifest: true };
+    const commands = pjson === undefined ? await builtOptions(root, argv) : { pjson, ignoreManifest: true };
     const options = { root: fileURLToPath(root), ...commands };
     await run([...argv], options as Parameters<typeof run>[1]);
     return exitCodeSoFar();

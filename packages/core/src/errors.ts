@@ -190,7 +190,9 @@ export function shellWord(word: string): string {
 
 /** `1 member`, `1,200 members` */
 export function plural(count: number, one: string, many = `${one}s`): string {
-  return `${Math.round(count).toLocaleString('en-US')} ${count === 1 ? one : many}`;
+  // `toLocaleString` would first load its locale, which delays a command.
+  const digits = String(Math.round(count)).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
+  return `${digits} ${count === 1 ? one : many}`;
 }
 
 /** `n1, n2 and n3` */

@@ -232,10 +232,9 @@ const invisible =
 const scripts = 'Arab Syrc Mong Deva Beng Guru Gujr Orya Taml Telu Knda Mlym Sinh Khmr Mymr'.split(' ');
 const letter = `[[\\p{L}\\p{M}]&&[${scripts.map((script) => `\\p{scx=${script}}`).join('')}]]`;
 const pictograph = String.raw`\p{Extended_Pictographic}`;
-const strayJoiner = new RegExp(
-  String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))`,
-  'gv',
-);
+const strayJoinerSource = String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))`;
+/** Built at its first use, because that takes milliseconds. */
+let strayJoiner: RegExp | undefined;
 
 // Printable ASCII: nothing above can be in it.
 const plain = /^[\u0020-\u007E]*$/;
@@ -256,6 +255,7 @@ export interface SanitizeOptions {
 export function sanitizeText(text: string, options: SanitizeOptions = {}): string {
   const { lines = false, lengthMax = 4_096 } = options;
   if (text.length <= lengthMax && plain.test(text)) return text; // the usual case
+  strayJoiner ??= new RegExp(strayJoinerSource, 'gv');
   // Only the first part of a long text is processed, to limit the time.
   let safe = text
     .slice(0, lengthMax * 4)

@@ -1,4 +1,4 @@
-import { defineErrors, exitCodes, GrpError, httpStatuses, invariant, InvariantError } from '@grp/core';
+import { defineErrors, exitCodes, GrpError, httpStatuses, invariant, InvariantError, plural } from '@grp/core';
 import { describe, expect, test } from 'vitest';
 
 const storeError = defineErrors({
@@ -61,4 +61,8 @@ describe('errors', () => {
     expect(() => invariant(false, 'one is one')).toThrow(new InvariantError('invariant broken: one is one'));
     expect(new InvariantError('x')).not.toBeInstanceOf(GrpError);
   });
+});
+
+test.each([0, 1, 999, 1_000, -1_234.5, 12_345_678])('a count of %d is written as in English', (count) => {
+  expect(plural(count, 'sheep', 'sheep')).toBe(`${Math.round(count).toLocaleString('en-US')} sheep`);
 });

@@ -114,10 +114,12 @@ describe('a leader whose queue keeps ageing', () => {
   test('yields before its calls time out, also if the responses of its followers arrive in bursts', () => {
     const script = new Script({ voters: names });
     script.live(500);
-    for (let turn = 0; turn < 48; turn++) {
+    for (let turn = 0; turn < 50; turn++) {
       script.propose('c');
-      if (turn % 6 === 0) {
-        const first = script.flying.find(({ to }) => to === (turn % 12 === 0 ? 'a' : 'b'));
+      // The followers respond in turn, and after 3 s only in bursts.
+      const pause = turn < 30 ? 2 : 6;
+      if (turn % pause === 0) {
+        const first = script.flying.find(({ to }) => to === (turn % (2 * pause) === 0 ? 'a' : 'b'));
         script.deliver((flying) => flying === first || flying.to === 'c');
       }
       script.pass(100);

@@ -1,5 +1,4 @@
 // The local cluster as its directory describes it: the nodes, their processes and their files.
-import { execFileSync } from 'node:child_process';
 import { readFileSync } from 'node:fs';
 import { open, readFile, rm, writeFile, readdir } from 'node:fs/promises';
 import { homedir } from 'node:os';
@@ -67,6 +66,7 @@ function readCommandLine(pid: number): string {
       : ['ps', '-ww', '-o', 'command=', '-p', String(pid)];
   try {
     if (process.platform === 'linux') return readFileSync(`/proc/${pid}/cmdline`, 'utf8').replaceAll('\0', ' ');
+    const { execFileSync } = process.getBuiltinModule('node:child_process');
     return execFileSync(program, args, { encoding: 'utf8', stdio: ['ignore', 'pipe', 'ignore'] });
   } catch {
     return '';

@@ -1,5 +1,4 @@
 // From the text of `--node` to the port that a command needs.
-import { lookup } from 'node:dns/promises';
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
@@ -54,6 +53,7 @@ async function isOnLoopback(node: string, url: string, files: FileFlags): Promis
   if (port !== defaultBasePort || ['127.0.0.1', 'localhost'].includes(place.host)) return false;
 
   try {
+    const { lookup } = process.getBuiltinModule('node:dns/promises');
     const found = await Promise.race([lookup(place.host, { all: true }), sleep(hostTimeoutMs, [], { ref: false })]);
     const own = Object.values(networkInterfaces()).flatMap((link = []) => link.map(({ address }) => address));
     const hosts = found.map(({ address }) => address).filter((host) => isLoopback(host) || own.includes(host));

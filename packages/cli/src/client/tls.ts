@@ -1,5 +1,4 @@
 import { readFile } from 'node:fs/promises';
-import { connect } from 'node:tls';
 import { parseCertificates, chainFor, parsePrivateKey } from '@grp/host/api';
 import { cliError, unreadable } from '../frame/errors.ts';
 import { readSecret } from '../frame/input.ts';
@@ -93,7 +92,7 @@ const handshakeMs = 1_000;
 /** Whether a server that refused a request without TLS uses TLS. Only the handshake is sent. */
 export function speaksTls(host: string, port: number): Promise<boolean> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, rejectUnauthorized: false });
+    const socket = process.getBuiltinModule('node:tls').connect({ host, port, rejectUnauthorized: false });
     const end = (isTls: boolean): void => {
       clearTimeout(timer);
       socket.destroy();
@@ -120,7 +119,7 @@ export function probeRefusal(
   tls: TlsMaterial,
 ): Promise<TlsProblem | undefined> {
   return new Promise((resolve) => {
-    const socket = connect({ host, port, ...tls, ALPNProtocols: ['h2'] });
+    const socket = process.getBuiltinModule('node:tls').connect({ host, port, ...tls, ALPNProtocols: ['h2'] });
     const end = (problem?: TlsProblem): void => {
       clearTimeout(timer);
       socket.destroy();

@@ -1,5 +1,4 @@
 import { once } from 'node:events';
-import { randomBytes } from 'node:crypto';
 import { constants, createReadStream, createWriteStream, rmSync, type Stats } from 'node:fs';
 import { access, chmod, lstat, open, readlink, realpath, rm, stat, type FileHandle } from 'node:fs/promises';
 import { dirname, isAbsolute, join, resolve } from 'node:path';
@@ -81,7 +80,7 @@ async function openPath(path: string, { isPrivate, newMode = 0o666, isNew = fals
   if (there !== undefined) await access(path, constants.W_OK);
 
   const file = await fileBehind(path);
-  const draft = join(dirname(file), `.grp-${process.pid}-${randomBytes(4).toString('hex')}.part`);
+  const draft = join(dirname(file), `.grp-${process.pid}-${crypto.randomUUID().slice(0, 8)}.part`);
   const mode = (there?.mode ?? newMode) & (isPrivate ? 0o600 : 0o777);
   // Nobody else may read the temporary file if they could perhaps not read the old one.
   const handle = await open(draft, 'wx', there === undefined ? mode : 0o600);

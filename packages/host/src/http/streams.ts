@@ -2,7 +2,7 @@
 import { once } from 'node:events';
 import type { Writable } from 'node:stream';
 import { setImmediate } from 'node:timers/promises';
-import { constants, createGzip } from 'node:zlib';
+import type { Gzip } from 'node:zlib';
 import type { Cancel, Clock } from '@grp/core';
 import { hostConfig, type HostConfig } from '../config.ts';
 import { httpError } from '../errors.ts';
@@ -66,7 +66,7 @@ class HttpStream {
     this.#reply = reply;
     this.#format = format;
     // Each text is sent at once, not only when a block is full.
-    this.#out = isGzipped ? createGzip({ flush: constants.Z_SYNC_FLUSH }) : raw;
+    this.#out = isGzipped ? flushingGzip() : raw;
     this.onDrain(() => (this.#quietBeats = 0));
 
     const leave = (): void => this.#gone.abort();
@@ -228,4 +228,10 @@ export class HttpStreams {
 /** The streams of the server that has got a request. `createServer` of `@grp/http-server` decorates Fastify with them. */
 export function streamsOf(reply: HttpReply): HttpStreams {
   return (reply as HttpReply & { readonly server: { readonly grpStreams: HttpStreams } }).server.grpStreams;
+}
+
+/** Loads `node:zlib` only now, because each command loads this file. */
+function flushingGzip(): Gzip {
+  const { constants, createGzip } = process.getBuiltinModule('node:zlib');
+  return createGzip({ flush: constants.Z_SYNC_FLUSH });
 }

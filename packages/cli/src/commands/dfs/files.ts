@@ -1,6 +1,6 @@
 import { stat, open, type FileHandle } from 'node:fs/promises';
 import { basename, resolve } from 'node:path';
-import { createHash, randomUUID, type Hash } from 'node:crypto';
+import type { Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import type { IncomingMessage } from 'node:http';
 import { freeMemory, shellWord, systemErrorCode, GrpError, problemOf } from '@grp/core';
@@ -116,7 +116,7 @@ export function hashed(
   pieces: AsyncIterable<Uint8Array> | Iterable<Uint8Array>,
   onBytes: (bytes: number) => void,
 ): ReturnType<Source['read']> {
-  const hash = createHash('sha256');
+  const hash = newHash();
   const read = async function* (): AsyncGenerator<Uint8Array> {
     for await (const piece of pieces) {
       hash.update(piece);
@@ -187,7 +187,7 @@ interface SendOptions {
 export async function sendFile(options: SendOptions): Promise<PutDocument> {
   const { clients, name, source, signal, ifVersion, ifAbsent, replicas, keep } = options;
   // The same id for every attempt. If an earlier one has succeeded, the response is its version.
-  const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': randomUUID() };
+  const conditions = { 'if-version': ifVersion, 'if-absent': ifAbsent, 'request-id': crypto.randomUUID() };
   const path = filePath(name, { ...conditions, replicas, keep });
   const headers = {
     'content-type': 'application/octet-stream',
@@ -286,7 +286,7 @@ interface Download {
  * @throws GrpError DFS_CUT_SHORT, DFS_ALTERED, errors of the node, and those of `write`
  */
 export async function fetchFile(options: FetchOptions): Promise<Found> {
-  const download: Download = { hash: createHash('sha256'), received: 0 };
+  const download: Download = { hash: newHash(), received: 0 };
   const movesOn = (cause: unknown): boolean => options.signal?.aborted !== true && mayReadElsewhere(cause);
   for (;;) {
     const before = download.received;
@@ -442,4 +442,9 @@ function anyResponse<Document extends object>(
 ): Promise<Document> {
   const group = new GroupClient(clients as readonly [NodeClient, ...NodeClient[]]);
   return group.ask(send, { isRepeatable: true, timeoutMs: responseTimeoutMs });
+}
+
+/** Loads `node:crypto` only now, because it would delay each command of the topic. */
+function newHash(): Hash {
+  return process.getBuiltinModule('node:crypto').createHash('sha256');
 }

@@ -1,5 +1,4 @@
 // Removes all files below a directory of the store: the counterpart of `put-directory.ts`.
-import { randomUUID } from 'node:crypto';
 import { GrpError, plural, sanitizeText } from '@grp/core';
 import type { ListDocument } from '@grp/dfs-server/api';
 import { bytesText } from '@grp/host/api';
@@ -71,7 +70,7 @@ async function removeFile(
   const path = filePath(name, {
     'if-version': removedAs ?? version,
     erase: erase || undefined,
-    'request-id': randomUUID(),
+    'request-id': crypto.randomUUID(),
   });
   const isPath = await checkName(name).then(Boolean, () => false); // S3 clients can store other names
 

@@ -1,5 +1,4 @@
 // The commands that have replicas checked, made or deleted, and wait for that.
-import { randomUUID } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { defined, plural } from '@grp/core';
 import { dfsApi, repairText, type RepairDocument } from '@grp/dfs-server/api';
@@ -28,7 +27,7 @@ interface CopyWait {
 abstract class ReplicasCommand extends DfsCommand {
   /** Lets all file servers read their replicas. The result says which of them do, given the state of the store. */
   async check(flags: GlobalFlags, waits: boolean) {
-    const input = { everywhere: true, ...(waits && { check: randomUUID() }) };
+    const input = { everywhere: true, ...(waits && { check: crypto.randomUUID() }) };
     const ask = () => this.ask(flags, (client) => client.ask(dfsApi.checkAll, input));
     const begun = await this.#untilChecked(ask);
     const { checking, notAsked } = begun;
