@@ -107,8 +107,10 @@ const timeoutMsDefault = 10_000;
 const responseTimeoutMs = 2_000;
 
 type Status = ResponseOf<typeof kvApi.status>;
+/** `kv members --json` promises each field of this type. */
+type Server = Omit<Status['servers'][number], 'name' | 'address'>;
 type StatusDocument = Omit<WithOptional<Status, 'notReady'>, 'servers'> & {
-  readonly servers: readonly WithOptional<Status['servers'][number], 'alive'>[];
+  readonly servers: readonly WithOptional<Server, 'alive'>[];
 };
 
 /** This names the path itself, because the entry would load the tables of all roles whenever a command fails. */
