@@ -60,10 +60,11 @@ function possibleOf(servers: readonly Server[]): Server[] {
 
 function dropProblem(servers: readonly Server[], factor: number, verdict: Extract<Verdict, { kind: 'drop' }>) {
   const after = withContent(servers, verdict.node, 'none');
-  // One keeper is read before a drop. That is enough for a corrupt replica, but a surplus one relies on all keepers.
+  // One retained replica is verified before a drop. That is enough for a corrupt replica, but a surplus one relies on all.
   const mayKeep = (one: Server): boolean => (verdict.need === 'corrupt' ? one.condition !== 'away' : isHeard(one));
   const left = idsOf(after.filter(isGood).filter(mayKeep));
-  if (verdict.keepers.length === 0 || verdict.keepers.some((id) => !left.includes(id))) return 'no good keeper';
+  if (verdict.retained.length === 0 || verdict.retained.some((id) => !left.includes(id)))
+    return 'no good replica is retained';
   if (scoreOf(after, factor) <= scoreOf(servers, factor)) return 'the drop costs a replica or a zone';
   if (servers.some((one) => one.id === verdict.node && isCorrupt(one))) return undefined;
 
@@ -121,8 +122,8 @@ test.each([
       ];
       const check = (factor: number, verified?: string, leaving?: string): Verdict => {
         const verdict = decide({ factor, bytes: 100, good, corrupt, verified, leaving }, running);
-        const isUnproved = verified !== undefined && !(verdict.kind === 'drop' && verdict.keepers.includes(verified));
-        const problem = isUnproved ? 'the verified keeper goes' : problemOf(servers, factor, verdict);
+        const isUnproved = verified !== undefined && !(verdict.kind === 'drop' && verdict.retained.includes(verified));
+        const problem = isUnproved ? 'the verified replica goes' : problemOf(servers, factor, verdict);
         if (problem !== undefined) throw new Error(`${problem}: ${JSON.stringify({ factor, servers, verdict })}`);
         return verdict;
       };
@@ -132,7 +133,7 @@ test.each([
       for (let factor = 1; factor <= good.length + 1; factor++) {
         const verdict = check(factor);
         if (verdict.kind !== 'drop' || verdict.need !== 'surplus') continue;
-        for (const verified of verdict.keepers) for (const leaving of good) check(factor, verified, leaving);
+        for (const verified of verdict.retained) for (const leaving of good) check(factor, verified, leaving);
       }
     });
     expect(count).toBe(stateCount);

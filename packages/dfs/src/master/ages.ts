@@ -1,38 +1,39 @@
+// Measures the age of versions with this node's monotonic clock. The times in the log cannot tell it: each is one reading of
+// one leader's clock, which may have been wrong by years. A restart begins the count again.
 import type { Millis } from '@grp/core';
 
-/** A version counts as old at most this share of the time too late. */
-const stepsMax = 16;
+/** Positions are sampled in so many intervals per `ageMs`, so a version counts as old at most one interval too late. */
+const intervalCount = 16;
 
-/**
- * Which versions this node has known for a certain time. The times in the log cannot tell: each is one reading of one
- * leader's clock, which may have been wrong by years. A restart begins the count again.
- */
+/** Which versions this node has known for at least `ageMs`. */
 export class Ages {
   readonly #ageMs: number;
-  /** The position that the log had reached at some times, oldest first. A mark moves on for one step after `from`. */
-  #marks: { readonly from: Millis; position: number; at: Millis }[] = [];
-  #old = 0;
+  /** The log had reached `position` at the time `at`. Oldest first; the newest is updated for one interval after `from`. */
+  #samples: { readonly from: Millis; position: number; at: Millis }[] = [];
+  #oldThrough = 0;
 
   constructor(ageMs: number) {
     this.#ageMs = ageMs;
   }
 
-  note(position: number, now: Millis): void {
-    const last = this.#marks.at(-1);
-    const known = last?.position ?? this.#old;
-    // With a lower position, the node has started over with another log.
-    if (position < known) [this.#marks, this.#old] = [[{ from: now, position, at: now }], 0];
-    else if (position > known) {
-      if (last !== undefined && now - last.from < this.#ageMs / stepsMax) [last.position, last.at] = [position, now];
-      else this.#marks.push({ from: now, position, at: now });
+  record(position: number, now: Millis): void {
+    const last = this.#samples.at(-1);
+    const known = last?.position ?? this.#oldThrough;
+    if (position < known) {
+      // The node has started over with another log.
+      [this.#samples, this.#oldThrough] = [[{ from: now, position, at: now }], 0];
+    } else if (position > known) {
+      const isSameInterval = last !== undefined && now - last.from < this.#ageMs / intervalCount;
+      if (isSameInterval) [last.position, last.at] = [position, now];
+      else this.#samples.push({ from: now, position, at: now });
     }
-    for (let [first] = this.#marks; first !== undefined && now - first.at >= this.#ageMs; [first] = this.#marks) {
-      this.#old = first.position;
-      this.#marks.shift();
+    while (this.#samples[0] !== undefined && now - this.#samples[0].at >= this.#ageMs) {
+      this.#oldThrough = this.#samples[0].position;
+      this.#samples.shift();
     }
   }
 
   isOld(version: number): boolean {
-    return version <= this.#old;
+    return version <= this.#oldThrough;
   }
 }

@@ -1,3 +1,9 @@
+// The work queues of the master. A periodic survey makes a queue for each cohort (see `survey.ts`) that needs a copy or a drop,
+// and the balancer adds queues for its moves. Each step starts work until `Repair` and `Drops` are at their limits: the most
+// urgent queue first, and queues of the same rank in round robin. A queue holds one page of blobs, until the next survey.
+//
+// Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
+// lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
 import type { Millis } from '@grp/core';
 import type { BlobGroup } from '../meta/blob-table.ts';
 import type { BlobId } from '../model.ts';
@@ -31,16 +37,10 @@ const surveyedPerMs = 10;
 /** The queues share `queuedMax` blobs, within these limits for one of them. */
 const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];
 
-/**
- * Finds the versions that need a copy or a drop, or that balance the servers.
- *
- * Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
- * lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
- */
 export class Backlog {
   #queues: Queue[] = [];
   #surveyAt: Millis = 0;
-  /** Another one means that the servers have changed. */
+  /** `context.healthy` at the last step. If the context has another set, the servers have changed. */
   #healthy: WeakSet<BlobGroup> | undefined;
   /** The next page begins after the last blob that was lost, blocked or not worth a move, and later if the page had only such blobs. */
   readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
@@ -48,7 +48,7 @@ export class Backlog {
   #balanceTurn = 0;
   #lastMove: Move | undefined;
 
-  work(context: MasterContext, repair: Repair, drops: Drops): void {
+  step(context: MasterContext, repair: Repair, drops: Drops): void {
     if (context.healthy !== this.#healthy) [this.#healthy, this.#surveyAt] = [context.healthy, 0];
     const isDue = context.now >= this.#surveyAt;
     if (isDue) this.#survey(context);
@@ -58,18 +58,13 @@ export class Backlog {
 
     const queues = this.#queues;
     for (let at = 0; at < queues.length; at++) {
-      const queue = queues[at] as Queue;
-      if (!this.#startOne(context, queue, repair, drops)) continue;
-      // Queues of the same rank take turns, so that the work spreads over the servers.
-      const last = queues.findLastIndex(({ rank }) => rank === queue.rank);
-      queues.copyWithin(at, at + 1, last + 1)[last] = queue;
-      at--;
+      while (this.#startOne(context, queues[at] as Queue, repair, drops)) moveBehindSameRank(queues, at);
     }
   }
 
   #survey(context: MasterContext): void {
-    const { state, findings, healthy, now } = context;
-    findings.prune(state);
+    const { state, corruption, healthy, now } = context;
+    corruption.prune(state);
     this.#queues = [];
     for (const cohort of cohortsOf(context, healthy)) {
       const verdict = decide({ ...cohort, bytes: 0 }, context.running);
@@ -79,7 +74,7 @@ export class Backlog {
     }
     this.#queues.sort((a, b) => a.rank - b.rank);
 
-    const pauseMs = Math.floor((state.blobs.groups().length + findings.byBlob.size) / surveyedPerMs);
+    const pauseMs = Math.floor((state.blobs.groups().length + corruption.byBlob.size) / surveyedPerMs);
     this.#surveyAt = now + Math.max(pauseMs, this.#queues.length > 0 ? surveyMs : 0);
   }
 
@@ -100,11 +95,13 @@ export class Backlog {
     }
   }
 
-  /** False: no copy or read can begin now. */
+  /** Starts the next copy or drop of the queue. Returns false if none can start now. */
   #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
     const { now, config } = context;
     const { move } = queue;
-    if (!canStart(context, queue, repair, drops)) return false;
+    if (queue.page?.length === 0 || (move !== undefined && isComplete(move))) return false;
+    if (queue.verdict.kind === 'copy') repair.wakeWhenRefilled(context);
+    if (!canStart(context, queue.verdict, repair, drops)) return false;
 
     const servers = repair.usableServers(context);
     // If a new page has only versions that cannot be repaired, the next one begins behind them, after a pause.
@@ -120,7 +117,7 @@ export class Backlog {
         isStuck = false; // the version was deleted meanwhile
         continue;
       }
-      const verdict = move ? moveOf(context, move, replicas, servers) : decide(replicas, servers);
+      const verdict = move ? verdictForMove(context, move, replicas, servers) : decide(replicas, servers);
       // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
       if (verdict.kind === 'blocked' || verdict.kind === 'lost') after = blob;
       else isStuck = false;
@@ -148,9 +145,15 @@ export class Backlog {
   }
 }
 
-function canStart(context: MasterContext, { page, move, verdict }: Queue, repair: Repair, drops: Drops): boolean {
-  if (page?.length === 0) return false;
-  if (move !== undefined && isComplete(move)) return false;
+/** Round robin, so that the work spreads over the servers. */
+function moveBehindSameRank(queues: Queue[], at: number): void {
+  const queue = queues[at] as Queue;
+  const last = queues.findLastIndex(({ rank }) => rank === queue.rank);
+  queues.copyWithin(at, at + 1, last + 1);
+  queues[last] = queue;
+}
+
+function canStart(context: MasterContext, verdict: Queue['verdict'], repair: Repair, drops: Drops): boolean {
   return verdict.kind === 'copy' ? repair.canStart(context, verdict) : drops.canStart(context, verdict);
 }
 
@@ -161,7 +164,7 @@ function start(context: MasterContext, blob: BlobId, verdict: Verdict, repair: R
 }
 
 /** A version that is not worth a move counts as blocked, so that the next page begins behind it. */
-function moveOf(context: MasterContext, move: Move, replicas: Replicas, usable: RunningServers): Verdict {
+function verdictForMove(context: MasterContext, move: Move, replicas: Replicas, usable: RunningServers): Verdict {
   const fits = isUseful(move, replicas.bytes) && replicas.bytes <= (usable.get(move.to.id)?.roomBytes ?? -1);
   return (fits ? decideMove(context, move, replicas) : undefined) ?? { kind: 'blocked', reason: 'no-room' };
 }

@@ -1,3 +1,4 @@
+// The inputs and effects of the master, and the state that its parts share. Begin to read at `machine.ts`.
 import type { Command, Deletion, Result } from '../meta/commands.ts';
 import { failed, type MetaReply } from '../messages.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
@@ -9,7 +10,7 @@ import type { DfsMeta } from '../meta/meta.ts';
 import { serverOf } from '../meta/reads.ts';
 import type { MetaState } from '../meta/state.ts';
 import { Ages } from './ages.ts';
-import { Findings, type ReplicaAt } from './findings.ts';
+import { CorruptionReports, type ReplicaAt } from './corruption.ts';
 import type { Replicas, RunningServers } from './rule.ts';
 
 /** Why a copy failed. The next attempt depends on it. */
@@ -87,20 +88,21 @@ export interface MasterOptions {
   readonly service: Pick<ServiceConfig, 'reserveBytes'> & Partial<Pick<ServiceConfig, 'replicasDefault'>>;
 }
 
-/** A replica that was read or copied at the time `at`, and was intact. `leaving`: the one that it is to replace. */
-interface Proof extends ReplicaAt {
+/** A replica that was verified or copied at the time `at`, and was intact. `leaving`: the one that it is to replace. */
+export interface Proof extends ReplicaAt {
   readonly at: Millis;
   readonly leaving?: ServerId | undefined;
 }
 
 export const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
-export const restMs = 10;
+/** After the log has responded, the same proposal is not repeated for this time. */
+export const cooldownMs = 10;
 
 /** What the parts of the master share: the time, the servers, and the proposals to the log. */
 export class MasterContext {
   readonly config: MasterConfig;
   readonly reserveBytes: number;
-  findings = new Findings();
+  corruption = new CorruptionReports();
   rotReported = 0;
   readonly proofs = new Map<BlobId, Proof>();
   /** Which versions are older than `settleMs`. */
@@ -117,23 +119,21 @@ export class MasterContext {
   readonly reporting = new Map<ServerId, Millis>();
   /** The servers that run according to the failure detector. */
   up: ReadonlySet<ServerId> | undefined;
-  /** The share of its limits that the repair may use: see `Pace`. */
+  /** The share of its limits that the repair may use: see `RepairThrottle`. */
   share = 1;
   now: Millis = 0;
   deadline: Millis | undefined;
   effects: MasterEffect[] = [];
   readonly #meta: DfsMeta;
-  readonly #proposals = new Set<string>();
-  readonly #tickets = new Map<
+  readonly #proposedKeys = new Set<string>();
+  /** The proposals without a result, by their tickets. */
+  readonly #proposals = new Map<
     number,
     { readonly key: string; readonly onResult: ((result: Result | undefined) => void) | undefined }
   >();
-  /**
-   * Proposals that have just ended. They are not repeated at once; otherwise a log that refuses would be asked in a
-   * loop.
-   */
-  readonly #rests = new Deadlines<string>();
-  #number = 0;
+  /** The keys of proposals that have just ended. Without a cooldown, a log that refuses would be asked in a loop. */
+  readonly #cooldowns = new Deadlines<string>();
+  #lastId = 0;
 
   constructor({ meta, config, service }: MasterOptions) {
     this.#meta = meta;
@@ -147,24 +147,23 @@ export class MasterContext {
     return this.#meta.state;
   }
 
-  /** A new step of the machine. */
-  begin(now: Millis): void {
+  beginStep(now: Millis): void {
     this.effects = [];
     this.now = now;
     this.deadline = undefined;
     this.#running = undefined;
-    this.settled.note(this.state.position, now);
-    while (this.#rests.takeDue(now) !== undefined);
+    this.settled.record(this.state.position, now);
+    while (this.#cooldowns.takeDue(now) !== undefined);
     for (const [id, until] of this.reporting) if (until <= now) this.reporting.delete(id);
   }
 
-  /** Forgets all requests, facts and proposals, because another master has begun. */
-  forget(): void {
+  /** Forgets all requests, reports and proposals, because this node has started or stopped leading. */
+  reset(): void {
     for (const ticket of this.requests) this.reply(ticket, { kind: 'not-leader' });
-    for (const known of [this.free, this.retiring, this.proofs, this.#proposals, this.#tickets]) known.clear();
-    [this.findings, this.rotReported] = [new Findings(), 0];
-    this.noteServers(true);
-    while (this.#rests.takeDue(Infinity) !== undefined);
+    for (const known of [this.free, this.retiring, this.proofs, this.#proposedKeys, this.#proposals]) known.clear();
+    [this.corruption, this.rotReported] = [new CorruptionReports(), 0];
+    this.invalidateServers({ keepsHealthy: false });
+    while (this.#cooldowns.takeDue(Infinity) !== undefined);
   }
 
   /** Only the first reply to a request is sent. */
@@ -172,32 +171,32 @@ export class MasterContext {
     if (this.requests.delete(ticket)) this.effects.push({ type: 'reply', ticket, reply });
   }
 
-  /** A new number, unique within this machine. */
-  number(): number {
-    return ++this.#number;
+  /** Allocates the id of an order or the ticket of a proposal. */
+  nextId(): number {
+    return ++this.#lastId;
   }
 
   /** Proposes the command, unless a command with this key is already proposed. `onResult` receives its result. */
   propose(key: string, command: Command, onResult?: (result: Result | undefined) => void): void {
-    if (this.#proposals.has(key)) return;
-    const restsUntil = this.#rests.get(key);
-    if (restsUntil !== undefined) return this.wakeAt(restsUntil);
-    const ticket = this.number();
-    this.#proposals.add(key);
-    this.#tickets.set(ticket, { key, onResult });
+    if (this.#proposedKeys.has(key)) return;
+    const cooldownEndsAt = this.#cooldowns.get(key);
+    if (cooldownEndsAt !== undefined) return this.wakeAt(cooldownEndsAt);
+    const ticket = this.nextId();
+    this.#proposedKeys.add(key);
+    this.#proposals.set(ticket, { key, onResult });
     this.effects.push({ type: 'propose', ticket, command });
   }
 
   isProposed(key: string): boolean {
-    return this.#proposals.has(key);
+    return this.#proposedKeys.has(key);
   }
 
   onResult(ticket: number, result: Result | undefined): void {
-    const proposal = this.#tickets.get(ticket);
+    const proposal = this.#proposals.get(ticket);
     if (proposal === undefined) return;
-    this.#tickets.delete(ticket);
-    this.#proposals.delete(proposal.key);
-    this.#rests.set(proposal.key, this.now + (result === undefined ? this.config.retryMs / 10 : restMs));
+    this.#proposals.delete(ticket);
+    this.#proposedKeys.delete(proposal.key);
+    this.#cooldowns.set(proposal.key, this.now + (result === undefined ? this.config.retryMs / 10 : cooldownMs));
     proposal.onResult?.(result);
   }
 
@@ -221,24 +220,25 @@ export class MasterContext {
       [...this.state.servers.values()].flatMap(({ id, zone, heldBytes }) => {
         const freeBytes = this.server(id)?.freeBytes;
         if (freeBytes === undefined) return [];
-        const facts = { id, zone, heldBytes, isHeard: this.free.has(id), isRetiring: this.retiring.has(id) };
-        return [[id, { ...facts, roomBytes: freeBytes - this.reserveBytes }] as const];
+        const server = { id, zone, heldBytes, isHeard: this.free.has(id), isRetiring: this.retiring.has(id) };
+        return [[id, { ...server, roomBytes: freeBytes - this.reserveBytes }] as const];
       }),
     ));
   }
 
-  /** Groups that the rule has found healthy, since the last change of which servers run, are heard or retire. */
+  /** A cache of the groups that `decide` has found healthy, since the last change of which servers run, are heard or retire. */
   get healthy(): WeakSet<BlobGroup> {
     const { serversChangedAt } = this.state;
-    if (this.#healthy?.serversChangedAt !== serversChangedAt)
+    if (this.#healthy?.serversChangedAt !== serversChangedAt) {
       this.#healthy = { serversChangedAt, groups: new WeakSet() };
+    }
     return this.#healthy.groups;
   }
 
-  /** @param isChanged more than their free space has changed */
-  noteServers(isChanged: boolean): void {
+  /** Clears the cache `running`, and also `healthy` unless only the free space of a server has changed. */
+  invalidateServers({ keepsHealthy }: { readonly keepsHealthy: boolean }): void {
     this.#running = undefined;
-    if (isChanged) this.#healthy = undefined;
+    if (!keepsHealthy) this.#healthy = undefined;
   }
 
   /** Undefined: no version has this blob. */
@@ -246,18 +246,19 @@ export class MasterContext {
     const copies = this.state.blobs.copiesOf(blob);
     if (copies === undefined) return undefined;
     const { replicas: factor, bytes, holders } = copies;
-    const corrupt = this.findings.of(this.state, blob).flatMap(({ node, isCorrupt }) => (isCorrupt ? node : []));
+    const corrupt = this.corruption.ofBlob(this.state, blob).flatMap(({ node, isCorrupt }) => (isCorrupt ? node : []));
     return { factor, bytes, good: holders.filter((id) => !corrupt.includes(id)), corrupt };
   }
 
-  /** Has a holder read its replica, unless that is known to be corrupt. False: not possible now. */
-  suspect(blob: BlobId, node: ServerId, unreadMax = Infinity): boolean {
-    const { state, findings } = this;
-    const known = findings.at(state, blob, node);
-    if (this.replicasOf(blob)?.good.includes(node) !== true || (known && findings.unread.has(known))) return true;
-    if (!this.running.has(node) || findings.unread.size >= unreadMax) return false;
+  /** Records a good replica as suspected, so that it is verified. Returns false if that is not possible now. */
+  recordSuspicion(blob: BlobId, node: ServerId, unverifiedMax = Infinity): boolean {
+    const { state, corruption } = this;
+    if (this.replicasOf(blob)?.good.includes(node) !== true) return true;
+    const report = corruption.ofReplica(state, blob, node);
+    if (report !== undefined && corruption.unverified.has(report)) return true;
+    if (!this.running.has(node) || corruption.unverified.size >= unverifiedMax) return false;
     this.rotReported++;
     if (this.proofs.get(blob)?.node === node) this.proofs.delete(blob);
-    return findings.record({ blob, node, asOf: state.position, isCorrupt: false });
+    return corruption.record({ blob, node, asOf: state.position, isCorrupt: false });
   }
 }

@@ -1,20 +1,22 @@
+// Garbage collection. The log lists for each server the replicas that it must delete. The master sends them in batches, one at
+// a time for each server, and confirms each batch to the log. It also purges removed files from the metadata.
 import type { Millis } from '@grp/core';
 import type { Deletion } from '../meta/commands.ts';
 import type { VersionRecord } from '../meta/records.ts';
 import type { ServerId } from '../model.ts';
 import type { Ages } from './ages.ts';
-import { restMs, type DeletionOrder, type MasterContext } from './context.ts';
+import { cooldownMs, type DeletionOrder, type MasterContext } from './context.ts';
 
-/** Has servers delete replicas that are no longer needed, and confirms the deletions to the log. */
 export class Deletions {
   readonly #orders = new Map<number, DeletionOrder & { readonly deadline: Millis }>();
   readonly #retryAt = new Map<ServerId, Millis>();
 
-  work(context: MasterContext): void {
+  step(context: MasterContext): void {
     const { state, config, now } = context;
-    for (const [deletion, { at, deadline }] of this.#orders)
-      if (deadline <= now) this.#fail(context, deletion, at.id);
+    for (const [deletion, { deadline }] of this.#orders) {
+      if (deadline <= now) this.onFailed(context, deletion);
       else context.wakeAt(deadline);
+    }
     if (state.deletionCount === 0) return;
     const busy = new Set([...this.#orders.values()].map(({ at }) => at.id));
     for (const { id, deletions } of state.servers.values()) {
@@ -31,7 +33,7 @@ export class Deletions {
         items.push({ blob, epoch });
         if (items.length === config.deletionsPerRequestMax) break;
       }
-      const order = { deletion: context.number(), at: server, items };
+      const order = { deletion: context.nextId(), at: server, items };
       const deadline = now + config.copyTimeoutMs;
       this.#orders.set(order.deletion, { ...order, deadline });
       context.wakeAt(deadline);
@@ -39,25 +41,22 @@ export class Deletions {
     }
   }
 
-  done(context: MasterContext, deletion: number): void {
+  onDeleted(context: MasterContext, deletion: number): void {
     const order = this.#orders.get(deletion);
     if (order === undefined) return;
     this.#orders.delete(deletion);
     const { at, items } = order;
     const command = { kind: 'deleted', node: at.id, incarnation: at.incarnation, items } as const;
     context.propose(`deleted ${at.id}`, command, (result) => {
-      this.#retryAt.set(at.id, context.now + (result === undefined ? context.config.retryMs : restMs));
+      this.#retryAt.set(at.id, context.now + (result === undefined ? context.config.retryMs : cooldownMs));
     });
   }
 
-  failed(context: MasterContext, deletion: number): void {
+  onFailed({ now, config }: MasterContext, deletion: number): void {
     const order = this.#orders.get(deletion);
-    if (order !== undefined) this.#fail(context, deletion, order.at.id);
-  }
-
-  #fail({ now, config }: MasterContext, deletion: number, id: ServerId): void {
+    if (order === undefined) return;
     this.#orders.delete(deletion);
-    this.#retryAt.set(id, now + config.retryMs);
+    this.#retryAt.set(order.at.id, now + config.retryMs);
   }
 }
 
@@ -65,7 +64,7 @@ const removedPerPass = 100;
 /** Each of them can have 100 parts or 1,000 versions. */
 const overduePerPass = 2;
 
-/** Deletes what long deletions have left, and removed files whose versions were kept long enough. True: more may be due. */
+/** Purges overdue files, and removed ones that were kept long enough. Returns whether more may be due. */
 export function purgeRemoved(context: MasterContext, ages: Ages): boolean {
   const { state } = context;
   const purge = (name: string, { version }: VersionRecord): void =>

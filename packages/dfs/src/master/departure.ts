@@ -1,4 +1,5 @@
-// What it means for the files if a server leaves or has lost its disk.
+// Safety checks for a server that is to stop, lose its disk or retire: which versions would be under-replicated without it, and
+// how long their repair takes. Also counts the versions that wait for a server with a new disk. Nothing here changes state.
 import type { BlobGroup } from '../meta/blob-table.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
@@ -87,7 +88,7 @@ function shortfallOf(
   // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
   const othersMax = good.includes(node) && intent !== 'retire' ? factor - 1 : factor;
   const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && good.includes(id)).length);
-  const needed = copiesNeeded(intent, factor, others.length);
+  const needed = replicasNeeded(intent, factor, others.length);
   // A surplus or corrupt replica may be the best one, until the master has verified another one and dropped it.
   const isUndropped = corrupt.includes(node) || (intent === 'retire' && kept >= factor);
   if (kept >= needed && !isUndropped) return undefined;
@@ -111,7 +112,7 @@ function shortfallOf(
  * The replicas that a version needs on other servers: a majority, as for a put. With two replicas, one is
  * enough, or no server could ever stop. A server that retires waits for all that the others can store.
  */
-function copiesNeeded(intent: Intent, replicas: number, otherCount: number): number {
+function replicasNeeded(intent: Intent, replicas: number, otherCount: number): number {
   if (intent === 'retire') return Math.max(writeQuorumOf(replicas), Math.min(replicas, otherCount));
   return Math.max(1, Math.min(writeQuorumOf(replicas), replicas - 1));
 }

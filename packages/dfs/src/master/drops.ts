@@ -1,106 +1,121 @@
+// Verifies replicas, and is the only code that drops one. To verify a replica, its server reads it and compares the checksum.
+//
+// Invariant: before it drops a surplus or corrupt replica, the master needs a proof that a retained replica is intact. The
+// proof is a verification, or a copy that the retaining server has just fetched and checked. Example: two replicas are corrupt
+// in different blocks. Neither passes its verification, so both stay.
+//
+// | State of a blob | It is in                  | Next                                                                        |
+// | --------------- | ------------------------- | --------------------------------------------------------------------------- |
+// | idle            |                           | verifying, by `start` or an unverified report; proven, by a finished copy   |
+// | verifying       | `#verifications`, `#busy` | proven if the replica is intact; otherwise idle                             |
+// | proven          | `context.proofs`          | dropping if `decide` drops another replica; idle if not, or if too old      |
+// | dropping        | `context.proofs`, `#busy` | proven when the log responds, so one proof can serve for several drops      |
 import type { Millis } from '@grp/core';
 import type { BlobRecord } from '../meta/records.ts';
 import type { BlobId, FileServer, ServerId } from '../model.ts';
-import type { CopyFinding, MasterContext } from './context.ts';
-import { isSameReplica, type Finding, type ReplicaAt } from './findings.ts';
+import type { CopyFinding, MasterContext, Proof } from './context.ts';
+import { isSameReplica, type CorruptionReport, type ReplicaAt } from './corruption.ts';
 import { backoffFactorMax, timeToCopy, weightOf, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
-/** A proof counts for this many times `retryMs`. A server whose read had no result rests at least as long. */
+/** A proof is valid for this many times `retryMs`. A server that gives no result is avoided for at least as long. */
 const proofRetries = 5;
-/** No further keeper is read while so many proofs wait for the log. */
+/** `start` begins no verification while so many proofs wait for the log. */
 const proofsMax = 512;
-/** Reported replicas that are read at the same time, in the whole store. */
-export const suspectsMax = 64;
+/** Reported replicas that are verified at the same time, in the whole store. */
+export const reportedAtOnceMax = 64;
 
-interface Read extends ReplicaAt {
-  /** What was known when it began. */
-  readonly known: Finding | undefined;
+interface Verification extends ReplicaAt {
+  /** The replica's report when the verification began. If it has another one by the end, the result is outdated. */
+  readonly report: CorruptionReport | undefined;
   readonly weight: number;
   readonly startedAt: Millis;
   readonly deadline: Millis;
 }
 
-/**
- * Has replicas read, and is the only place that drops one.
- *
- * Invariant: a replica goes only after a keeper has read or copied its own and found it intact. Example: two replicas are
- * corrupt in different blocks, so both stay. A server reads one large keeper at a time, or `smallCopiesAsOne` small ones.
- */
 export class Drops {
-  readonly #reads = new Map<number, Read>();
-  /** One read or drop of a blob is in progress at a time. */
+  readonly #verifications = new Map<number, Verification>();
+  /** A blob has one verification or drop at a time. */
   readonly #busy = new Set<BlobId>();
+  /** The weights of each server's verifications. `start` gives it one large replica, or `smallCopiesAsOne` small ones. */
   readonly #load = new Map<ServerId, number>();
   readonly #avoidedUntil = new Map<ServerId, Millis>();
 
-  work(context: MasterContext, repair: Repair): void {
-    const { now, findings, proofs, config } = context;
-    for (const [verification, { node, deadline }] of this.#reads)
-      if (deadline <= now || !context.running.has(node)) this.found(context, verification, 'unknown');
+  /** Ends overdue verifications, verifies reported replicas, and drops replicas of proven blobs. */
+  step(context: MasterContext, repair: Repair): void {
+    const { now, proofs, config } = context;
+    for (const [verification, { node, deadline }] of this.#verifications) {
+      if (deadline <= now || !context.running.has(node)) this.onVerified(context, verification, 'unknown');
       else context.wakeAt(deadline);
-
-    let suspects = 0;
-    // A disk that hangs must not take the places of the others.
-    const isCrowded = findings.unread.size > suspectsMax;
-    for (const finding of findings.unread) {
-      const { blob, node } = finding;
-      if (!context.running.has(node) || (isCrowded && (this.#avoidedUntil.get(node) ?? 0) > now)) continue;
-      if (++suspects > suspectsMax) break;
-      if (!this.#busy.has(blob) && isSameReplica(context.state, finding)) this.#read(context, blob, node);
     }
-
-    for (const [blob, { at }] of proofs)
-      if (now - at >= proofRetries * config.retryMs) proofs.delete(blob);
-      else if (!this.#busy.has(blob) && !repair.isCopying(blob) && !this.#drop(context, blob, repair))
-        proofs.delete(blob);
+    this.#verifyReported(context);
+    for (const [blob, proof] of proofs) {
+      if (now - proof.at >= proofRetries * config.retryMs) proofs.delete(blob);
+      else if (!this.#busy.has(blob) && !repair.isCopying(blob)) this.#dropOrDiscardProof(context, proof, repair);
+    }
   }
 
   canStart(context: MasterContext, verdict: DropVerdict): boolean {
-    return context.proofs.size < proofsMax && this.#readersOf(context, verdict).length > 0;
+    return context.proofs.size < proofsMax && this.#freeVerifiers(context, verdict).length > 0;
   }
 
-  /** Has a keeper read: the newest one, because it may have been away for long. */
+  /** Begins a drop with the verification of a retained replica: that of the newest holder, which may have been away for long. */
   start(context: MasterContext, blob: BlobId, verdict: DropVerdict): Outcome {
     if (this.#busy.has(blob) || context.proofs.has(blob)) return 'skipped';
     if (!this.canStart(context, verdict)) return 'busy';
 
-    const reader = this.#readersOf(context, verdict).findLast((id) => context.state.inline.isStoredBy(blob, id));
-    if (reader !== undefined) this.#read(context, blob, reader);
-    return reader === undefined ? 'skipped' : 'started';
+    const verifier = this.#freeVerifiers(context, verdict).findLast((id) => context.state.inline.isStoredBy(blob, id));
+    if (verifier === undefined) return 'skipped';
+    this.#verify(context, blob, verifier);
+    return 'started';
   }
 
-  found(context: MasterContext, verification: number, result: CopyFinding): void {
-    const read = this.#reads.get(verification);
-    if (read === undefined) return;
-    const { now, state, findings, config } = context;
-    const { blob, node, asOf, known } = read;
-    this.#reads.delete(verification);
+  onVerified(context: MasterContext, verification: number, result: CopyFinding): void {
+    const ended = this.#verifications.get(verification);
+    if (ended === undefined) return;
+    const { now, state, corruption, config } = context;
+    const { blob, node, asOf, report, weight, startedAt } = ended;
+    this.#verifications.delete(verification);
     this.#busy.delete(blob);
-    this.#load.set(node, (this.#load.get(node) ?? 0) - read.weight);
+    this.#load.set(node, (this.#load.get(node) ?? 0) - weight);
 
-    if (result === 'unknown')
-      this.#avoidedUntil.set(node, now + Math.max(proofRetries * config.retryMs, 4 * (now - read.startedAt)));
-    if (!isSameReplica(state, read) || findings.at(state, blob, node) !== known) return;
+    const avoidMs = Math.max(proofRetries * config.retryMs, 4 * (now - startedAt));
+    if (result === 'unknown') this.#avoidedUntil.set(node, now + avoidMs);
+    if (!isSameReplica(state, ended) || corruption.ofReplica(state, blob, node) !== report) return;
 
     if (result === 'intact') context.proofs.set(blob, { blob, node, asOf, at: now });
-    if (result === 'bad' && known === undefined) context.rotReported++;
-    const isCorrupt = result === 'bad' || (result === 'unknown' && known?.isCorrupt === true);
-    // A refuted finding stays, because the server's heartbeats may still name the replica.
-    if (isCorrupt || (result === 'intact' && known)) findings.record({ blob, node, asOf, isCorrupt }, true);
-    else findings.forget(blob, node);
+    if (result === 'bad' && report === undefined) context.rotReported++;
+    const isCorrupt = result === 'bad' || (result === 'unknown' && report?.isCorrupt === true);
+    // A refuted report stays, because the server's heartbeats may still name the replica.
+    const isRefuted = result === 'intact' && report !== undefined;
+    if (isCorrupt || isRefuted) corruption.record({ blob, node, asOf, isCorrupt }, { isVerified: true });
+    else corruption.forget(blob, node);
   }
 
-  /** False: the proof is of no more use. */
-  #drop(context: MasterContext, blob: BlobId, repair: Repair): boolean {
-    const { state, findings } = context;
-    const [proof, replicas] = [context.proofs.get(blob), context.replicasOf(blob)];
-    if (proof === undefined || replicas === undefined || !isSameReplica(state, proof)) return false;
-    if (findings.of(state, blob).some((finding) => !finding.isCorrupt && findings.unread.has(finding))) return true;
+  #verifyReported(context: MasterContext): void {
+    const { state, corruption } = context;
+    // If reports must wait, a disk that hangs must not take the slots of the others.
+    const skipsAvoided = corruption.unverified.size > reportedAtOnceMax;
+    let freeSlots = reportedAtOnceMax;
+    for (const report of corruption.unverified) {
+      const { blob, node } = report;
+      if (freeSlots === 0) break;
+      if (!context.running.has(node) || (skipsAvoided && this.#isAvoided(context, node))) continue;
+      freeSlots--;
+      if (!this.#busy.has(blob) && isSameReplica(state, report)) this.#verify(context, blob, node);
+    }
+  }
 
-    const facts = { ...replicas, verified: proof.node, leaving: proof.leaving };
-    const verdict = decide(facts, repair.usableServers(context));
-    if (verdict.kind !== 'drop' || !verdict.keepers.includes(proof.node)) return false;
+  /** Proposes the drop that the proof allows. It waits while a replica of the blob is suspected. */
+  #dropOrDiscardProof(context: MasterContext, proof: Proof, repair: Repair): void {
+    const { state, corruption, proofs } = context;
+    const { blob, node: verified, leaving } = proof;
+    const replicas = context.replicasOf(blob);
+    if (replicas === undefined || !isSameReplica(state, proof)) return void proofs.delete(blob);
+    if (corruption.ofBlob(state, blob).some((report) => !report.isCorrupt && corruption.unverified.has(report))) return;
+
+    const verdict = decide({ ...replicas, verified, leaving }, repair.usableServers(context));
+    if (verdict.kind !== 'drop' || !verdict.retained.includes(verified)) return void proofs.delete(blob);
 
     // The log ignores the command if the holders change after `asOf`.
     const { id: node, incarnation } = context.server(verdict.node) as FileServer;
@@ -108,24 +123,28 @@ export class Drops {
     const key = `drop ${blob} ${node}`;
     context.propose(key, { kind: 'drop-holder', blob, node, ...fences }, () => this.#busy.delete(blob));
     if (context.isProposed(key)) this.#busy.add(blob);
-    return true;
   }
 
-  /** Those that are free now. If no keeper responds, the surplus replica can become one. */
-  #readersOf({ now, config, retiring }: MasterContext, { need, node, keepers }: DropVerdict): readonly ServerId[] {
-    const responds = (id: ServerId): boolean => (this.#avoidedUntil.get(id) ?? 0) <= now;
-    const readers = keepers.some(responds) || need === 'corrupt' || retiring.has(node) ? keepers : [node];
-    return readers.filter((id) => responds(id) && (this.#load.get(id) ?? 0) < config.smallCopiesAsOne);
+  /** If all retaining servers are avoided, the surplus replica is verified instead. `decide` then drops another one. */
+  #freeVerifiers(context: MasterContext, { need, node, retained }: DropVerdict): readonly ServerId[] {
+    const responds = (id: ServerId): boolean => !this.#isAvoided(context, id);
+    const mayRetainInstead = need === 'surplus' && !context.retiring.has(node);
+    const verifiers = mayRetainInstead && !retained.some(responds) ? [node] : retained;
+    return verifiers.filter((id) => responds(id) && (this.#load.get(id) ?? 0) < context.config.smallCopiesAsOne);
   }
 
-  #read(context: MasterContext, blob: BlobId, node: ServerId): void {
+  #isAvoided({ now }: MasterContext, id: ServerId): boolean {
+    return (this.#avoidedUntil.get(id) ?? 0) > now;
+  }
+
+  #verify(context: MasterContext, blob: BlobId, node: ServerId): void {
     const { state, config, now } = context;
     const { bytes, sha256 } = state.blobs.get(blob) as BlobRecord;
     const [timeoutMs, weight] = [timeToCopy(config, bytes) * backoffFactorMax, weightOf(config, bytes)];
-    const order = { verification: context.number(), blob, sha256, at: context.server(node) as FileServer, timeoutMs };
-    const replica = { blob, node, asOf: state.position, known: context.findings.at(state, blob, node) };
+    const order = { verification: context.nextId(), blob, sha256, at: context.server(node) as FileServer, timeoutMs };
+    const replica = { blob, node, asOf: state.position, report: context.corruption.ofReplica(state, blob, node) };
 
-    this.#reads.set(order.verification, { ...replica, weight, startedAt: now, deadline: now + timeoutMs });
+    this.#verifications.set(order.verification, { ...replica, weight, startedAt: now, deadline: now + timeoutMs });
     this.#busy.add(blob);
     this.#load.set(node, (this.#load.get(node) ?? 0) + weight);
     context.wakeAt(now + timeoutMs);

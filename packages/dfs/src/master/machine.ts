@@ -1,3 +1,14 @@
+// The master of the file store. Read this directory from here. It runs on every node of the metadata, and has two states: it
+// refuses all requests, or, while its node leads the log, each step runs these parts. A change of leader resets them.
+//
+// | Part           | Job                                                                                   |
+// | -------------- | ------------------------------------------------------------------------------------- |
+// | `reports.ts`   | takes inventories and corruption reports; the table of the latter is `corruption.ts`  |
+// | `backlog.ts`   | queues the versions for which `rule.ts` or `balance.ts` wants a copy or a drop        |
+// | `repair.ts`    | copies replicas, throttled by `pace.ts`                                               |
+// | `drops.ts`     | verifies replicas, and removes surplus and corrupt ones from the log                  |
+// | `deletions.ts` | orders servers to delete the replicas that the log has removed                        |
+// | `departure.ts` | says whether a server may stop or retire                                              |
 import type { Machine, Millis, Wake } from '@grp/core';
 import { serviceConfig } from '../config.ts';
 import { viewOf, type FreeBytes } from '../meta/reads.ts';
@@ -10,16 +21,16 @@ import { logBusy, MasterContext, type MasterEffect, type MasterInput, type Maste
 import { Deletions, purgeRemoved } from './deletions.ts';
 import { departureOf, intents } from './departure.ts';
 import { Drops } from './drops.ts';
-import { Pace } from './pace.ts';
+import { RepairThrottle } from './pace.ts';
 import { Repair } from './repair.ts';
-import { recordCorrupt, recordRot, Reports } from './reports.ts';
+import { recordCorrupt, recordRot, HoldReports } from './reports.ts';
 import { healthOf } from './survey.ts';
 
 const purgeAgainMs = 50;
 
 /**
- * The master is the node that leads the metadata's log. It declares servers down after a long silence, has missing
- * replicas copied, and has surplus replicas and old versions deleted. A new master needs only the log and heartbeats.
+ * The master is the node that leads the metadata's log. It declares servers down after a long silence, copies missing
+ * replicas, and deletes surplus replicas and old versions. A new master needs only the log and heartbeats.
  */
 export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #context: MasterContext;
@@ -32,17 +43,17 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #replicasDefault: number;
   readonly #absentSince = new Map<ServerId, Millis>();
   #isLeading = false;
-  readonly #ages: Ages;
-  readonly #pace = new Pace();
+  readonly #removalAges: Ages;
+  readonly #throttle = new RepairThrottle();
   #repair: Repair;
   #deletions = new Deletions();
-  #reports = new Reports();
+  #holdReports = new HoldReports();
   #drops = new Drops();
   #backlog = new Backlog();
   #purgeAt: Millis = 0;
 
   constructor(options: MasterOptions) {
-    this.#ages = new Ages(options.config.removedKeepMs);
+    this.#removalAges = new Ages(options.config.removedKeepMs);
     this.#context = new MasterContext(options);
     this.free = this.#context.free;
     this.#replicasDefault = options.service.replicasDefault ?? serviceConfig.defaults.replicasDefault;
@@ -65,11 +76,11 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   }
 
   step(inputs: readonly (MasterInput | Wake)[], now: Millis): readonly MasterEffect[] {
-    this.#context.begin(now);
+    this.#context.beginStep(now);
     for (const input of inputs) this.#take(input);
-    this.#ages.note(this.#context.state.position, now);
-    this.#context.share = this.#pace.update(this.#context, this.#repair.copying > 0);
-    if (this.#isLeading) this.#work();
+    this.#removalAges.record(this.#context.state.position, now);
+    this.#context.share = this.#throttle.update(this.#context, this.#repair.copying > 0);
+    if (this.#isLeading) this.#stepAsLeader();
     return this.#context.effects;
   }
 
@@ -79,11 +90,11 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
 
   /** What is missing and in progress, according to this node's replica of the metadata. */
   status(): RepairStatus {
-    const { state, findings, rotReported } = this.#context;
+    const { state, corruption, rotReported } = this.#context;
     const { copying } = this.#repair;
     const { idle, ...health } = healthOf(this.#context);
     return {
-      idle: idle && copying + state.deletionCount + findings.unread.size + this.#absentSince.size === 0,
+      idle: idle && copying + state.deletionCount + corruption.unverified.size + this.#absentSince.size === 0,
       files: state.files.size - state.removed.size,
       versions: state.versionCount,
       blobs: state.blobs.size,
@@ -103,24 +114,26 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
         return this.#onLead(input.leading);
       case 'up':
         this.#context.up = new Set(input.servers);
-        return this.#context.noteServers(true);
+        return this.#context.invalidateServers({ keepsHealthy: false });
       case 'request':
         return this.#onRequest(input.ticket, input.request);
       case 'result':
         return this.#context.onResult(input.ticket, input.result);
       case 'copied':
-        return this.#repair.copied(this.#context, input.copy, input.ack);
+        return this.#repair.onCopied(this.#context, input.copy, input.ack);
       case 'not-copied':
-        return this.#repair.failed(this.#context, input.copy, input.problem);
+        return this.#repair.onFailed(this.#context, input.copy, input.problem);
       case 'verified':
-        return this.#drops.found(this.#context, input.verification, input.finding);
+        return this.#drops.onVerified(this.#context, input.verification, input.finding);
       case 'stored':
-        for (const { blob, ack } of input.items) this.#context.findings.rewritten(this.#context.state, blob, ack.node);
+        for (const { blob, ack } of input.items) {
+          this.#context.corruption.onRewritten(this.#context.state, blob, ack.node);
+        }
         return;
       case 'deleted':
-        return this.#deletions.done(this.#context, input.deletion);
+        return this.#deletions.onDeleted(this.#context, input.deletion);
       case 'not-deleted':
-        return this.#deletions.failed(this.#context, input.deletion);
+        return this.#deletions.onFailed(this.#context, input.deletion);
       case 'applied':
       case 'wake':
     }
@@ -132,10 +145,10 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#closed.clear();
     this.#storingInline.clear();
     this.#absentSince.clear();
-    this.#context.forget();
+    this.#context.reset();
     this.#repair = new Repair(this.#context.config.repairBurstBytes);
     this.#deletions = new Deletions();
-    this.#reports = new Reports();
+    this.#holdReports = new HoldReports();
     this.#drops = new Drops();
     this.#backlog = new Backlog();
   }
@@ -144,7 +157,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     const context = this.#context;
     context.requests.add(ticket);
     if (!this.#isLeading) context.reply(ticket, { kind: 'not-leader' });
-    else if (request.kind === 'hold-report') this.#reports.onHoldReport(context, ticket, request);
+    else if (request.kind === 'hold-report') this.#holdReports.onHoldReport(context, ticket, request);
     else if (request.kind === 'heartbeat') context.reply(ticket, this.#onHeartbeat(request));
     else if (request.kind === 'rot-report') context.reply(ticket, recordRot(context, request));
     else if (request.corruptOf !== undefined) context.reply(ticket, this.#listCorrupt(request.corruptOf.blobs));
@@ -160,70 +173,72 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #onDeparture(ticket: number, node: ServerId, asked = 'stop'): void {
     const context = this.#context;
     const intent = intents.find((one) => one === asked);
-    if (intent === undefined)
+    if (intent === undefined) {
       return context.reply(ticket, failed('DFS_REQUEST_INVALID', `the intent is not one of ${intents.join(', ')}`));
-    const judge = (): Departure => {
+    }
+    const evaluate = (): Departure => {
       const request = { node, intent, replicasDefault: this.#replicasDefault };
       const isClosed = context.state.isCurrent(node, this.#closed.get(node) ?? 0);
       return { ...departureOf(context, { ...request, speed: this.#repair.speed(context) }), isClosed };
     };
-    const give = (departure: Departure): void =>
+    const respond = (departure: Departure): void =>
       context.reply(ticket, { kind: 'repair-status-reply', status: this.status(), departure });
-    const first = judge();
-    if (intent === 'stop' || first.versions > 0 || (intent === 'retire' && !first.isClosed)) return give(first);
+    const first = evaluate();
+    if (intent === 'stop' || first.versions > 0 || (intent === 'retire' && !first.isClosed)) return respond(first);
     // A disk is about to go. An empty command shows that this node still leads, and that earlier puts and deletions of
     // replicas are applied.
     context.propose(`flush ${ticket}`, { kind: 'add-holders', items: [] }, (result) => {
       if (result === undefined) return context.reply(ticket, logBusy);
-      const second = judge();
-      give({ ...second, isClosed: first.isClosed && second.isClosed });
+      const second = evaluate();
+      respond({ ...second, isClosed: first.isClosed && second.isClosed });
     });
   }
 
-  #onHeartbeat({ node, incarnation, freeBytes, corrupt, ...can }: RequestOf<'heartbeat'>): MetaReply {
+  #onHeartbeat({ node, incarnation, freeBytes, corrupt, ...flags }: RequestOf<'heartbeat'>): MetaReply {
     const { state } = this.#context;
     // A master that lost its role, but does not know it yet, may not know that the server restarted.
     if (incarnation > state.position) return { kind: 'not-leader' };
     if (!state.isCurrent(node, incarnation)) return { kind: 'expelled' };
     const { free, retiring } = this.#context;
     recordCorrupt(this.#context, node, corrupt?.blobs ?? []);
-    this.#context.noteServers(!free.has(node) || retiring.has(node) !== (can.isRetiring === true));
-    free.set(node, can.isRetiring === true ? 0 : freeBytes);
-    if (can.isRetiring === true) retiring.add(node);
+    const isRetiring = flags.isRetiring === true;
+    this.#context.invalidateServers({ keepsHealthy: free.has(node) && retiring.has(node) === isRetiring });
+    free.set(node, isRetiring ? 0 : freeBytes);
+    if (isRetiring) retiring.add(node);
     else retiring.delete(node);
-    if (can.isRetiring === true && can.isClosed === true) this.#closed.set(node, incarnation);
+    if (isRetiring && flags.isClosed === true) this.#closed.set(node, incarnation);
     else this.#closed.delete(node);
-    if (can.storesInline === true) this.#storingInline.add(node);
+    if (flags.storesInline === true) this.#storingInline.add(node);
     else this.#storingInline.delete(node);
-    if (can.keepsDetails === true) this.#keepingDetails.add(node);
+    if (flags.keepsDetails === true) this.#keepingDetails.add(node);
     else this.#keepingDetails.delete(node);
     return { kind: 'alive', epoch: state.position, ...(retiring.size > 0 && { retiring: { ids: [...retiring] } }) };
   }
 
-  #work(): void {
+  #stepAsLeader(): void {
     const context = this.#context;
-    this.#watch();
-    this.#repair.work(context);
-    this.#deletions.work(context);
-    this.#drops.work(context, this.#repair);
-    this.#backlog.work(context, this.#repair, this.#drops);
+    this.#declareAbsentDown();
+    this.#repair.step(context);
+    this.#deletions.step(context);
+    this.#drops.step(context, this.#repair);
+    this.#backlog.step(context, this.#repair, this.#drops);
 
     const { now, config } = context;
-    if (now >= this.#purgeAt)
-      this.#purgeAt = now + (purgeRemoved(context, this.#ages) ? purgeAgainMs : config.rebalanceIntervalMs);
+    if (now >= this.#purgeAt) {
+      const hasMore = purgeRemoved(context, this.#removalAges);
+      this.#purgeAt = now + (hasMore ? purgeAgainMs : config.rebalanceIntervalMs);
+    }
     context.wakeAt(this.#purgeAt);
   }
 
-  /**
-   * Proposes to declare a server down if it is away for too long. Until the entry is committed, the server counts as
-   * up.
-   */
-  #watch(): void {
+  /** Proposes `down` for a server that is absent for `graceMs`. Until the entry is committed, the server counts as up. */
+  #declareAbsentDown(): void {
     const { now, config, state, up: running } = this.#context;
     if (running === undefined) return;
     // A forgotten server has no record.
-    for (const known of [this.#absentSince, this.#context.retiring])
+    for (const known of [this.#absentSince, this.#context.retiring]) {
       for (const id of known.keys()) if (!state.servers.has(id)) known.delete(id);
+    }
     for (const { id, up, incarnation } of state.servers.values()) {
       if (!up) this.#context.retiring.delete(id);
       if (!up || running.has(id)) {

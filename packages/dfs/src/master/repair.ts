@@ -1,3 +1,13 @@
+// Re-replication: schedules the copies that `decide` asks for. Many run at the same time, within a limit for each server, one
+// for the store, and a token bucket of bytes. A copy of a missing replica goes before one for a zone or for the balance.
+//
+// | State of a copy | It is in                      | Next                                                                |
+// | --------------- | ----------------------------- | ------------------------------------------------------------------- |
+// | running         | `#copies`                     | stored, by `onCopied`; late, at its deadline; ended, by `onFailed`  |
+// | late            | `#late`, outside all limits   | stored, by `onCopied`; ended, by `onFailed` or if `#late` overflows |
+// | stored          | the same, and it has an `ack` | ended, when the log has recorded the new holder                     |
+//
+// A failed or late copy is not repeated here: its version is still under-replicated, so the backlog offers it again.
 import { invariant, type Millis } from '@grp/core';
 import type { MasterConfig } from '../config.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
@@ -22,38 +32,31 @@ interface ActiveCopy {
   ack: Ack | undefined;
 }
 
-interface FinishedCopy {
+interface StoredCopy {
   readonly active: ActiveCopy;
   readonly ack: Ack;
   readonly at: Millis;
 }
 
-/**
- * The time limit of a copy doubles at most this often. If all servers are slow, more time helps, and more copies do
- * not.
- */
+/** The time limit of a copy doubles at most this often. If all servers are slow, more time helps, and more copies do not. */
 const doublingsMax = 2;
 export const backoffFactorMax = 2 ** doublingsMax;
-/**
- * Copies that took too long are remembered, because their acknowledgement still counts. This is the most that are
- * remembered.
- */
+/** So many late copies are remembered, because their acknowledgement still counts. */
 const lateMax = 1_024;
 /** The speed of copies counts when it was measured for this time. Before, a small copy is assumed to take `copyMs`. */
 const measuredMs = 1_000;
 const copyMs = 20;
 const smallBytesMax = 65_536;
-/** Finished copies in one command. */
-const reportedMax = 128;
+/** Stored copies in one command. */
+const batchMax = 128;
 
-/** Schedules copies. They run between many servers at the same time, up to a limit of bytes per second. */
 export class Repair {
   readonly #copies = new Map<number, ActiveCopy>();
-  /** Copies that took too long, oldest first. The servers continue them, and they count when they are finished. */
+  /** Copies that took too long, oldest first. The servers continue them, and they count when they are stored. */
   readonly #late = new Map<number, ActiveCopy>();
-  readonly #unreported: FinishedCopy[] = [];
+  readonly #unproposed: StoredCopy[] = [];
   /** The commands that the log has not recorded yet. One is given up when all its copies are forgotten. */
-  readonly #reports = new Set<readonly FinishedCopy[]>();
+  readonly #batches = new Set<readonly StoredCopy[]>();
   /** Blobs whose last copy has failed, at most `lateMax`: when to try again, and how many took too long. */
   readonly #retries = new Map<BlobId, { readonly at: Millis; readonly timeouts: number }>();
   /** The weights of the copies of each server, and of all. */
@@ -62,6 +65,7 @@ export class Repair {
   readonly #targets = new Map<BlobId, Set<ServerId>>();
   #urgentCount = 0;
   readonly #avoidedUntil = new Map<ServerId, Millis>();
+  /** The bytes that may be copied now. A large copy makes this negative. */
   #tokens: number;
   #tokensAt: Millis = 0;
   /** How long copies were in progress, and the time of the last step if some were. */
@@ -92,9 +96,9 @@ export class Repair {
     return { bytesPerMs: this.copyBytesDone / this.#busyMs, copiesPerMs: this.copiesDone / this.#busyMs };
   }
 
-  work(context: MasterContext): void {
+  step(context: MasterContext): void {
     this.#busyMs += context.now - (this.#busyAt ?? context.now);
-    this.#report(context);
+    this.#proposeHolders(context);
     this.#expire(context);
     this.#refill(context);
     for (const { deadline, ack } of this.#copies.values()) if (ack === undefined) context.wakeAt(deadline);
@@ -111,10 +115,15 @@ export class Repair {
     return new Map([...running, ...avoided.map((server) => [server.id, { ...server, roomBytes: -1 }] as const)]);
   }
 
+  /** A copy is waiting. If the token bucket is empty, this wakes the machine when it has tokens again. */
+  wakeWhenRefilled(context: MasterContext): void {
+    if (this.#tokens <= 0) context.wakeAt(context.now - (this.#tokens * 1_000) / context.config.repairBytesPerSecond);
+  }
+
   /** Whether the limits allow such a copy now. A server that is reporting its replicas probably has this one. */
   canStart(context: MasterContext, { need, sources, targets }: CopyVerdict): boolean {
-    if (this.#tokens <= 0) context.wakeAt(context.now - (this.#tokens * 1_000) / context.config.repairBytesPerSecond);
-    if (this.#isFull(context) || this.#tokens <= 0 || (need !== 'replica' && this.#urgentCount > 0)) return false;
+    if (this.#isAtCopiesMax(context) || this.#tokens <= 0) return false;
+    if (need !== 'replica' && this.#urgentCount > 0) return false;
     const hasTarget = targets.some((id) => !this.#isLoaded(context, id) && !context.reporting.has(id));
     return hasTarget && sources.some((id) => !this.#isLoaded(context, id) && !this.#isAvoided(context, id));
   }
@@ -125,54 +134,56 @@ export class Repair {
     const taken = [...good.filter((id) => !context.retiring.has(id)), ...coming];
     const missing = verdict.need === 'replica' ? factor - taken.length : 1 - coming.length;
     if (missing <= 0 || (this.#retries.get(blob)?.at ?? 0) > context.now) return 'skipped';
+    this.wakeWhenRefilled(context);
     if (!this.canStart(context, verdict)) return 'busy';
 
     const record = context.state.blobs.get(blob) as BlobRecord;
     const from = this.#sourceOf(context, blob, verdict.sources);
-    const to = from && this.#targetFor(context, blob, verdict.targets, taken);
-    if (from === undefined || typeof to !== 'object') return to === 'busy' ? to : 'skipped';
+    if (from === undefined) return 'skipped';
+    const to = this.#targetFor(context, blob, verdict.targets, taken);
+    if (to === undefined || to === 'busy') return to ?? 'skipped';
     this.#begin(context, { record, from, to }, { isUrgent: verdict.need === 'replica', leaving: verdict.leaving });
     return missing > 1 ? 'again' : 'started';
   }
 
-  copied(context: MasterContext, copy: number, ack: Ack): void {
+  onCopied(context: MasterContext, copy: number, ack: Ack): void {
     const active = this.#find(copy);
     if (active === undefined || active.ack !== undefined) return;
     // The servers can make the next copy while the log records this one.
     if (this.#copies.has(copy)) this.#unload(active);
     active.ack = ack;
-    this.#unreported.push({ active, ack, at: context.now });
+    this.#unproposed.push({ active, ack, at: context.now });
   }
 
-  /** A copy that took too long still counts. */
   #find(copy: number): ActiveCopy | undefined {
     return this.#copies.get(copy) ?? this.#late.get(copy);
   }
 
   /**
-   * Reports the copies that have finished since the last step in one command, and repeats this until the log responds. So a
+   * Proposes the copies that were stored since the last step in one command, and repeats this until the log responds. So a
    * busy log does not cause another copy.
    */
-  #report(context: MasterContext): void {
-    while (this.#unreported.length > 0) this.#reports.add(this.#unreported.splice(0, reportedMax));
+  #proposeHolders(context: MasterContext): void {
+    while (this.#unproposed.length > 0) this.#batches.add(this.#unproposed.splice(0, batchMax));
 
-    for (const report of this.#reports) {
-      const key = `holders ${report[0]?.active.order.copy}`;
+    for (const batch of this.#batches) {
+      const key = `holders ${batch[0]?.active.order.copy}`;
       if (context.isProposed(key)) continue;
-      const items = report.map(({ active, ack }) => ({ blob: active.order.blob, ack }));
+      const items = batch.map(({ active, ack }) => ({ blob: active.order.blob, ack }));
       context.propose(key, { kind: 'add-holders', items }, (result) => {
-        if (result === undefined && report.some(({ active }) => this.#find(active.order.copy))) return;
-        this.#reports.delete(report);
-        for (const finished of report) this.#onRecorded(context, finished);
+        if (result === undefined && batch.some(({ active }) => this.#find(active.order.copy))) return;
+        this.#batches.delete(batch);
+        for (const stored of batch) this.#onRecorded(context, stored);
       });
     }
   }
 
-  #onRecorded(context: MasterContext, { active: { order, leaving }, ack, at }: FinishedCopy): void {
+  #onRecorded(context: MasterContext, { active: { order, leaving }, ack, at }: StoredCopy): void {
     const { copy, blob, bytes, epoch } = order;
-    if (!this.#end(copy)) return;
+    if (this.#find(copy) === undefined) return;
+    this.#end(copy);
     this.#retries.delete(blob);
-    context.findings.rewritten(context.state, blob, ack.node);
+    context.corruption.onRewritten(context.state, blob, ack.node);
 
     // With an earlier epoch, the server was still writing the copy from its client, and has fetched nothing.
     if (ack.epoch < epoch) return;
@@ -181,25 +192,24 @@ export class Repair {
     context.proofs.set(blob, { blob, node: ack.node, asOf: epoch, at, leaving });
   }
 
-  failed(context: MasterContext, copy: number, problem: CopyProblem): void {
-    this.#late.delete(copy);
+  onFailed(context: MasterContext, copy: number, problem: CopyProblem): void {
     const active = this.#copies.get(copy);
-    if (active === undefined) return;
     this.#end(copy);
+    if (active === undefined) return;
     const { blob, bytes, from, to } = active.order;
     const { now, config } = context;
     // The other copies must not wait for bytes that will never be sent.
     this.#tokens += Math.min(bytes, Math.max(0, -this.#tokens));
-    // The target says that the source's replica is bad. The source checks its replica before it is given up.
-    if (problem === 'source-bad') context.suspect(blob, from.id);
+    // The target says that the source's replica is bad. The source verifies it before it is given up.
+    if (problem === 'source-bad') context.recordSuspicion(blob, from.id);
     const avoided = problem === 'source-unreachable' || problem === 'source-bad' ? from.id : to.id;
     this.#avoidedUntil.set(avoided, now + config.retryMs);
     // Another source or target may still work, so the blob is hardly delayed. But one that takes all tokens lets the
     // others go first, also those that wait for the avoided server.
-    this.#retry(blob, now + (bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10), 0);
+    this.#delayRetry(blob, now + (bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10), 0);
   }
 
-  #retry(blob: BlobId, at: Millis, timeouts: number): void {
+  #delayRetry(blob: BlobId, at: Millis, timeouts: number): void {
     this.#retries.set(blob, { at, timeouts: timeouts + (this.#retries.get(blob)?.timeouts ?? 0) });
     if (this.#retries.size > lateMax) this.#retries.delete(this.#retries.keys().next().value as BlobId);
   }
@@ -213,7 +223,7 @@ export class Repair {
       this.#late.set(copy, active);
       // It is not known which server has failed. Another pair may work.
       this.#avoidedUntil.set(order.to.id, context.now + context.config.retryMs);
-      this.#retry(order.blob, context.now + context.config.retryMs * this.#backoffFactor(order.blob), 1);
+      this.#delayRetry(order.blob, context.now + context.config.retryMs * this.#backoffFactor(order.blob), 1);
     }
   }
 
@@ -270,8 +280,8 @@ export class Repair {
     const { config, now, state } = context;
     invariant(record.holders.includes(from.id), 'a copy is made from a holder');
     invariant(!record.holders.includes(to.id), 'a server gets at most one replica of a blob');
-    invariant(!this.#isFull(context), 'at most copiesMax copies are in progress');
-    const order = { copy: context.number(), blob, bytes, sha256, from, to, epoch: state.position };
+    invariant(!this.#isAtCopiesMax(context), 'at most copiesMax copies are in progress');
+    const order = { copy: context.nextId(), blob, bytes, sha256, from, to, epoch: state.position };
     const deadline = now + timeToCopy(config, bytes) * this.#backoffFactor(blob);
     const weight = weightOf(config, bytes);
     this.#totalLoad += weight;
@@ -285,10 +295,10 @@ export class Repair {
     context.effects.push({ type: 'copy', order });
   }
 
-  #end(copy: number): boolean {
-    if (this.#late.delete(copy)) return true;
+  #end(copy: number): void {
+    this.#late.delete(copy);
     const active = this.#copies.get(copy);
-    if (active === undefined) return false;
+    if (active === undefined) return;
     const { blob, to } = active.order;
     this.#copies.delete(copy);
     const targets = this.#targets.get(blob);
@@ -297,7 +307,6 @@ export class Repair {
     this.#totalLoad -= active.weight;
     this.#urgentCount -= Number(active.isUrgent);
     if (active.ack === undefined) this.#unload(active);
-    return true;
   }
 
   #unload({ order: { from, to }, weight }: ActiveCopy): void {
@@ -315,7 +324,7 @@ export class Repair {
     return this.#loadOf(id) >= share * config.copiesPerServerMax * config.smallCopiesAsOne;
   }
 
-  #isFull({ config }: MasterContext): boolean {
+  #isAtCopiesMax({ config }: MasterContext): boolean {
     return this.#totalLoad >= config.copiesMax * config.smallCopiesAsOne;
   }
 

@@ -1,34 +1,36 @@
-// What servers and clients report about replicas. A report only records facts; the rule decides what follows.
+// Handles what servers and clients say about replicas: a server's inventory (`hold-report`), a client's suspicion (`rot-report`),
+// and the corrupt replicas in a heartbeat. This code adds holders, records corruption and abandons orphans. It drops no replica.
 import type { Millis } from '@grp/core';
 import { failed, type HeldBlob, type MetaReply, type RequestOf } from '../messages.ts';
 import type { BlobId, ServerId } from '../model.ts';
 import { logBusy, type MasterContext } from './context.ts';
-import { suspectsMax } from './drops.ts';
-import { lastingMax } from './findings.ts';
+import { reportedAtOnceMax } from './drops.ts';
+import { permanentMax } from './corruption.ts';
 
 const orphansMax = 100_000;
-const copiesPerCommand = 1_000;
+const replicasPerCommand = 1_000;
 /** The repair waits this long for the next page of a server that has joined. */
 const nextPageMs = 5_000;
 const busy = failed('DFS_BUSY', 'the replica cannot be read again at the moment');
 
-/** Anybody may report a replica, so only its server's own read counts. A client may have a faulty network card. */
+/** Anybody may report a replica, so only its server's verification counts. A client may have a faulty network card. */
 export function recordRot(context: MasterContext, { node, incarnation, blob }: RequestOf<'rot-report'>): MetaReply {
   if (!context.state.isCurrent(node, incarnation)) return { kind: 'done' };
-  return context.suspect(blob, node, suspectsMax) ? { kind: 'done' } : busy;
+  return context.recordSuspicion(blob, node, reportedAtOnceMax) ? { kind: 'done' } : busy;
 }
 
 /** A heartbeat names the replicas that its server has found corrupt. */
 export function recordCorrupt(context: MasterContext, node: ServerId, blobs: readonly BlobId[]): void {
-  const { state, findings } = context;
+  const { state, corruption } = context;
   for (const blob of blobs) {
-    const isNew = state.blobs.groupOf(blob)?.holders.includes(node) === true && !findings.at(state, blob, node);
-    if (isNew && findings.record({ blob, node, asOf: state.position, isCorrupt: true })) context.rotReported++;
+    const isHolder = state.blobs.groupOf(blob)?.holders.includes(node) === true;
+    if (!isHolder || corruption.ofReplica(state, blob, node) !== undefined) continue;
+    if (corruption.record({ blob, node, asOf: state.position, isCorrupt: true })) context.rotReported++;
   }
 }
 
 /** Compares the blobs that servers report with those in the log. */
-export class Reports {
+export class HoldReports {
   /** Blobs without a version, and when they were first reported. Their puts are in progress or abandoned. */
   readonly #orphans = new Map<BlobId, Millis>();
 
@@ -40,14 +42,14 @@ export class Reports {
     if (!state.isCurrent(node, incarnation)) return context.reply(ticket, { kind: 'expelled' });
 
     const unwanted: BlobId[] = [];
-    const found: HeldBlob[] = [];
+    const added: HeldBlob[] = [];
     for (const held of blobs) {
       if (state.blobs.has(held.blob)) {
-        if (recordHeld(context, report, held)) found.push(held);
-      }
-      // A put opened before the floor can no longer commit.
-      else if (state.tombstones.has(held.blob) || held.epoch <= state.tombstoneFloor) unwanted.push(held.blob);
-      else this.#onOrphan(context, held.blob, node);
+        const isNewHolder = recordHeld(context, report, held);
+        if (isNewHolder) added.push(held);
+      } else if (state.tombstones.has(held.blob) || held.epoch <= state.tombstoneFloor) {
+        unwanted.push(held.blob); // a put that was opened before the floor can no longer commit
+      } else this.#onOrphan(context, held.blob, node);
     }
 
     // Nothing counted for the server when it joined, so nothing can be missing in its first report.
@@ -57,13 +59,15 @@ export class Reports {
     else context.reporting.delete(node);
 
     const reply: MetaReply = isRecorded ? { kind: 'unwanted', epoch: state.position, blobs: unwanted } : busy;
-    let left = Math.ceil(found.length / copiesPerCommand);
-    if (left === 0) context.reply(ticket, reply);
-    for (let from = 0; from < found.length; from += copiesPerCommand) {
-      const page = found.slice(from, from + copiesPerCommand);
+    let pendingCount = Math.ceil(added.length / replicasPerCommand);
+    if (pendingCount === 0) context.reply(ticket, reply);
+    for (let from = 0; from < added.length; from += replicasPerCommand) {
+      const page = added.slice(from, from + replicasPerCommand);
       const items = page.map(({ blob, epoch }) => ({ blob, ack: { node, incarnation, epoch } }));
       context.propose(`report ${ticket} ${from}`, { kind: 'add-holders', items }, (result) => {
-        if (result === undefined || --left === 0) context.reply(ticket, result === undefined ? logBusy : reply);
+        if (result === undefined) return context.reply(ticket, logBusy);
+        pendingCount--;
+        if (pendingCount === 0) context.reply(ticket, reply);
       });
     }
   }
@@ -81,9 +85,12 @@ export class Reports {
   }
 }
 
-/** True: the log should count this replica, however many others it has. It may be the only one in its zone, or intact. */
+/**
+ * Updates the corruption report of a replica that the server holds. Returns whether the log should add the server as a holder.
+ * The number of other holders does not matter: this replica may be the only one in its zone, or the only intact one.
+ */
 function recordHeld(
-  { state, findings }: MasterContext,
+  { state, corruption }: MasterContext,
   { node, asOf }: RequestOf<'hold-report'>,
   held: HeldBlob,
 ): boolean {
@@ -93,28 +100,30 @@ function recordHeld(
 
   const isHolder = copies.holders.includes(node);
   // A late deletion could still remove a replica without a new epoch, so that is of no use either.
-  const isYoung = isHolder || epoch > (server.dropped.get(blob) ?? -1);
-  const isGood = isYoung && copies.bytes === bytes && state.blobs.sha256Of(blob) === sha256;
-  const known = findings.at(state, blob, node);
-  if (known === undefined && !isGood) findings.record({ blob, node, asOf, isCorrupt: true }, !isHolder);
-  // A report follows each scrub. The disk may work again, or somebody may have put the file back.
-  else if (known?.isCorrupt === true && isGood) findings.unread.add(known);
-  else if (known?.isCorrupt === false && !findings.unread.has(known)) findings.forget(blob, node);
+  const isAfterDrop = isHolder || epoch > (server.dropped.get(blob) ?? -1);
+  const isGood = isAfterDrop && copies.bytes === bytes && state.blobs.sha256Of(blob) === sha256;
+  const known = corruption.ofReplica(state, blob, node);
+  if (known === undefined) {
+    if (!isGood) corruption.record({ blob, node, asOf, isCorrupt: true }, { isVerified: !isHolder });
+  } else if (known.isCorrupt) {
+    // A report follows each scrub. The disk may work again, or somebody may have put the file back.
+    if (isGood) corruption.unverified.add(known);
+  } else if (!corruption.unverified.has(known)) corruption.forget(blob, node);
   return isGood && !isHolder;
 }
 
-/** Records the blobs that the server should have, and that are not in its report. False: there is no room for all. */
+/** Records as corrupt the replicas that the server should have, and has not reported. Returns false if the table is full. */
 function recordMissing(context: MasterContext, report: RequestOf<'hold-report'>): boolean {
-  const { state, findings } = context;
+  const { state, corruption } = context;
   const { node, asOf, after = '', through = 'g', blobs } = report;
-  const there = new Set(blobs.map(({ blob }) => blob));
+  const reported = new Set(blobs.map(({ blob }) => blob));
   for (const { blob, changedAt } of state.heldBy(node, { after, through })) {
     // The server stores the content of a log entry a moment after it has applied it.
-    if (there.has(blob) || changedAt > asOf || !state.inline.isStoredBy(blob, node)) continue;
+    if (reported.has(blob) || changedAt > asOf || !state.inline.isStoredBy(blob, node)) continue;
     const good = context.replicasOf(blob)?.good ?? [];
-    // No room ever becomes free for further lost versions, so the report must not wait for it.
-    if (!good.includes(node) || (good.length === 1 && findings.byBlob.size >= lastingMax)) continue;
-    if (!findings.record({ blob, node, asOf, isCorrupt: true })) return false;
+    // The table never gets space for further lost versions, so the report must not wait for that.
+    if (!good.includes(node) || (good.length === 1 && corruption.byBlob.size >= permanentMax)) continue;
+    if (!corruption.record({ blob, node, asOf, isCorrupt: true })) return false;
   }
   return true;
 }

@@ -1,4 +1,5 @@
-// The one rule for the replicas of a version. The rest of the master collects its facts, or executes its verdicts.
+// The replication policy: one pure function, `decide`, says whether a version needs a copy or a drop. The rest of the master
+// collects its inputs, or executes its verdicts.
 import type { ServerId } from '../model.ts';
 
 /** A running file server, as the master knows it. */
@@ -39,12 +40,12 @@ export interface CopyVerdict {
   readonly targets: readonly ServerId[];
 }
 
-/** `node` may delete its replica when that of one keeper is verified. */
+/** `node` may delete its replica when one of the `retained` replicas is verified. */
 export interface DropVerdict {
   readonly kind: 'drop';
   readonly need: 'corrupt' | 'surplus';
   readonly node: ServerId;
-  readonly keepers: readonly ServerId[];
+  readonly retained: readonly ServerId[];
 }
 
 export type Verdict =
@@ -67,16 +68,16 @@ export function decide(replicas: Replicas, servers: RunningServers): Verdict {
   const copy = decideCopy(replicas, servers);
   if (copy?.kind === 'copy' && copy.need === 'replica') return copy;
 
-  // The keeper is read first, so it needs no heartbeat.
-  const keepers = good.filter((id) => servers.has(id));
+  // A retained replica is verified before the drop, so its server need not have sent a heartbeat.
+  const retained = good.filter((id) => servers.has(id));
   const node = corrupt.find((id) => servers.has(id));
-  if (node !== undefined && keepers.length > 0) return { kind: 'drop', need: 'corrupt', node, keepers };
+  if (node !== undefined && retained.length > 0) return { kind: 'drop', need: 'corrupt', node, retained };
   if (copy?.kind === 'copy') return copy;
 
   const heard = good.map((id) => servers.get(id)).filter((one): one is RunningServer => one?.isHeard === true);
   const isExact = good.length === factor && corrupt.length === 0;
-  const rest: Verdict = isExact ? { kind: 'healthy' } : { kind: 'blocked', reason: 'silent-server' };
-  return decideSurplus(replicas, heard) ?? copy ?? rest;
+  const otherwise: Verdict = isExact ? { kind: 'healthy' } : { kind: 'blocked', reason: 'silent-server' };
+  return decideSurplus(replicas, heard) ?? copy ?? otherwise;
 }
 
 /** Undefined: enough good replicas stay, in enough zones. */
@@ -97,7 +98,7 @@ function decideCopy({ factor, bytes, good, corrupt }: Replicas, servers: Running
   return targets.length === 0 ? { kind: 'blocked', need, reason: 'no-room' } : { kind: 'copy', need, sources, targets };
 }
 
-/** The worst replica goes: on a server that retires, in a zone with another one, leaving, on the fullest server. */
+/** Drops the worst replica. In this order: its server retires, its zone has another one, it is `leaving`, its server is fullest. */
 function decideSurplus({ factor, verified, leaving }: Replicas, heard: readonly RunningServer[]): Verdict | undefined {
   const staying = heard.filter(({ isRetiring }) => !isRetiring);
   if (staying.length < factor || heard.length === factor) return undefined;
@@ -108,7 +109,7 @@ function decideSurplus({ factor, verified, leaving }: Replicas, heard: readonly 
     heard.find(({ isRetiring }) => isRetiring) ??
     spare.find(({ id }) => id === leaving) ??
     spare.reduce((fullest, one) => (one.heldBytes > fullest.heldBytes ? one : fullest));
-  return { kind: 'drop', need: 'surplus', node, keepers: idsOf(staying).filter((id) => id !== node) };
+  return { kind: 'drop', need: 'surplus', node, retained: idsOf(staying).filter((id) => id !== node) };
 }
 
 function idsOf(servers: readonly RunningServer[]): readonly ServerId[] {

@@ -1,11 +1,11 @@
-// Applies the rule to the whole store. The time depends on the groups of holders and the corrupt replicas, not on all blobs.
+// Scans the whole store by cohorts: sets of versions with the same factor and the same good and corrupt replicas. `decide` runs
+// once for each cohort, so the time depends on the groups of holders and the corrupt replicas, not on the number of blobs.
 import type { BlobCopies, BlobGroup } from '../meta/blob-table.ts';
 import type { MetaState } from '../meta/state.ts';
 import type { BlobId, RepairStatus } from '../model.ts';
 import type { MasterContext } from './context.ts';
 import { decide, type Replicas } from './rule.ts';
 
-/** Versions with the same factor, and the same good and corrupt replicas. */
 export interface Cohort extends Omit<Replicas, 'bytes'> {
   readonly group: BlobGroup;
   count: number;
@@ -18,13 +18,14 @@ const unrepairableMax = 20;
 /** All versions, those with the fewest good replicas first. @param skipped groups of which only corrupt versions matter */
 export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>): readonly Cohort[] {
   const { blobs } = context.state;
-  const plain = new Map<BlobGroup, Cohort>();
-  for (const group of blobs.groups())
-    if (skipped?.has(group) !== true)
-      plain.set(group, { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count });
+  const intact = new Map<BlobGroup, Cohort>();
+  for (const group of blobs.groups()) {
+    if (skipped?.has(group) === true) continue;
+    intact.set(group, { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count });
+  }
 
   const corrupt = new Map<string, Cohort>();
-  for (const blob of context.findings.byBlob.keys()) {
+  for (const blob of context.corruption.byBlob.keys()) {
     const replicas = context.replicasOf(blob);
     if (replicas === undefined || replicas.corrupt.length === 0) continue;
     const group = blobs.groupOf(blob) as BlobGroup;
@@ -33,10 +34,11 @@ export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>):
     corrupt.set(key, cohort);
     cohort.blobs?.push(blobs.copiesOf(blob) as BlobCopies);
     cohort.count++;
-    const rest = plain.get(group);
-    if (rest !== undefined && --rest.count === 0) plain.delete(group);
+    const others = intact.get(group);
+    if (others !== undefined) others.count--;
+    if (others?.count === 0) intact.delete(group);
   }
-  return [...corrupt.values(), ...plain.values()].toSorted((a, b) => a.good.length - b.good.length);
+  return [...corrupt.values(), ...intact.values()].toSorted((a, b) => a.good.length - b.good.length);
 }
 
 /** The first blobs of a cohort. */
@@ -55,7 +57,7 @@ function countOnlyInLog(context: MasterContext): number {
   return count;
 }
 
-/** Counts the verdicts. */
+/** Counts the versions by their verdicts, for the status of the repair. */
 export function healthOf(context: MasterContext): Health {
   const { state, running } = context;
   const counts = { underReplicated: 0, overReplicated: 0, lost: 0, corrupt: 0, misplaced: 0, blocked: 0 };
