@@ -65,7 +65,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #startedAt: Millis = 0;
   #trailUntil: Millis = 0;
   /** After this time, only whole frames keep the last replicas going. */
-  #patientUntil: Millis = 0;
+  #graceUntil: Millis = 0;
   #restarts = 0;
   #hasAsked = false;
   #lastProblem = 'no server responded';
@@ -108,7 +108,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
         if (input.call !== this.#awaited) return;
         return this.#phase === 'settling' ? this.#onSettled(undefined) : this.#askAgain('no node responded');
       case 'moved':
-        if (!this.#streams.moved(input.stream, input.bytes, this.#now)) return;
+        if (!this.#streams.recordReceived(input.stream, input.bytes, this.#now)) return;
         this.#progressAt = this.#now;
         this.#trailUntil = this.#now + this.#options.config.lateMs;
         return;
@@ -122,7 +122,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'stream-failed':
         this.#lastProblem = `a server was ${input.problem}`;
         this.#isLastFull = input.problem === 'full';
-        return this.#streams.failed(input.stream, input.problem);
+        return this.#streams.recordFailure(input.stream, input.problem);
       case 'source':
         this.#onSource();
         this.#source.bytes = input.bytes;
@@ -141,15 +141,15 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #onAdvanced(stream: number): void {
-    if (!this.#streams.advanced(stream, this.#now)) return;
+    if (!this.#streams.recordPartialFrame(stream, this.#now)) return;
     this.#progressAt = this.#now;
-    if (this.#now < this.#patientUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
+    if (this.#now < this.#graceUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
   }
 
   /** Time in which the servers have waited for the source does not count as a stall. */
   #onSource(): void {
     if (this.#streams.isCaughtUp(this.#source)) this.#progressAt = this.#now;
-    this.#streams.resumed(this.#source, this.#now);
+    this.#streams.resumeIdle(this.#source, this.#now);
   }
 
   #advance(): void {
@@ -210,18 +210,19 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #stream(): void {
-    const { demand, hopeless } = this.#streams.demand(this.#source, this.#now);
-    for (const stream of hopeless) this.#effects.push({ type: 'close-stream', stream });
+    const lagging = this.#streams.dropLagging(this.#source, this.#now);
+    for (const stream of lagging) this.#effects.push({ type: 'close-stream', stream });
+    const demand = this.#streams.readLimit();
     if (demand > this.#demand) {
       this.#demand = demand;
       this.#effects.push({ type: 'demand', bytes: demand });
     }
     if (this.#awaited !== 0 || this.#askAgainAt !== undefined) return;
-    const missing = this.#streams.missing(this.#source, this.#now, this.#options.replicas);
+    const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     if (missing === 0) return;
     const isUntouched = this.#source.bytes === 0 && !this.#source.ended;
     if (this.#options.replayable || isUntouched) this.#ask();
-    else if (this.#streams.hopeful < this.#quorum) this.#giveUp();
+    else if (this.#streams.liveCount < this.#quorum) this.#giveUp();
   }
 
   /** Sends the request that this phase waits for. */
@@ -299,12 +300,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   /** Opens streams to further servers, to replace those that failed or stalled. */
   #replace(targets: ServerView['servers'], epoch: number): void {
-    const missing = this.#streams.missing(this.#source, this.#now, this.#options.replicas);
+    const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     const known = new Set(this.#streams.servers());
     const fresh = targets.filter(({ id }) => !known.has(id)).slice(0, missing);
-    this.#streams.replaced(this.#now);
+    this.#streams.recordReplacement(this.#now);
     for (const to of fresh) this.#openStream(to, epoch);
-    if (this.#streams.hopeful >= this.#quorum) return;
+    if (this.#streams.liveCount >= this.#quorum) return;
     // The leader also knows that the servers are full, so it does not help to wait.
     if (this.#isLastFull && targets.length < this.#quorum) return this.#tooFew(targets.length);
     // Only servers that failed are left. They may have recovered.
@@ -313,7 +314,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #onStored(stream: number, ack: Ack): void {
-    if (this.#streams.stored(stream, ack, this.#now)) this.#progressAt = this.#now;
+    if (this.#streams.recordAck(stream, ack, this.#now)) this.#progressAt = this.#now;
     if (this.#phase === 'trailing') this.#effects.push({ type: 'late', blob: this.#blob, ack });
   }
 
@@ -359,7 +360,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#effects.push({ type: 'done', version, holders, serversChangedAt });
     this.#phase = 'trailing';
     // As long again as the majority took. With more, fast puts would pile up behind one slow server.
-    this.#patientUntil = 2 * this.#now - this.#startedAt;
+    this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks())
       if (!this.#committed.includes(ack.node)) this.#effects.push({ type: 'late', blob: this.#blob, ack });
@@ -369,11 +370,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     // The response says nothing about servers that stored the blob after the commit was sent.
     this.#streams.discard(this.#committed.filter((id) => !valid.includes(id)));
     this.#phase = 'streaming';
-    if (!this.#options.replayable && this.#streams.hopeful < this.#quorum) return this.#giveUp();
-    if (this.#streams.hopeful >= this.#quorum) return;
+    if (!this.#options.replayable && this.#streams.liveCount < this.#quorum) return this.#giveUp();
+    if (this.#streams.liveCount >= this.#quorum) return;
     const { replicas, reserveBytes } = this.#options;
     const holders = [...this.#streams.servers()];
-    const missing = replicas - this.#streams.hopeful;
+    const missing = replicas - this.#streams.liveCount;
     const bytes = this.#source.bytes;
     const blob = this.#blob;
     const fresh = placeReplicas({ blob, servers: view.servers, count: missing, bytes, reserveBytes, holders });
@@ -397,7 +398,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #trail(): void {
     const isOver = this.#trailUntil <= this.#now;
     if (isOver) this.#closeStreams();
-    if (isOver || this.#streams.hopeful === this.#streams.acks().length) this.#close();
+    if (isOver || this.#streams.liveCount === this.#streams.acks().length) this.#close();
   }
 
   #closeStreams(): void {
@@ -544,7 +545,7 @@ export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   /** The client's view of the servers. With it, the put does not have to ask for a placement. */
   readonly view?: ServerView | undefined;
   readonly reserveBytes: number;
-  /** How much longer a server may be silent, because the line to it is slow (default 0). */
+  /** How much longer a server may be silent, because the link to it is slow (default 0). */
   readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
   /** Creates the blob ids. */
