@@ -1,16 +1,24 @@
+// Detects a slow file server: one that keeps missing the puts that the others store. Raft does not notice it, because the log
+// entries of these puts are small. The master checks every 3 s which server has none of the late versions.
+//
+// | State     | It begins when                                                                    | Health warning |
+// | --------- | --------------------------------------------------------------------------------- | -------------- |
+// | none      | the servers change, or over `clearChecksMax` checks in a row clear the suspect    | no             |
+// | suspected | exactly one server has no late version, and it is neither full nor being refilled | no             |
+// | reported  | it is suspected for `checksMin` checks, and has stored much less than the others  | `slow-peer`    |
 import type { Cancel, Clock, Logger, Millis } from '@grp/core';
 import type { DfsMeta, RepairStatus } from '@grp/dfs';
 import type { Impaired } from '@grp/host';
 
 /** A version is late if it lacks a replica for this time. The repair begins after a third of it. */
 const checkIntervalMs: Millis = 3_000;
-/** If all lines are overloaded, any server can stand still for 15 s. A finding needs three times as long. */
+/** If all links are saturated, any server can stand still for 15 s. A warning needs three times as long. */
 const checksMin = 15;
 /** If the repair can use other servers, some checks find no late version. So many in a row change nothing. */
 const clearChecksMax = 9;
 /** Versions that are read of a group, which can have millions. */
 const sampleMax = 10;
-/** If all lines are slow, one server is the last, too. But it misses less than this share of what the others store. */
+/** If all links are slow, one server is the last, too. But it misses less than this share of what the others store. */
 const missedShareMin = 0.4;
 
 interface SlowServerParts {
@@ -23,24 +31,20 @@ interface SlowServerParts {
 }
 
 /** The only server that has none of the late versions. */
-interface Laggard {
+interface Suspect {
   readonly id: string;
-  /** What each server had when it was found. */
+  /** What each server held when the suspicion began. */
   readonly heldBytes: ReadonlyMap<string, number>;
   checks: number;
   clearChecks: number;
-  isNamed: boolean;
+  isReported: boolean;
 }
 
-/**
- * Names, on the master, a file server that keeps missing the puts that the others store. Raft does not notice it, because
- * the entries of these puts are small. A server that is catching up is not named; once named, it is until it has caught up.
- */
 export class SlowServer {
   readonly #parts: SlowServerParts;
   /** The position of the log at the last check. */
   #position = 0;
-  #laggard: Laggard | undefined;
+  #suspect: Suspect | undefined;
   #cancel: Cancel = () => {};
 
   constructor(parts: SlowServerParts) {
@@ -60,35 +64,36 @@ export class SlowServer {
   }
 
   warning(): Impaired | undefined {
-    if (this.#laggard?.isNamed !== true) return undefined;
-    return { code: 'slow-peer', reason: `the file server ${this.#laggard.id} stores files later than the others` };
+    if (this.#suspect?.isReported !== true) return undefined;
+    return { code: 'slow-peer', reason: `the file server ${this.#suspect.id} stores files later than the others` };
   }
 
   async #check(): Promise<void> {
     const { meta, status, logger } = this.#parts;
     const repair = meta.state.blobs.deficientCount === 0 ? undefined : await status();
-    const id = repair && this.#findLaggard(repair);
-    if (meta.state.serversChangedAt > this.#position) this.#laggard = undefined;
+    const id = repair && this.#findSuspect(repair);
+    if (meta.state.serversChangedAt > this.#position) this.#suspect = undefined;
     this.#position = meta.state.position;
 
-    if (this.#laggard !== undefined && this.#laggard.id !== id) {
-      if (++this.#laggard.clearChecks <= clearChecksMax) return;
-      this.#laggard = undefined;
+    if (this.#suspect !== undefined && this.#suspect.id !== id) {
+      this.#suspect.clearChecks++;
+      if (this.#suspect.clearChecks <= clearChecksMax) return;
+      this.#suspect = undefined;
     }
     if (id === undefined) return;
 
     const running = [...meta.state.servers.values()].filter(({ up }) => up);
     const heldBytes = new Map(running.map((server) => [server.id, server.heldBytes]));
-    const laggard = (this.#laggard ??= { id, heldBytes, checks: 0, clearChecks: 0, isNamed: false });
-    laggard.checks += 1 + laggard.clearChecks;
-    laggard.clearChecks = 0;
-    if (laggard.isNamed || laggard.checks < checksMin || !storesLess(laggard, heldBytes)) return;
-    laggard.isNamed = true;
+    const suspect = (this.#suspect ??= { id, heldBytes, checks: 0, clearChecks: 0, isReported: false });
+    suspect.checks += 1 + suspect.clearChecks;
+    suspect.clearChecks = 0;
+    if (suspect.isReported || suspect.checks < checksMin || !storesLess(suspect, heldBytes)) return;
+    suspect.isReported = true;
     const message = `The file server ${id} is slow.`;
     logger.log('warn', 'dfs.slow-server', { server: id, message, hint: 'Check its network and its disk.' });
   }
 
-  #findLaggard({ servers, unrepairable }: RepairStatus): string | undefined {
+  #findSuspect({ servers, unrepairable }: RepairStatus): string | undefined {
     const { meta, reserveBytes } = this.#parts;
     const running = servers.filter(({ up }) => up);
     const late = [...oldestDeficient(meta, running.length)].filter(
@@ -97,14 +102,14 @@ export class SlowServer {
     const [server, other] = running.filter(({ id }) => !late.some(({ holders }) => holders.includes(id)));
     if (late.length === 0 || server === undefined || other !== undefined) return undefined;
 
-    const isRefilled = late.some(({ version }) => version <= server.incarnation);
+    const isBeingRefilled = late.some(({ version }) => version <= server.incarnation);
     // A server that retires has no free space.
     const isFull = late.some(({ bytes }) => bytes + reserveBytes >= server.freeBytes);
-    return isRefilled || isFull ? undefined : server.id;
+    return isBeingRefilled || isFull ? undefined : server.id;
   }
 }
 
-function storesLess({ id, heldBytes: before }: Laggard, now: Laggard['heldBytes']): boolean {
+function storesLess({ id, heldBytes: before }: Suspect, now: Suspect['heldBytes']): boolean {
   const gainOf = (server: string): number => (now.get(server) ?? 0) - (before.get(server) ?? 0);
   const others = [...now.keys()].filter((server) => server !== id);
   const meanGain = others.reduce((sum, server) => sum + gainOf(server), 0) / others.length;
