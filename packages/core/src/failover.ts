@@ -94,8 +94,8 @@ export type FailoverEffect =
  * 4. A silent server is not waited for if the request is repeatable. Otherwise only one server has the request at a
  *   time, and nothing is sent again once the outcome is unknown.
  * 5. A server whose silence has lasted for `hedgeMs`, over one request or several, is no longer asked first.
- * 6. In `callServers`, a server is not silent while this request or an earlier one advances there. On a slow line, a copy
- *    for another server would only take away a part of the line.
+ * 6. In `callServers`, a server is not silent while this request or an earlier one advances there. On a slow link, a copy
+ *    for another server would only take away a part of the link.
  * 7. With `onSlow`, later requests begin at another server if one has taken `hedgeMs` or timed out despite its progress.
  */
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
@@ -168,7 +168,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     return last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
   }
 
-  #slowLineProblem(): string | undefined {
+  #slowLinkProblem(): string | undefined {
     const moving = [...this.#silent].find(([server, askedAt]) => this.#movesUntil(server, askedAt) > this.#now);
     return moving && stillMoving(moving[0]);
   }
@@ -253,7 +253,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
     // The response of a server is a better reason than its silence.
     const problem =
-      this.#slowLineProblem() ??
+      this.#slowLinkProblem() ??
       this.#leaderProblem() ??
       this.#problem ??
       (silent === '' ? 'there is no server to ask' : `${silent} did not respond in time`);
@@ -355,7 +355,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     // The machine finds the progress of an attempt by the time of the step that began it.
     let steppedAt: Millis = 0;
     let stopListening: Cancel | undefined;
-    const pace = new Pace(options);
+    const progress = new CallProgress(options);
     const machine = new FailoverMachine({ ...options, deadline: clock.now() + timeoutMs });
     const end = (settle: () => void): void => {
       if (isOver) return;
@@ -367,26 +367,26 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       if (runningCount > 0) over.abort(endedByOtherAttempt);
     };
     const onAbort = (): void => {
-      pace.aborted();
+      progress.aborted();
       machine.abandon(clock.now());
       end(() => reject(signal?.reason));
     };
     const giveUp = (givenUp: GivenUp): void => {
-      pace.timedOut();
+      progress.timedOut();
       end(() => reject(errorOf(givenUp)));
     };
     // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
     const ask = bindContext((server: string): void => {
       runningCount++;
-      pace.reset();
+      progress.reset();
       const asked = { server, askedAt: steppedAt };
-      const onProgress = (): void => pace.advanced(asked, { isAlone: !isOver && runningCount === 1 });
+      const onProgress = (): void => progress.advanced(asked, { isAlone: !isOver && runningCount === 1 });
       attempt(server, over.signal, onProgress).then(
         (outcome) => {
           if (isOver) return;
           if (isSetback(outcome)) {
             runningCount--;
-            pace.reset();
+            progress.reset();
             driver.push({ type: 'setback', server, setback: outcome });
             return;
           }
@@ -423,7 +423,7 @@ interface Asked {
 }
 
 /** Records the progress of one call, and finds out whether its server is slow. */
-class Pace {
+class CallProgress {
   readonly #options: FailoverCallOptions;
   /** The attempt that has advanced, while it is the only one. If several servers wait, none of them is the cause. */
   #moving: Asked | undefined;
@@ -470,7 +470,7 @@ function leaveSlow({ server, askedAt }: Asked, { servers, clock, onSlow }: Failo
   if (prefersOther(servers, server)) return;
 
   const others = servers.all.filter((other) => other !== server);
-  const next = slow.beginTrial(others, waitedMs, now);
+  const next = slow.switchToFaster(others, waitedMs, now);
   if (next === undefined) return;
   servers.worked(next);
   guarded(warn, 'onSlow', onSlow)(server, waitedMs);

@@ -61,7 +61,7 @@ export interface StreamHandlers {
   onOpen?(): void;
   /** Bytes have arrived. The listener can keep them. */
   onData?(bytes: Uint8Array): void;
-  /** On an encrypted stream: so many bytes have arrived that cannot be decrypted yet. A record takes long on a slow line. */
+  /** On an encrypted stream: so many bytes have arrived that cannot be decrypted yet. A record takes long on a slow link. */
   onPartialRecord?(byteCount: number): void;
   /**
    * Returns the memory for the next bytes, which must not be empty. `onData` then gets a part of it. That saves an

@@ -1,21 +1,22 @@
-// Tells a slow line from a silent peer: a peer is not silent while the awaited message, or one before it, advances.
+// Progress-based timeouts, which tell a slow link from a silent peer: a peer is not silent while bytes of the awaited message,
+// or of one before it, keep arriving.
 import type { Cancel, Clock, Millis } from './ports.ts';
 
 /** The shortest time between two reports about one message. */
 const reportEveryMs: Millis = 40;
-const patienceMsMax: Millis = 1_500;
+const graceMsMax: Millis = 1_500;
 /** Older records concern only requests that many later ones have overtaken. */
 const recordsMax = 64;
 
 /**
- * The additional silence that a peer gets when a message has been under way for this long. On a full line, TCP loses
- * packets, and delivers nothing until it has repeated them. On a fast line this is nearly 0, so a crash is noticed as early.
+ * The grace period that is added to a timeout when a message has been under way for this long. On a saturated link, TCP loses
+ * packets, and delivers nothing until it has repeated them. On a fast link this is nearly 0, so a crash is noticed as early.
  */
 export function patienceAfter(underWayMs: Millis): Millis {
-  return Math.min(underWayMs, patienceMsMax);
+  return Math.min(underWayMs, graceMsMax);
 }
 
-/** Why a request has timed out on a line that is too slow for it. */
+/** Why a request has timed out on a link that is too slow for it. */
 export function stillMoving(server: string): string {
   return `the time was over while data was still moving to or from ${server}`;
 }
@@ -36,7 +37,7 @@ const usualRule: ProgressRule = {
   reportMsMin: reportEveryMs,
   reportMsMax: reportEveryMs,
 };
-/** A longer gap between bytes is a pause or an outage, and says nothing about the line. */
+/** A longer gap between bytes is a pause or an outage, and says nothing about the link. */
 const gapMsMax: Millis = 250;
 
 /** The meter of progress for all protocols. It watches the bytes of one long message at a time. */

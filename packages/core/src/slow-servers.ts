@@ -1,7 +1,8 @@
-// When a client leaves a server that responds, but slowly. Only a trial tells whether that server's line is slow, or its own.
+// Latency-based server selection. A client cannot tell whether a slow response is due to the server's link or to its own. So it
+// switches to another server, and compares the waits. Exponential backoff makes returns to a slow server rarer.
 import type { Millis } from './ports.ts';
 
-/** How long a wait is remembered. It doubles with each further trial of the same server. */
+/** How long a wait is remembered. It doubles with each further switch to the same server. */
 const memoryMsMin: Millis = 10_000;
 const memoryMsMax: Millis = 160_000;
 /** Requests differ in size, so a server counts as faster only if its waits were shorter by this factor. */
@@ -38,14 +39,14 @@ export class SlowServers {
     return waits !== undefined && waits.at >= since;
   }
 
-  /** Chooses one of `others` in place of a server at which a request has waited for so long. Undefined: stay. */
-  beginTrial(others: readonly string[], waitedMs: Millis, now: Millis): string | undefined {
+  /** Chooses one of `others` in place of a server at which a request has waited so long, and records that. Undefined: stay. */
+  switchToFaster(others: readonly string[], waitedMs: Millis, now: Millis): string | undefined {
     const [best] = others.toSorted((a, b) => this.#waitedMsAt(a, now) - this.#waitedMsAt(b, now));
     if (best === undefined || fasterFactor * this.#waitedMsAt(best, now) >= waitedMs) return undefined;
 
     const earlier = this.#waits.get(best);
     const memoryMs = earlier === undefined ? memoryMsMin : Math.min(2 * earlier.memoryMs, memoryMsMax);
-    // It counts as no faster from now on. A dead server causes no slow response, and would be tried after each call.
+    // The new server counts as no faster from now on. A dead server causes no slow response, and would be tried after each call.
     this.#waits.set(best, { waitedMs, at: now, memoryMs });
     return best;
   }

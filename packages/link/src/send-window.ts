@@ -17,7 +17,7 @@ const rowsMin = 8;
 const fruitlessMax = 4;
 // Below that, a busy event loop would look like a loss.
 const probeMinMs = 10;
-// Copies of this many datagrams do little harm, even on a slow line.
+// Copies of this many datagrams do little harm, even on a slow network.
 const burstDatagrams = 4;
 
 /** The settings of a link, and one that only other packages of grp set. */
@@ -234,7 +234,7 @@ export class SendWindow {
   }
 
   /**
-   * Round trips of short packets do not show that a line is slow. Example: at 64 kbit/s, a ping needs 25 ms, and a full
+   * Round trips of short packets do not show that a network is slow. Example: at 64 kbit/s, a ping needs 25 ms, and a full
    * datagram 150 ms. A timeout of 50 ms would repeat the burst before its first ack. A gap shows a real loss.
    */
   #burstWaitMs(): Millis {
@@ -345,7 +345,7 @@ export class SendWindow {
     this.#wasFull = false;
     this.#fruitlessCount = 0;
     // The ack of a repeated packet may be the late one of its first copy. If that ended the backoff, a timeout that is too
-    // short for a busy line would repeat every packet, and none could be measured (RFC 6298 §5). A gap shows a real loss.
+    // short for a busy network would repeat every packet, and none could be measured (RFC 6298 §5). A gap shows a real loss.
     if (hasGap || this.heldBytes === 0) this.roundTrips.endBackoff();
     this.#probed = false;
     this.retransmitAt = this.#first === this.#next ? Infinity : now + this.#timeoutMs();

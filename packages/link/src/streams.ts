@@ -70,9 +70,9 @@ const silentMsMax = 1_500;
 /** A silent stream ends earlier if so many pings have overtaken it. */
 const pongsMax = 4;
 /** A reset would restart a long transfer. So a transfer may be silent for this share of the time in which it has advanced. */
-const patienceShare = 1 / 2;
+const graceShare = 1 / 2;
 /** Enough for a segment that is lost twice. */
-const patienceMsMax = 600;
+const graceMsMax = 600;
 /** An overtaken stream counts as so many failures, because the next one would suffer the same losses. */
 const overtakenFailures = 4;
 const blockBytes = 65_536;
@@ -249,7 +249,7 @@ class Sender {
   #isRead = false;
   #silentMs = 0;
   /** For how long it may be silent before the pings begin. */
-  #patienceMs = 0;
+  #graceMs = 0;
   /** It has been silent for longer. */
   #isOverdue = false;
   /** The responses to pings since the last acknowledgement. */
@@ -414,7 +414,7 @@ class Sender {
       this.#isOverdue = false;
       this.#pongCount = 0;
       if (this.isFlushed) {
-        this.#patienceMs = 0;
+        this.#graceMs = 0;
         this.#options.onFlushed();
       }
     }
@@ -430,9 +430,9 @@ class Sender {
       this.#silentMs = isSilent ? this.#silentMs + settings.silentMs : 0;
       if (this.#silentMs >= silentMsMax) return this.#stream.abort();
 
-      const patienceMs = this.#patienceMs + settings.silentMs * (isSilent ? -1 : patienceShare);
-      this.#patienceMs = Math.max(0, Math.min(patienceMs, patienceMsMax));
-      this.#isOverdue = patienceMs < 0;
+      const graceMs = this.#graceMs + settings.silentMs * (isSilent ? -1 : graceShare);
+      this.#graceMs = Math.max(0, Math.min(graceMs, graceMsMax));
+      this.#isOverdue = graceMs < 0;
       if (isSilent) listeners.trouble(this.#peer, 'silent');
       this.#isRead ||= hasTicket(this.#peer);
       if (!this.isFlushed) this.#watch();

@@ -403,7 +403,7 @@ export function viewOf(group: GroupState): GroupView {
 }
 
 function peerInfo({ clock, isIgnored, trackerAddress }: Shared, peer: Peer): PeerInfo {
-  const { id, member, channels, path, rttMs, heardAt, intake, flood } = peer;
+  const { id, member, channels, path, rttMs, heardAt, inbound, flood } = peer;
   const { nick, role, away } = member;
   return {
     nick,
@@ -415,7 +415,7 @@ function peerInfo({ clock, isIgnored, trackerAddress }: Shared, peer: Peer): Pee
     role,
     away,
     isIgnored: isIgnored(nick),
-    flood: { heldBytes: intake.bytes, ...flood },
+    flood: { heldBytes: inbound.bytes, ...flood },
   };
 }
 

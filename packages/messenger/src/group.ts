@@ -166,7 +166,7 @@ export interface Peer {
    * Its messages, at a limited rate. While they wait here, their sender gets no acknowledgement and slows down. What does
    * not fit is dropped, and the sender sends it again. So a flood costs only its sender.
    */
-  readonly intake: PacedQueue;
+  readonly inbound: PacedQueue;
   /** Messages that had to wait or were dropped since the start. */
   readonly flood: { delayed: number; dropped: number };
   readonly channels: { direct?: Channel | undefined; relay?: Channel | undefined };
@@ -375,10 +375,10 @@ export function setPeers(group: GroupState, members: readonly TrackerMember[]): 
     }
   }
   const here = new Set(peers.size < count ? [] : members.map(({ id }) => id));
-  for (const [id, { intake }] of peers) {
+  for (const [id, { inbound }] of peers) {
     if (peers.size < count) break; // nobody else has left
     if (here.has(id)) continue;
-    intake.close();
+    inbound.close();
     peers.delete(id);
   }
   group.shared.paceAcks();
@@ -402,7 +402,7 @@ function newPeer({ shared, links }: GroupState, member: TrackerMember): Peer {
   return {
     id,
     member,
-    intake: pacedQueue(shared, rate, 0, (bytes) => {
+    inbound: pacedQueue(shared, rate, 0, (bytes) => {
       links.receive(addressOf(id), bytes);
       return true;
     }),
@@ -451,9 +451,9 @@ export function sendOrdering(group: GroupState, id: NodeId, bytes: Uint8Array): 
 }
 
 /** Messages of the ordering have arrived. */
-export function onOrdering({ links }: GroupState, { id, intake, flood }: Peer, bytes: Uint8Array): void {
-  if (intake.isDue(bytes) || !isOwnMessage(bytes)) links.receive(addressOf(id), bytes);
-  else if (intake.hold(bytes)) flood.delayed++;
+export function onOrdering({ links }: GroupState, { id, inbound, flood }: Peer, bytes: Uint8Array): void {
+  if (inbound.isDue(bytes) || !isOwnMessage(bytes)) links.receive(addressOf(id), bytes);
+  else if (inbound.hold(bytes)) flood.delayed++;
   else flood.dropped++;
 }
 
@@ -665,7 +665,7 @@ export function holdMinority({ shared, folded, suspects, ordering }: GroupState)
 export function closePeers(group: GroupState): void {
   group.isClosed = true;
   group.cancelCheck?.();
-  for (const { intake } of group.peers.values()) intake.close();
+  for (const { inbound } of group.peers.values()) inbound.close();
   group.peers.clear();
   group.shared.paceAcks();
 }

@@ -59,8 +59,8 @@ export function askForHistory(group: GroupState, view: number, others: readonly 
 }
 
 /**
- * A response that is arriving is never given up. If it is slow, a second member is asked, whose line may be faster, and
- * the first complete response counts. A third copy would only fill the line of this member.
+ * A response that is arriving is never given up. If it is slow, a second member is asked, whose network may be faster, and
+ * the first complete response counts. A third copy would only use up this member's bandwidth.
  */
 function checkAsking(group: GroupState, asking: Asking): void {
   const { clock, config } = group.shared;

@@ -128,7 +128,7 @@ const networkChecks = { meter: is.anything, self: is.anything, bound: is.anythin
 const goodbyeMs = 100;
 const linkCloseMs = 50;
 /**
- * Longer than a full datagram needs at 32 kbit/s. Without this wait, a link fills a slow line with copies, and nothing new
+ * Longer than a full datagram needs at 32 kbit/s. Without this wait, a link fills a slow network with copies, and nothing new
  * arrives for longer than `silentMs`.
  */
 const burstWaitMs = 400;

@@ -231,7 +231,7 @@ export interface Links {
   forget?(peer: Address): void;
   /**
    * The function returns true until the messages that were sent to this peer so far have arrived or are lost. Ordering
-   * does not repeat them meanwhile. Without it, copies can fill a slow line.
+   * does not repeat them meanwhile. Without it, copies can fill a slow network.
    */
   track?(peer: Address): () => boolean;
   /** With `track`: the bytes from this peer so far, and whether one of its messages has arrived in part. */

@@ -204,7 +204,7 @@ export class Receiver {
   marks: Marks = { have: 0, decided: 0, delivered: 0, floor: 0 };
   /** The last stable mark that was sent to it. */
   sentStable = 0;
-  /** When it last received a missing round or proposal. A busy line moves this time forward. */
+  /** When it last received a missing round or proposal. A busy network moves this time forward. */
   progressAt: Millis = 0;
   /** Resends since then. */
   attempts = 0;

@@ -33,7 +33,7 @@ type AnyKind = FaultKind | 'bandwidth';
 export interface ChaosOptions {
   /**
    * The faults that may happen. The default leaves out `wipe` and `disk`, which have no effect on nodes without a disk,
-   * and `bandwidth`, which limits the lines of a node to between 1 and 10 Mbit/s.
+   * and `bandwidth`, which limits the links of a node to between 1 and 10 Mbit/s.
    */
   readonly kinds?: readonly (FaultKind | 'bandwidth')[];
   /** Whether each seed uses about half of the kinds (default), or all of them. */
@@ -169,7 +169,7 @@ class Storm implements Chaos {
       if (this.#isOver) return;
       const kind = pick(this.#random, Object.keys(this.plan) as AnyKind[]);
       if (kind === 'partition') this.#partition();
-      else if (kind === 'bandwidth') this.#slowLines();
+      else if (kind === 'bandwidth') this.#limitBandwidth();
       else if (kind === 'cut') this.#cut();
       else if (linkKinds.some((one) => one === kind)) this.#setNetwork();
       else if (kind !== undefined) this.#hit(kind);
@@ -251,7 +251,7 @@ class Storm implements Chaos {
     this.#later(() => network.heal());
   }
 
-  #slowLines(): void {
+  #limitBandwidth(): void {
     const { names, network } = this.#world;
     const name = pick(this.#random, names);
     if (name === undefined) return;

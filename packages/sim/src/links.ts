@@ -141,7 +141,7 @@ export class Links {
   #refresh(): void {
     for (const [key, link] of this.#pairs) {
       const settings = this.#settingsOf(Math.floor(key / 65_536), key % 65_536);
-      // A slow line keeps its queue.
+      // A slow link keeps its queue.
       if (settings.bandwidth === Infinity) this.#pairs.delete(key);
       else link.settings = settings;
     }

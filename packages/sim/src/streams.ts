@@ -565,7 +565,7 @@ class Flow {
   #stalledSince: Millis = 0;
   #waitMs: Millis = 0;
   #dead = false;
-  /** Segments in the sender's kernel, which wait for a slow line. */
+  /** Segments in the sender's kernel, which wait for a slow link. */
   #queued: Segment[] = [];
   #isSending = false;
   readonly #retry: Task = { run: () => this.#tryAgain() };
@@ -581,12 +581,12 @@ class Flow {
     return this.#to.up && this.#options.network.reachable(this.#from, this.#to);
   }
 
-  /** On a slow line, bytes arrive bit by bit: a segment is one packet, or as much as the line carries in 5 ms. */
+  /** On a slow link, bytes arrive bit by bit: a segment is one packet, or as much as the link carries in 5 ms. */
   get segmentBytes(): number {
     return Math.min(segmentBytesMax, Math.max(1_460, Math.floor(this.#bandwidth() / 200)));
   }
 
-  /** Sends data. Each flow has one segment at a time on a slow line, so the flows share it. */
+  /** Sends data. Each flow has one segment at a time on a slow link, so the flows share it. */
   queue(segment: Segment): void {
     this.#queued.push(segment);
     this.#sendQueued();
@@ -607,7 +607,7 @@ class Flow {
     }
   }
 
-  /** Sends a segment ahead of the queued ones. Returns the ms until the line has taken it. */
+  /** Sends a segment ahead of the queued ones. Returns the ms until the link has taken it. */
   send(segment: Segment, firstRetryMs: Millis = this.#options.settings.retryMs): Millis {
     if (this.#dead) return 0;
     const waitMs = this.#occupy(segment.sizeBytes);

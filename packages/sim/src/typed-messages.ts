@@ -16,7 +16,7 @@ const serialBytes = 8;
 
 /**
  * Lets protocol machines exchange typed messages without a codec over the simulated network with its faults. A
- * message takes `sizeOf(message)` bytes of a line (default and at least 8). A long one travels as several datagrams, and
+ * message takes `sizeOf(message)` bytes of a link (default and at least 8). A long one travels as several datagrams, and
  * arrives if the last of them does. All nodes of one world share one of these; it keeps the last `keepMax` messages
  * (default 1,048,576), and an older one counts as lost.
  */

@@ -54,7 +54,7 @@ interface AttemptOptions {
   readonly timeoutMs: number;
   readonly signal: AbortSignal;
   readonly onProgress?: (() => void) | undefined;
-  /** The request waits for the server's work, not for the line. So it takes no room in the send window. */
+  /** The request waits for the server's work, not for the link. So it takes no room in the send window. */
   readonly isLongWork?: boolean;
 }
 

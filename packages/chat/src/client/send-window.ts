@@ -13,8 +13,8 @@ interface Waiting {
  * Limits the bytes of the requests that one server has not responded to. The others wait here, where a copy that is no
  * longer needed costs nothing. The queue holds only calls for which the program waits.
  *
- * Invariant: the line holds about a second of requests at most. HTTP/2 interleaves its streams, so of 100 requests that
- * leave together after an outage, none would be complete before the last one. On a slow line, all would time out again.
+ * Invariant: the link holds about a second of requests at most. HTTP/2 interleaves its streams, so of 100 requests that
+ * leave together after an outage, none would be complete before the last one. On a slow link, all would time out again.
  */
 export class SendWindow {
   readonly #clock: Clock;

@@ -29,7 +29,7 @@ const emptyRoundsMax = 2;
 const fasterFactor = 4;
 const framesLeftMin = 4;
 /** After so many stall times at a server that is slow but advances, a get tries another one. */
-export const trialStalls = 10;
+export const switchAfterStalls = 10;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /**
@@ -59,7 +59,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #length = 0;
   /** Bytes that the consumer has received. */
   #given = 0;
-  /** Since when the next frame has been arriving. Undefined on a fast line. */
+  /** Since when the next frame has been arriving. Undefined on a fast link. */
   #arrivingSince: Millis | undefined;
   /** How long the last frame of each server took that was asked. Infinity: it has sent none. */
   readonly #frameMs = new Map<ServerId, Millis>();
@@ -319,13 +319,13 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   /**
    * Leaves a slow server for one that is not known to be slow. That loses a part of a frame, so a get does it only once.
    *
-   * Example: a frame takes 8 s, and the get moves after 1 s. If the client's own line is the cause, the next server is as slow.
+   * Example: a frame takes 8 s, and the get moves after 1 s. If the client's own link is the cause, the next server is as slow.
    * The client then remembers both as slow, and later gets do not move to them.
    */
   #tryInsideFrame(read: Read, waitedMs: Millis): void {
     const { config, patienceMs = () => 0 } = this.#options;
     if (this.#hasLeftFrame || this.#isPaused) return;
-    if (this.#slowMs + waitedMs < trialStalls * config.stallMs) return;
+    if (this.#slowMs + waitedMs < switchAfterStalls * config.stallMs) return;
 
     const fastMs = Math.min(config.stallMs, patienceMs(read.from) / fasterFactor);
     const other = this.#untried.find((server) => patienceMs(server) < fastMs);
@@ -366,8 +366,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   }
 
   /**
-   * The slow line may be that of this server alone. So a long get tries each other holder between two frames, where
-   * little is lost. If the client's own line is slow, none is faster, and the get stays at the last one.
+   * The slow link may be that of this server alone. So a long get tries each other holder between two frames, where
+   * little is lost. If the client's own link is slow, none is faster, and the get stays at the last one.
    */
   #tryFaster({ number, from }: Read, tookMs: Millis): void {
     if (tookMs <= this.#stallMs() || this.#isPaused) return;
@@ -478,7 +478,7 @@ export interface GetOptions {
   readonly readsParts?: boolean | undefined;
   /** After the effect `found` with `parts`, the caller gives the consumer their bytes, and responds with `supplied`. */
   readonly suppliesParts?: boolean | undefined;
-  /** How much longer a server may be silent, because the line to it is slow (default 0). */
+  /** How much longer a server may be silent, because the link to it is slow (default 0). */
   readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
 }

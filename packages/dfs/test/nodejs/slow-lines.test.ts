@@ -4,7 +4,7 @@ import { sleep, systemClock, type Streams } from '@grp/core';
 import { Arrival } from '@grp/core/internal';
 import { expect, test } from 'vitest';
 import { encodeFrameHeader, encodeHello, kinds, protocolVersion } from '../../src/nodejs/net/frames.ts';
-import { frameProgress, patienceOf } from '../../src/nodejs/net/progress.ts';
+import { frameProgress, graceOf } from '../../src/nodejs/net/progress.ts';
 import { Session } from '../../src/nodejs/net/session.ts';
 import { FrameBuffers } from '../../src/nodejs/store/frame-buffers.ts';
 import { slowServerRun } from './simulated-slow-server.ts';
@@ -196,7 +196,7 @@ test('a trickle is no progress', () => {
 });
 
 test('the patience with a server has a limit and an end', () => {
-  expect([0, 30_001].map((now) => patienceOf({ flowingMs: 60_000, at: 0 }, now))).toEqual([10_000, 0]);
+  expect([0, 30_001].map((now) => graceOf({ flowingMs: 60_000, at: 0 }, now))).toEqual([10_000, 0]);
 });
 
 test('whole records of an encrypted stream are progress, although the reader frees their memory', () => {

@@ -604,7 +604,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const now = this.#ports.clock.now();
     this.#slow.note(address, slowQueryMs, now);
     const others = this.#servers.all.filter((server) => server !== address);
-    const next = this.#slow.beginTrial(others, slowQueryMs, now);
+    const next = this.#slow.switchToFaster(others, slowQueryMs, now);
     if (next === undefined) return;
     this.#failovers.slow(address, slowQueryMs);
     this.#connection(next as Address);
@@ -644,7 +644,7 @@ const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
 
-/** The same timeout, if the line was too slow for it. */
+/** The same timeout, if the link was too slow for it. */
 function whileMoving({ code, kind, traits, context, hint }: GrpError, address: Address): GrpError {
   const message = `The request has no response: ${stillMoving(address)}.`;
   const next = code === 'RAFT_OUTCOME_UNKNOWN' ? hint : 'Nothing was changed.';

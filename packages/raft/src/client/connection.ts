@@ -217,7 +217,7 @@ export class ClientConnection {
   }
 
   /**
-   * Returns the queries, so that another server can try. They keep their place here: on a slow line, a second attempt
+   * Returns the queries, so that another server can try. They keep their place here: on a slow link, a second attempt
    * would begin again at the end of the leader's queue.
    */
   shareQueries(): readonly Asked[] {

@@ -6,7 +6,7 @@ import { inlineBytesMax } from '../../meta/inline-content.ts';
 import type { BlobId, FileServer } from '../../model.ts';
 import { bodies, dataHeadBytes, joined, kinds, namedGetVersion, split, type WireFrame } from '../net/frames.ts';
 import type { Peer } from '../net/peer.ts';
-import { trialStalls } from '../../client/get-machine.ts';
+import { switchAfterStalls } from '../../client/get-machine.ts';
 import { watchSilence } from '../net/progress.ts';
 import { frameBytes } from '../store/config.ts';
 import { frameSeed } from '../store/frame-buffers.ts';
@@ -84,7 +84,7 @@ export class NamedReads {
     const connection = peer.own();
     const { session } = connection;
     return new Promise((resolve) => {
-      const trialAt = clock.now() + trialStalls * config.stallMs;
+      const switchAt = clock.now() + switchAfterStalls * config.stallMs;
       let coming: Coming | undefined;
       let isOver = false;
       const end = (outcome: Outcome): void => {
@@ -123,7 +123,7 @@ export class NamedReads {
         seedOf: (index) => (coming !== undefined && index === 0 ? frameSeed(coming.blob, 0) : undefined),
         memoryOf: (bytes) => (bytes === coming?.memory.length ? coming.memory : undefined),
         onProgress() {
-          if (clock.now() >= trialAt) return giveUp(); // the last read was fast, so another server may be
+          if (clock.now() >= switchAt) return giveUp(); // the last read was fast, so another server may be
           moved();
           waits.noteContent();
         },

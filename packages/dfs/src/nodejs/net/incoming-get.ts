@@ -135,7 +135,7 @@ export class IncomingGet {
     this.#over();
   }
 
-  /** A server ends a get without credits. On a slow line, the next real one can take longer than it waits. */
+  /** A server ends a get without credits. On a slow link, the next real one can take longer than it waits. */
   #advanced(): void {
     if (this.#isOver) return;
     if (this.#isOwn) this.#connection.session.send(kinds.credit, this.#request, [bodies.credit.encode(0)]);

@@ -21,7 +21,7 @@ import {
 } from './frames.ts';
 import { checkOf, isFenced } from './cluster.ts';
 import { transferConfig, type TransferConfig } from './config.ts';
-import { frameProgress, patienceOf, watchSilence, type SlowFrame } from './progress.ts';
+import { frameProgress, graceOf, watchSilence, type SlowFrame } from './progress.ts';
 import { awaitHello, fenced, keepAlive, noRequest, Session } from './session.ts';
 
 /** Receives the frames of a request, and the end of the connection. */
@@ -45,7 +45,7 @@ const overtakingMs = 100;
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
-  /** The requests of that connection can wait behind those of this one, because both use the same line. */
+  /** The requests of that connection can wait behind those of this one, because both use the same link. */
   sibling: Connection | undefined;
   readonly #heard = new PendingMap<number, { readonly heard: Heard; readonly begunAt: Millis }>();
   readonly #clock: Clock;
@@ -201,7 +201,7 @@ export class Peer {
   readonly #options: PeersOptions;
   readonly #clock: Clock;
   #shared: Connection | undefined;
-  /** For requests to the metadata service while the line is slow. */
+  /** For requests to the metadata service while the link is slow. */
   #beside: Connection | undefined;
   readonly #idle: { readonly connection: Connection; readonly cancel: () => void }[] = [];
   readonly #all = new Set<Connection>();
@@ -219,9 +219,9 @@ export class Peer {
     this.#clock = options.clock ?? systemClock();
   }
 
-  /** How much longer this server may be silent, because the line to it is slow. */
+  /** How much longer this server may be silent, because the link to it is slow. */
   get patienceMs(): Millis {
-    return patienceOf(this.#slowest, this.#clock.now());
+    return graceOf(this.#slowest, this.#clock.now());
   }
 
   /** The connection for requests and small blobs. */
@@ -230,7 +230,7 @@ export class Peer {
     return this.#shared;
   }
 
-  /** On a slow line, a commit must not wait behind a replica that its put no longer needs. */
+  /** On a slow link, a commit must not wait behind a replica that its put no longer needs. */
   #forMeta(): Connection {
     if (this.patienceMs === 0) return this.shared();
     this.#beside = this.#usable(this.#beside);

@@ -1,15 +1,15 @@
-// Tells a slow line from a silent server. A frame has up to 1 MiB, which takes 8 s at 1 Mbit/s.
+// Progress-based timeouts, which tell a slow link from a silent server. A frame has up to 1 MiB, which takes 8 s at 1 Mbit/s.
 //
 // Invariant: a server is not silent while the awaited frame, or one before it, advances. Only the receiving process knows
 // that, because the system also takes bytes for a frozen one. So a server reports the frames that are arriving.
 import type { Cancel, Clock, Millis } from '@grp/core';
 
 /**
- * What counts as progress of a frame. The rate is low, because each replica of each put has only its share of a line. On a
- * fast line, a frame is complete before the first report.
+ * What counts as progress of a frame. The rate is low, because each replica of each put has only its share of a link. On a
+ * fast link, a frame is complete before the first report.
  */
 export const frameProgress = { bytesMin: 0, bytesPerMsMin: 1, reportMsMin: 25, reportMsMax: 500 } as const;
-const patienceMsMax: Millis = 10_000;
+const graceMsMax: Millis = 10_000;
 /** For how long a client remembers that a server was slow. */
 export const rememberedMs: Millis = 30_000;
 
@@ -20,11 +20,11 @@ export interface SlowFrame {
 }
 
 /**
- * How much longer a server may be silent: the time of that frame. A full line drops packets, and TCP delivers nothing until it
- * has repeated them. On a fast line this is 0, so a crash is noticed as early.
+ * The grace period that is added to a server's timeouts: the time of that frame. A saturated link drops packets, and TCP delivers
+ * nothing until it has repeated them. On a fast link this is 0, so a crash is noticed as early.
  */
-export function patienceOf(slowest: SlowFrame | undefined, now: Millis): Millis {
-  return slowest === undefined || now - slowest.at > rememberedMs ? 0 : Math.min(slowest.flowingMs, patienceMsMax);
+export function graceOf(slowest: SlowFrame | undefined, now: Millis): Millis {
+  return slowest === undefined || now - slowest.at > rememberedMs ? 0 : Math.min(slowest.flowingMs, graceMsMax);
 }
 
 /** Calls `onSilent` once `moved` was not called for `limitMs()`. */

@@ -418,7 +418,7 @@ const timeoutTicksMax = 60;
  * list, which every version supports. It counts ticks instead of time, so that a pause of this process does not count
  * as silence.
  */
-export function keepAlive(session: Watched, after: After, patienceMs = (): number => 0): () => void {
+export function keepAlive(session: Watched, after: After, graceMs = (): number => 0): () => void {
   let silentTicks = 0;
   let received = 0;
   let sent = 0;
@@ -430,7 +430,7 @@ export function keepAlive(session: Watched, after: After, patienceMs = (): numbe
       silentTicks = 0;
       return;
     }
-    const timeoutTicks = silentTicksMax + patienceMs() / tickMs + (session.sentBytes - sent) / bytesPerTick;
+    const timeoutTicks = silentTicksMax + graceMs() / tickMs + (session.sentBytes - sent) / bytesPerTick;
     if (++silentTicks > Math.min(timeoutTicks, timeoutTicksMax)) session.cut('silent');
     else if (silentTicks > 1)
       session.send(kinds.list, noRequest, [bodies.list.encode({ limit: 0, after: 'f'.repeat(32) })]);
