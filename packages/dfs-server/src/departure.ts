@@ -67,8 +67,7 @@ export async function forget(client: Client, { state }: DfsMeta, node: string): 
 const replacedMax = 100;
 
 /**
- * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its
- * replicas.
+ * Forgets the replaced file servers that are too many, the oldest first. One that returns joins again with its replicas.
  * @param members the nodes of the servers of the metadata's Raft group. Their records show that they must not begin with an empty log
  */
 export async function forgetReplaced(client: Client, meta: DfsMeta, members: readonly string[]): Promise<void> {

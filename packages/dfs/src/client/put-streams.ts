@@ -20,7 +20,7 @@ interface PutStream {
   readonly to: FileServer;
   receivedBytes: number;
   progressAt: Millis;
-  /** How much longer the quorum has waited for this stream than it has been sending, until `countedAt`. */
+  /** The time that the quorum has waited for this stream, less the time that the quorum was sending, until `countedAt`. */
   blockedMs: Millis;
   isBlocking: boolean;
   countedAt: Millis;
@@ -203,8 +203,8 @@ export class PutStreams {
 }
 
 /**
- * Adds the time in which the quorum was idle because of this stream, and subtracts the time in which it was sending. So a server
- * that is at least half as fast keeps its replica. Otherwise, the repair would send it the whole file again.
+ * Adds the time in which the quorum was idle because of this stream, and subtracts the time in which the quorum was sending. So a
+ * server that is at least half as fast keeps its replica. Otherwise, the repair would send it the whole file again.
  */
 function countBlockedTime(stream: PutStream, isBlocking: boolean, now: Millis): void {
   stream.blockedMs = Math.max(0, stream.blockedMs + (stream.isBlocking ? 1 : -1) * (now - stream.countedAt));

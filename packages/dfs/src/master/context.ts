@@ -200,10 +200,7 @@ export class MasterContext {
     proposal.onResult?.(result);
   }
 
-  /**
-   * Asks for a wake-up not later than `at`. Everything that is due has just been handled, so a deadline in the past must
-   * not wake the machine again at once.
-   */
+  /** Asks for a wake-up by `at`. A time in the past must not wake the machine at once: all due work has just been done. */
   wakeAt(at: Millis): void {
     this.deadline = Math.min(this.deadline ?? Infinity, Math.max(at, this.now + 1));
   }

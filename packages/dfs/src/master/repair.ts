@@ -159,10 +159,7 @@ export class Repair {
     return this.#copies.get(copy) ?? this.#late.get(copy);
   }
 
-  /**
-   * Proposes the copies that were stored since the last step in one command, and repeats this until the log responds. So a
-   * busy log does not cause another copy.
-   */
+  /** Proposes the stored copies in batches, and repeats each until the log responds. So a busy log causes no second copy. */
   #proposeHolders(context: MasterContext): void {
     while (this.#unproposed.length > 0) this.#batches.add(this.#unproposed.splice(0, batchMax));
 

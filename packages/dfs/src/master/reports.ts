@@ -85,10 +85,7 @@ export class HoldReports {
   }
 }
 
-/**
- * Updates the corruption report of a replica that the server holds. Returns whether the log should add the server as a holder.
- * The number of other holders does not matter: this replica may be the only one in its zone, or the only intact one.
- */
+/** Updates the replica's corruption report. Returns whether its server should become a holder. */
 function recordHeld(
   { state, corruption }: MasterContext,
   { node, asOf }: RequestOf<'hold-report'>,
@@ -109,7 +106,7 @@ function recordHeld(
     // A report follows each scrub. The disk may work again, or somebody may have put the file back.
     if (isGood) corruption.unverified.add(known);
   } else if (!corruption.unverified.has(known)) corruption.forget(blob, node);
-  return isGood && !isHolder;
+  return isGood && !isHolder; // even beyond the factor: it may be the only replica in its zone, or the only intact one
 }
 
 /** Records as corrupt the replicas that the server should have, and has not reported. Returns false if the table is full. */
