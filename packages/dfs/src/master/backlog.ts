@@ -99,7 +99,7 @@ export class Backlog {
   #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
     const { now, config } = context;
     const { move } = queue;
-    if (queue.page?.length === 0 || (move !== undefined && isComplete(move))) return false;
+    if (isFinished(queue)) return false;
     if (queue.verdict.kind === 'copy') repair.wakeWhenRefilled(context);
     if (!canStart(context, queue.verdict, repair, drops)) return false;
 
@@ -151,6 +151,10 @@ function moveBehindSameRank(queues: Queue[], at: number): void {
   const last = queues.findLastIndex(({ rank }) => rank === queue.rank);
   queues.copyWithin(at, at + 1, last + 1);
   queues[last] = queue;
+}
+
+function isFinished({ page, move }: Queue): boolean {
+  return page?.length === 0 || (move !== undefined && isComplete(move));
 }
 
 function canStart(context: MasterContext, verdict: Queue['verdict'], repair: Repair, drops: Drops): boolean {
