@@ -19,6 +19,8 @@ interface Run {
   readonly counts: Record<string, number>;
   /** While a store lacks its disks or its metadata, the applications store nothing that must stay. */
   isPaused: boolean;
+  /** The nodes whose mark the operator has deleted. That has no fsync, so a power failure can bring its warning back. */
+  readonly givenUp: Set<Placement>;
 }
 
 const deployments = ['production', 'staging'];
@@ -143,7 +145,15 @@ async function recover(
 /** Runs some episodes, and then reads every acknowledged file. @param kinds default: two that the seed chooses */
 export async function twoStoresRun(seed: number, kinds?: readonly string[]): Promise<SeedOutcome> {
   const machines = new Machines(seed, deployments, (node, host) => void write(run, node, host));
-  const run: Run = { machines, acknowledged: new Set(), tried: [], violations: new Set(), counts: {}, isPaused: false };
+  const run: Run = {
+    machines,
+    acknowledged: new Set(),
+    tried: [],
+    violations: new Set(),
+    counts: {},
+    isPaused: false,
+    givenUp: new Set(),
+  };
   const { world } = machines;
   const { random } = world;
   try {
@@ -233,12 +243,15 @@ async function settle(run: Run, after: string): Promise<void> {
   run.isPaused = false;
   await world.run(1_500);
 
-  const warning = nodes.flatMap(({ running }) => (running?.unnamed.warning() === undefined ? [] : running));
+  const warning = nodes.filter((node) => node.running?.unnamed.warning() !== undefined && !run.givenUp.has(node));
   const mayWarn = after === 'exchanged disks' || after === 'lost metadata';
   if (warning.length > 0 && !mayWarn) run.violations.add(`a node warns of content without a name after ${after}`);
   const giveUp = (): boolean => {
-    const keeping = nodes.flatMap(({ running }) => (running?.unnamed.isKeeping === true ? running : []));
-    for (const { mark } of keeping) void mark.remove();
+    const keeping = nodes.filter(({ running }) => running?.unnamed.isKeeping === true);
+    for (const node of keeping) {
+      run.givenUp.add(node);
+      void node.running?.mark.remove();
+    }
     return keeping.length === 0;
   };
   await world.runUntil(giveUp, { ...wait, what: `all nodes collect garbage after ${after}` });
