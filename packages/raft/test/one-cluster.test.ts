@@ -136,6 +136,19 @@ describe('a recovered server', () => {
     await site.untilWritten();
   });
 
+  test('does not replace another store without a quorum, at the address of a lost voter', async () => {
+    const site = await production();
+    const staging = await foundSite(site.platform, 'staging');
+    const { world } = site.platform;
+    await recover(staging);
+    for (const node of ['a', 'b']) world.crash(site.hostOf(node), 'host');
+    await world.run(11_000);
+    await staging.move('a', site.hostOf('a'));
+    staging.start('a');
+    await world.run(4_000);
+    expect([site.app('c').server.conflict, staging.app('a').server.conflict]).toEqual([undefined, undefined]);
+  });
+
   test.each([
     [1, 'with'],
     [2, 'with'],
