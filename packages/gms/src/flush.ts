@@ -5,9 +5,10 @@ import { install } from './lifecycle.ts';
 import {
   admissible,
   countedMembers,
+  expireApplicants,
   markFailed,
   isOut,
-  isUpToMe,
+  isCoordinator,
   nextMembers,
   noteUnreached,
   unmarkFailed,
@@ -16,7 +17,17 @@ import {
 import type { AcceptedProposal, Ballot, ControlBody, ProposedMember, Proposal } from './messages.ts';
 import { need } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
-import { drop, emit, logEvent, mayRepeat, send, type FlushResponse, type GroupState, type Proposing } from './state.ts';
+import {
+  drop,
+  emit,
+  isLeaveOverdue,
+  logEvent,
+  tryRepeat,
+  send,
+  type FlushResponse,
+  type GroupState,
+  type Proposing,
+} from './state.ts';
 
 type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }> & Stamp;
 
@@ -45,27 +56,28 @@ const unaskedBytesMax = 65_536;
 /** Called after all inputs of a step. Starts a flush if the view must change and this member leads. */
 export function proposeIfDue(group: GroupState): void {
   const { table, now, deadlines, blockedAt, flush } = group;
-  if (table === undefined || flush.proposing !== undefined || !isUpToMe(group, table)) return;
+  if (table === undefined || flush.proposing !== undefined || !isCoordinator(group, table)) return;
   if (blockedAt !== undefined) {
     const proposer = table.view.members[flush.promised?.rank ?? -1];
     // If the proposer crashes, the next member continues the flush. Otherwise the group would stay blocked.
     if (proposer === undefined || !isOut(group, proposer.id)) return;
     // Members that suspect each other must not respond to each proposal with another one at once.
-    if (mayRepeat(group, 'take over')) propose(group, `${proposer.name} is gone`);
+    if (tryRepeat(group, 'take over')) propose(group, `${proposer.name} is gone`);
     else deadlines.set('retry', Math.min(deadlines.get('retry') ?? Infinity, now + takeOverMs));
     return;
   }
   const gone = table.view.members.find(({ id }) => isOut(group, id));
   if (gone !== undefined) return propose(group, `${gone.name} is gone`);
+  expireApplicants(group);
   if (admissible(group).length === 0 && ![...group.membership.leavers].some((id) => table.rankOf(id) !== undefined))
     return;
-  if (group.isLeaveOverdue) return onGathered(group);
+  if (isLeaveOverdue(group)) return onGathered(group);
   if (deadlines.get('gather') === undefined) deadlines.set('gather', now + gatherMs(group));
 }
 
 export function onGathered(group: GroupState): void {
-  const { table, blockedAt } = group;
-  if (table === undefined || blockedAt !== undefined || group.flush.proposing !== undefined || !isUpToMe(group, table))
+  const { table, blockedAt, flush } = group;
+  if (table === undefined || blockedAt !== undefined || flush.proposing !== undefined || !isCoordinator(group, table))
     return;
   const leaving = [...group.membership.leavers].filter((id) => table.rankOf(id) !== undefined).length;
   const joining = admissible(group).length;
@@ -125,17 +137,17 @@ export function onPropose(
   if (group.log.bytes <= unaskedBytesMax) sendMissing(group, from, { epoch, received });
   const promise = ownPromise(group);
   // The proposer would send the dropped backlog again, ahead of `sync`. A leaver votes without these messages.
-  const claimed = group.hasDroppedBacklog ? Math.max(received, promise.received) : promise.received;
+  const claimed = group.leave.stage === 'backlog-dropped' ? Math.max(received, promise.received) : promise.received;
   send(group, from, { kind: 'promise', ballot, ...promise, received: claimed });
 }
 
-function ownPromise({ log, flush, isSettled, options, intake }: GroupState): FlushResponse {
+function ownPromise({ log, flush, isSettled, options, incoming }: GroupState): FlushResponse {
   return {
     received: log.received,
     accepted: flush.accepted,
     isSettled,
     ...(options.isStateless && { isStateless: true }),
-    ...(intake.isComplete && { isRestoring: true }),
+    ...(incoming.isComplete && { isRestoring: true }),
   };
 }
 
@@ -203,7 +215,7 @@ export function onNeed(group: GroupState, from: Address, epoch: number, received
   const { table } = group;
   if (table === undefined) return;
   // A leaver that has dropped its backlog sends only what the next view needs.
-  const upTo = group.hasDroppedBacklog ? (group.flush.accepted?.proposal.cut ?? 0) : Infinity;
+  const upTo = group.leave.stage === 'backlog-dropped' ? (group.flush.accepted?.proposal.cut ?? 0) : Infinity;
   const isProposer = table.rankAt(from) === group.flush.promised?.rank;
   if (epoch === table.view.id) return sendMissing(group, from, { epoch, received }, isProposer ? Infinity : upTo);
   sendMissing(group, from, { epoch, received }, table.proposal.cut);
@@ -333,6 +345,7 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
 
 /** An applicant responds with a confirmation. One that has cancelled its join waits for the view while it is asked. */
 function askApplicants(group: GroupState, table: ViewTable, { ballot, proposal }: Proposing): void {
+  if (proposal === undefined) expireApplicants(group);
   const joiners = proposal?.members.filter(({ isJoiner }) => isJoiner) ?? admissible(group).map(({ member }) => member);
   const body = { kind: 'propose', ballot, received: group.log.received, current: table.proposal } as const;
   for (const { address } of joiners) send(group, address, body);
@@ -358,6 +371,7 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
   if (own.awaitsTransfer) return; // no member here has the state
   const { deadlines, now } = group;
+  expireApplicants(group);
   if (now < own.since + applicantsMs && silentApplicants(group).length > 0)
     return deadlines.set('retry', own.since + applicantsMs);
   const continuing = survivors.map((rank) => table.proposal.members[rank] as ProposedMember);
@@ -399,14 +413,14 @@ function proposalWithState(
   const holders = stateful.filter((member) => promiseOf(member)?.isSettled);
   const proposal = nextProposal(group, table, continuing, promises, []);
   if (holders.length === 0 || holders.some((holder) => proposal.members.some(({ id }) => id === holder.id))) {
-    group.isHandingOver = false;
+    group.leave.isHandingOver = false;
     return proposal;
   }
 
   const successors = stateful.filter(({ id }) => !group.membership.leavers.has(id));
   if (successors.length > 0) {
-    group.isHandingOver = holders.some(({ id }) => id === group.self.id);
-    const isLastChance = group.isLeaveOverdue || !group.isSettled; // a successor does not know the leaver's timeout
+    group.leave.isHandingOver = holders.some(({ id }) => id === group.self.id);
+    const isLastChance = isLeaveOverdue(group) || !group.isSettled; // a successor does not know the leaver's timeout
     if (isLastChance && successors.some((member) => promiseOf(member)?.isRestoring)) return proposal;
 
     // Leavers without the state go first, so that they do not all end at the same time.
@@ -450,12 +464,12 @@ function nextProposal(
 
 /** The last message that any member has. Those that only a leaver has, and has given up, are lost as in a crash. */
 function cutFor(
-  { log, self, hasDroppedBacklog }: GroupState,
+  { log, self, leave }: GroupState,
   table: ViewTable,
   members: readonly ProposedMember[],
   promises: Proposing['promises'],
 ): number {
-  if (!hasDroppedBacklog || members.some(({ id }) => id === self.id)) return log.received;
+  if (leave.stage !== 'backlog-dropped' || members.some(({ id }) => id === self.id)) return log.received;
   const others = [...promises].filter(([rank]) => rank !== table.selfRank);
   return Math.max(log.stable, ...others.map(([, { received }]) => received));
 }
@@ -524,7 +538,7 @@ function isQuorum({ options, membership }: GroupState, table: ViewTable, count: 
 // Invariant: no fill begins while the last one to that member is under way. It is repeated at once after a reset, and
 // otherwise with back-off, after it has left the queue.
 //
-// Example: eve has message 100 of 600, and a slow line. Bob sends her 101 to 600, which takes 20 s. Each request that she
+// Example: eve has message 100 of 600, and a slow link. Bob sends her 101 to 600, which takes 20 s. Each request that she
 // sends meanwhile says that she lacks messages, but has not travelled behind them. So bob ignores it.
 
 const fillBackoffMaxMs = 30_000;

@@ -4,7 +4,7 @@ import type { ControlBody, JoinRefusal, StatePosition } from './messages.ts';
 import type { Stamp } from './frames.ts';
 import type { ViewTable } from './view-table.ts';
 import { hashText } from './order-hash.ts';
-import { drop, emit, mayRepeat, send, type GroupState } from './state.ts';
+import { drop, emit, tryRepeat, send, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
@@ -12,8 +12,8 @@ const hurryMs = 20;
 /** How many addresses a candidate asks at a time. */
 const asksMax = 16;
 /**
- * While a group responds, a candidate asks its speaker and only so many others. Each member forwards a request, so many
- * candidates would otherwise leave the speaker no time for the view that adds them.
+ * While a group responds, a candidate asks its coordinator and only so many others. Each member forwards a request, so many
+ * candidates would otherwise leave the coordinator no time for the view that adds them.
  */
 const furtherAsksMax = 2;
 /** A group that is silent for this long no longer counts as responding. */
@@ -81,11 +81,11 @@ export function askForGroup(group: GroupState): boolean {
 }
 
 function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Address[]): ReadonlySet<Address> {
-  const speaker = now - search.groupHeardAt < respondingMs ? search.speaker : undefined;
-  const candidateCount = speaker === undefined ? asksMax : furtherAsksMax;
+  const coordinator = now - search.groupHeardAt < respondingMs ? search.coordinator : undefined;
+  const candidateCount = coordinator === undefined ? asksMax : furtherAsksMax;
   const length = Math.min(all.length, founding === undefined ? 1 : candidateCount);
   const inTurn = Array.from({ length }, () => all[search.turn++ % all.length] as Address);
-  return new Set(speaker === undefined || speaker === self.address ? inTurn : [speaker, ...inTurn]);
+  return new Set(coordinator === undefined || coordinator === self.address ? inTurn : [coordinator, ...inTurn]);
 }
 
 /** Asks to join. `view`: confirms the request to the members of this view. */
@@ -147,14 +147,14 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
 }
 
 /** A member has told this one that the group exists. */
-export function onGroupFound(group: GroupState, from: Address, speaker: Address): void {
+export function onGroupFound(group: GroupState, from: Address, coordinator: Address): void {
   const { search, now } = group;
   // Each request gets a `presence`, so a request for each `presence` would never end.
-  const isNews = now - search.groupHeardAt >= respondingMs || speaker !== search.speaker;
+  const isNews = now - search.groupHeardAt >= respondingMs || coordinator !== search.coordinator;
   noteHeard(group, from);
   search.groupHeardAt = now;
-  search.speaker = speaker;
-  if (isNews && mayRepeat(group, 'join')) askToJoin(group, from);
+  search.coordinator = coordinator;
+  if (isNews && tryRepeat(group, 'join')) askToJoin(group, from);
 }
 
 /** Handles the response of a seed. Returns a reason if further requests are useless. */

@@ -66,7 +66,7 @@ import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
 import type { JoinDelay, Shortage } from './status.ts';
 import { gmsError } from './errors.ts';
-import { Lines } from './lines.ts';
+import { LinkMonitor } from './link-monitor.ts';
 import { Listeners } from './listeners.ts';
 import { GroupMachine } from './machine.ts';
 import { findMembers } from './membership.ts';
@@ -145,7 +145,7 @@ class GroupNode implements LocalGroup<unknown> {
   readonly #machine: GroupMachine;
   readonly #driver: Driver<Input>;
   readonly #outbox: Outbox;
-  readonly #lines: Lines;
+  readonly #linkMonitor: LinkMonitor;
   readonly #receipts: Receipts;
   readonly #captures: Captures;
   readonly #restores: Restores;
@@ -224,20 +224,20 @@ class GroupNode implements LocalGroup<unknown> {
       bytesMax: config.outboxBytesMax,
       onOverflow: (peer) => push({ type: 'reset', peer }),
     });
-    this.#lines = new Lines(links, this.#outbox);
+    this.#linkMonitor = new LinkMonitor(links, this.#outbox);
     this.#receipts = new Receipts(clock);
     const transfer = { state, push, report, listeners: this.#listeners };
     this.#captures = new Captures(transfer);
     this.#restores = new Restores(transfer);
     this.#comparisons = new Comparisons({ ...transfer, self: id, clock, timeoutMs: config.stateTimeoutMs });
     const delay = (): JoinDelay => machine.joinDelay;
-    this.#joining = new Joining({ clock, config, push, ports, machine, view: () => this.#view, delay });
+    this.#joining = new Joining({ clock, config, push, network: ports, machine, view: () => this.#view, delay });
     const describe = (): Stall | undefined => machine.stall;
     this.#driver = drive<Input, Effect>({
       machine: {
         step: (inputs, now) => {
           this.#isFlushAsked = false;
-          const effects = machine.step(this.#lines.addTo(inputs, machine.peers, now), now);
+          const effects = machine.step(this.#linkMonitor.addTo(inputs, machine.peers, now), now);
           this.#stalls.set(describe, machine.isWaiting);
           return effects;
         },
@@ -508,7 +508,7 @@ class GroupNode implements LocalGroup<unknown> {
       case 'watch':
         return this.#ports.detector.watch?.(effect.members);
       case 'track':
-        return this.#lines.track(effect.peer);
+        return this.#linkMonitor.track(effect.peer);
       case 'count': {
         const counts = this.#ports.links.progress?.(effect.peer);
         return counts && void this.#driver.push({ type: 'counted', counts });

@@ -18,7 +18,7 @@ import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
 import { clockCheck, idCheck, idLengthMax } from './checks.ts';
 import { gmsError } from './errors.ts';
-import { Advances } from './lines.ts';
+import { Advances } from './link-monitor.ts';
 
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(

@@ -1,3 +1,15 @@
+// The promises of `join()` and `leave()`, with their timeouts, signals and seed lookups. The machine does the joining
+// (`lifecycle.ts`). This file turns calls into its inputs, and its effects into results.
+//
+// States of a join
+//
+//   state     field                 the call                                 next
+//   pending   `#pendingJoin`        has begun a join that later calls share  `onJoined` → resolved; `failJoin` → failing
+//   failing   `#delayedRejections`  has failed, but the member leaves first  `onOutside`, `leaveTimeoutMs` → rejected
+//   resolved  `#firstJoin`          has its view; its lookup may still run
+//
+// At most one join is pending, and it can begin while earlier ones are failing. A failed join that no view can count is
+// rejected at once. An excluded member joins again by itself, so a call then only waits for that (`#rejoinWaiters`).
 import type { Address, Clock, GrpError, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
@@ -11,7 +23,7 @@ interface JoiningOptions {
   readonly clock: Clock;
   readonly config: GmsConfig;
   readonly push: (input: Input) => void;
-  readonly ports: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
+  readonly network: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
   readonly machine: { readonly status: GroupStatus; mustLeaveAt(now: Millis): boolean };
   readonly view: () => View | undefined;
   readonly delay: () => JoinDelay;
@@ -44,41 +56,40 @@ const refusalTexts = {
 /** The running calls of `join()` and `leave()`, with their deadlines. */
 export class Joining {
   readonly #options: JoiningOptions;
-  #join: Resolvers<View> | undefined;
-  /** The join that has resolved. Its lookup may still run. */
-  #succeeded: Resolvers<View> | undefined;
-  /** Calls of `join` that wait for the return of this member after an exclusion. */
-  readonly #followers = new Set<Resolvers<View>>();
+  #pendingJoin: Resolvers<View> | undefined;
+  readonly #delayedRejections = new Set<() => void>();
+  /** The first join that has resolved. Seeds that its lookup finds later still reach the machine. */
+  #firstJoin: Resolvers<View> | undefined;
+  readonly #rejoinWaiters = new Set<Resolvers<View>>();
   /** Numbers the lists of seeds, so that a slow lookup does not replace a newer list. */
-  readonly #lists = { given: 0, applied: 0 };
-  #leave: Resolvers<void> | undefined;
-  /** The rejections of failed joins. They are delayed until the member has left again: see `failJoin`. */
-  readonly #rejections = new Set<() => void>();
+  readonly #seedVersions = { given: 0, applied: 0 };
+  #pendingLeave: Resolvers<void> | undefined;
 
   constructor(options: JoiningOptions) {
     this.#options = options;
   }
 
   get isJoining(): boolean {
-    return this.#join !== undefined;
+    return this.#pendingJoin !== undefined;
   }
 
   get isLeaving(): boolean {
-    return this.#leave !== undefined;
+    return this.#pendingLeave !== undefined;
   }
 
   join(seeds: readonly string[], options: JoinOptions, lookUp = this.#lookupOf(seeds, options)): Promise<View> {
     const { signal, timeoutMs = this.#options.config.joinTimeoutMs } = options;
     const view = this.#options.view();
-    if (this.#join !== undefined) return this.#awaitJoin(seeds, signal, options.timeoutMs ?? Infinity);
+    if (this.#pendingJoin !== undefined) return this.#awaitJoin(seeds, signal, options.timeoutMs ?? Infinity);
     if (this.#options.machine.status === 'excluded') return this.#awaitJoin(seeds, signal, timeoutMs);
-    if (view !== undefined && this.#rejections.size === 0) return Promise.resolve(view);
+    if (view !== undefined && this.#delayedRejections.size === 0) return Promise.resolve(view);
 
     const waiting = withResolvers<View>();
-    this.#join = waiting;
-    this.#lists.applied = ++this.#lists.given;
+    this.#pendingJoin = waiting;
+    this.#seedVersions.given++;
+    this.#seedVersions.applied = this.#seedVersions.given;
     const giveUp = (cause: unknown): void => {
-      if (this.#join !== waiting) return;
+      if (this.#pendingJoin !== waiting) return;
       this.failJoin(cause);
       this.#options.push({ type: 'cancel-join' });
     };
@@ -88,7 +99,7 @@ export class Joining {
       onAbort: giveUp,
       onTimeout: () => giveUp(this.#timeoutError(seeds, timeoutMs)),
     });
-    this.#follow(lookUp, waiting).catch(giveUp);
+    this.#joinWithLookup(lookUp, waiting).catch(giveUp);
     return waiting.promise;
   }
 
@@ -96,9 +107,9 @@ export class Joining {
   #awaitJoin(seeds: readonly string[], signal: AbortSignal | undefined, timeoutMs: number): Promise<View> {
     const waiting = withResolvers<View>();
     const onTimeout = (): void => waiting.reject(this.#timeoutError(seeds, timeoutMs));
-    const forget = (): void => void this.#followers.delete(waiting);
-    if (this.#join === undefined) this.#followers.add(waiting);
-    else this.#join.promise.then(waiting.resolve, waiting.reject);
+    const forget = (): void => void this.#rejoinWaiters.delete(waiting);
+    if (this.#pendingJoin === undefined) this.#rejoinWaiters.add(waiting);
+    else this.#pendingJoin.promise.then(waiting.resolve, waiting.reject);
     waiting.promise.then(forget, forget);
     this.#watchDeadline(waiting.promise, { signal, timeoutMs, onAbort: waiting.reject, onTimeout });
     return waiting.promise;
@@ -111,10 +122,10 @@ export class Joining {
 
   /** Replaces the seeds. @throws GrpError GMS_SEEDS_INVALID */
   async learn(seeds: readonly string[]): Promise<void> {
-    const number = ++this.#lists.given;
+    const version = ++this.#seedVersions.given;
     const apply = ({ seeds: addresses }: JoinPlan): void => {
-      if (number < this.#lists.applied) return;
-      this.#lists.applied = number;
+      if (version < this.#seedVersions.applied) return;
+      this.#seedVersions.applied = version;
       this.#options.push({ type: 'contacts', addresses });
     };
 
@@ -126,27 +137,27 @@ export class Joining {
    * While a lookup is slow, the member asks the seeds that it has, with all its options. It only creates no group meanwhile,
    * because the late seeds may have one.
    */
-  async #follow(lookUp: SeedLookup, waiting: Resolvers<View>): Promise<void> {
-    const { push, ports } = this.#options;
+  async #joinWithLookup(lookUp: SeedLookup, waiting: Resolvers<View>): Promise<void> {
+    const { push, network } = this.#options;
     let hasBegun = false;
     const apply = (plan: JoinPlan): void => {
-      if (this.#join !== waiting && this.#succeeded !== waiting) return;
+      if (this.#pendingJoin !== waiting && this.#firstJoin !== waiting) return;
       push({ type: hasBegun ? 'seeds' : 'join', ...plan });
       hasBegun = true;
     };
 
     const found = lookUp(({ seeds, founding }) => {
-      if (seeds.every((seed) => seed === ports.links.self)) return;
+      if (seeds.every((seed) => seed === network.links.self)) return;
       apply({ seeds, founding: founding && { ...founding, joinOnly: true, foundWith: undefined } });
     });
-    apply('seeds' in found ? found : await found); // without a lookup, the join begins in this turn
+    apply('seeds' in found ? found : await found); // without a lookup, the join begins in this tick
   }
 
   #lookupOf(seeds: readonly string[], options: JoinOptions): SeedLookup {
     const { expect, nodes: given, joinOnly } = options;
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
     const { clock } = this.#options;
-    const { resolve, links } = this.#options.ports;
+    const { resolve, links } = this.#options.network;
     const planOf = (addresses: readonly Address[], unknownCount: number): JoinPlan => {
       const nodes = given ?? unknownCount + countNodes(links.self, addresses, new Set(seeds).size - unknownCount);
       // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
@@ -170,20 +181,20 @@ export class Joining {
 
   /** Always resolves. If nobody confirms the leave, the member ends as with `close()`. */
   leave({ signal, timeoutMs = 0 }: MulticastOptions): Promise<void> {
-    if (this.#leave !== undefined) return this.#leave.promise;
+    if (this.#pendingLeave !== undefined) return this.#pendingLeave.promise;
     const waiting = withResolvers<void>();
-    this.#leave = waiting;
-    const abandon = (): void => this.#options.push({ type: 'abandon' });
-    this.#watchDeadline(waiting.promise, { signal, timeoutMs, onAbort: abandon, onTimeout: abandon });
+    this.#pendingLeave = waiting;
+    const expire = (): void => this.#options.push({ type: 'leave-overdue' });
+    this.#watchDeadline(waiting.promise, { signal, timeoutMs, onAbort: expire, onTimeout: expire });
     this.#options.push({ type: 'leave' });
     return waiting.promise;
   }
 
   onJoined(): void {
     const view = this.#options.view();
-    if (view !== undefined) for (const call of [this.#join, ...this.#followers]) call?.resolve(view);
-    this.#succeeded ??= this.#join;
-    this.#join = undefined;
+    if (view !== undefined) for (const call of [this.#pendingJoin, ...this.#rejoinWaiters]) call?.resolve(view);
+    this.#firstJoin ??= this.#pendingJoin;
+    this.#pendingJoin = undefined;
   }
 
   /**
@@ -192,32 +203,32 @@ export class Joining {
    */
   failJoin(cause: unknown): boolean {
     const { clock, config, machine } = this.#options;
-    const waiting = this.#join;
+    const waiting = this.#pendingJoin;
     if (waiting === undefined) return false;
-    this.#join = undefined;
+    this.#pendingJoin = undefined;
 
     const reject = (): void => {
       cancel();
-      this.#rejections.delete(reject);
+      this.#delayedRejections.delete(reject);
       waiting.reject(cause);
     };
     const cancel = clock.wakeAt(clock.now() + config.leaveTimeoutMs, reject);
-    if (machine.mustLeaveAt(clock.now())) this.#rejections.add(reject);
+    if (machine.mustLeaveAt(clock.now())) this.#delayedRejections.add(reject);
     else reject();
     return true;
   }
 
   /** This member is in no view any more, so failed joins can reject. */
   onOutside(): void {
-    for (const reject of this.#rejections) reject();
+    for (const reject of this.#delayedRejections) reject();
   }
 
   /** The member has ended. */
   failAll(cause: GrpError): void {
     this.failJoin(cause);
     this.onOutside();
-    for (const call of this.#followers) call.reject(cause);
-    this.#leave?.resolve();
+    for (const call of this.#rejoinWaiters) call.reject(cause);
+    this.#pendingLeave?.resolve();
   }
 
   /** Watches the signal and the timeout of a call until its promise settles. */

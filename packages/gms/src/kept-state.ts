@@ -37,10 +37,10 @@ export function hasState({ isSettled, options, outdated }: GroupState): boolean 
 
 /** Of two new members, the one with the newer kept state may keep it, or else the older member. The other one waits. */
 export function hasNoStateFor(group: GroupState, asker: Address, request: Request): boolean {
-  const { options, isSettled, intake, table, outdated } = group;
+  const { options, isSettled, incoming, table, outdated } = group;
   if (options.isStateless === true) return true;
   if (isSettled) return outdated !== undefined || (isBlank(group) && (request.keptUntil ?? 0) > 0);
-  if (intake.head !== undefined || table === undefined) return false;
+  if (incoming.head !== undefined || table === undefined) return false;
 
   // Members up to 0.6.0 name no kept state, and only compare ranks.
   const lead = request.keptUntil === undefined ? 0 : request.keptUntil - keptUntil(group);

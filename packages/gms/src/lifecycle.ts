@@ -2,18 +2,30 @@
 //
 // States
 //
-//   phase              the member                                         next
-//   idle               has not been asked to join, or has given up        `joinGroup` → joining, or `foundGroup`
-//   joining            asks its seeds for a view that adds it             `becomeMember` → member, or `foundGroup`
-//   member             is in a view, and waits for the state transfer;    `settle` → settled member
-//                      acknowledges messages, but delivers none           `startOver`, `dropOut` → joining
-//   member, isSettled  has the state, so it sends and delivers;           `install` → settled member of the next view
-//                      `foundGroup` leads here directly                   `dropOut` → joining; `goOut` → departing
-//   departing          waits until the others have the view without it    `endDeparture` → left
+//   phase              the member                                        next
+//   idle               has not been asked to join, or has given up       `joinGroup` → joining, or `foundGroup`
+//   joining            asks its seeds for a view that adds it            `becomeMember` → member, or `foundGroup`
+//   member             is in a view, and waits for the state transfer;   `settle` → settled member
+//                      acknowledges messages, but delivers none          `startOver`, `acceptExclusion` → joining
+//   member, isSettled  has the state, so it sends and delivers;          `install` → settled member of the next view
+//                      `foundGroup` leads here directly                  `acceptExclusion` → joining
+//                                                                        `beginDeparture` → departing
+//   departing          waits until the others have the view without it   `endDeparture` → left
 //   left               has ended
 //
 // A view change (a flush, see `flush.ts`) is no phase: the member stays in its view, and `blockedAt` stops its deliveries.
-// A leaving member that has nobody to notify goes to `left` at once. `statusOf` turns all this into the public status.
+// `statusOf` turns all this into the public status.
+//
+// A graceful leave runs beside the phases, and its stage only rises. It ends with a view without this member, or at once
+// if there is nobody to notify.
+//
+//   leave.stage      the member                                             next
+//   none             stays                                                  `leaveGroup` → requested
+//   requested        sends its messages, then asks for a view without it    `onLeaveOverdue` → overdue
+//   overdue          no longer waits for its messages, but still votes      `dropBacklog` → backlog-dropped
+//   backlog-dropped  has given up its messages, so that its vote arrives
+//
+// An overdue leave that gets no such view within `lastVoteMs` ends with `endUnconfirmed`.
 //
 // Invariants
 //
@@ -32,8 +44,8 @@
 // posts y, and then her process is paused.
 //
 // 1. Ann and bob suspect eve. They are a quorum, so they install view 5 = [ann, bob] with the cut 11, and deliver 12 and 13.
-// 2. Eve continues, and sends y in view 4. Ann responds with `excluded`. `dropOut` tells eve's application and forgets the
-//    view, but keeps x and y. Eve is `joining`.
+// 2. Eve continues, and sends y in view 4. Ann responds with `excluded`. `acceptExclusion` tells eve's application and
+//    forgets the view, but keeps x and y. Eve is `joining`.
 // 3. View 6 = [ann, bob, eve] has the cut 13. In `becomeMember`, eve begins an empty log there, and asks for the state.
 //    Message 14 arrives meanwhile: she stores and acknowledges it.
 // 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
@@ -53,7 +65,15 @@ import {
   searchAgain,
   updateOpening,
 } from './founding.ts';
-import { askToLeave, isLeaving, isOut, noteUnheard, resetMembership, speaker, updateMembership } from './membership.ts';
+import {
+  askToLeave,
+  isLeaving,
+  isOut,
+  noteUnheard,
+  resetMembership,
+  coordinatorOf,
+  updateMembership,
+} from './membership.ts';
 import type { ControlBody, GroupMessage, PresenceBody, Proposal } from './messages.ts';
 import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from './multicast.ts';
 import { RequestCounts, Log } from './log.ts';
@@ -69,7 +89,7 @@ import {
   replaceLostDonor,
   stopTransfer,
 } from './state-transfer.ts';
-import { drop, emit, logEvent, mayRepeat, send, type Founding, type GroupState } from './state.ts';
+import { drop, emit, isLeaveOverdue, logEvent, tryRepeat, send, type Founding, type GroupState } from './state.ts';
 
 /** How many former groups a member remembers. */
 const lineagesMax = 64;
@@ -88,12 +108,13 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   const member = proposal.members.find(({ id }) => id === group.self.id);
   if (group.phase !== 'joining' || member?.isJoiner !== true) return;
   if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
-  if (declineOutdated(group, proposal.epoch, member.nextRequest)) return drop(group, 'view of an outdated request');
+  noteOutdatedRequest(group, proposal.epoch, member.nextRequest);
+  if (mustDecline(group, proposal.epoch, member.nextRequest)) return drop(group, 'view of an outdated request');
   const known = proposal.members.map(({ id, nextRequest }) => [id, nextRequest] as const);
   group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
   group.foundedAt = group.now;
   group.stateSince = undefined;
-  group.wantsToLeave ||= group.search.isCancelled;
+  if (group.search.isCancelled) leaveGroup(group);
   group.phase = 'member';
   resetOpening(group);
   group.deadlines.delete('join');
@@ -103,14 +124,18 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   beginTransfer(group);
 }
 
+/** Remembers the first view that expects a request which this node no longer has, because it was in another group. */
+function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextRequest: number): void {
+  if (nextRequest >= own.firstKept) return;
+  if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
+}
+
 /**
- * Whether to decline a view that expects requests which this node no longer has, because it was in another group
- * meanwhile. The leader would wait for them for ever. Only the first such view is declined: a leader of 0.3.0 repeats
+ * The leader would wait for an outdated request for ever. Only the first such view is declined: a leader of 0.3.0 repeats
  * the number in each view, so the view changes would never end.
  */
-function declineOutdated({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
-  if (nextRequest >= own.firstKept) return false;
-  if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
+function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
+  if (nextRequest >= own.firstKept || search.outdated === undefined) return false;
   return epoch <= search.outdated.epoch;
 }
 
@@ -185,15 +210,15 @@ export function continueAlone(group: GroupState): void {
   const { table, self } = group;
   if (table === undefined) return;
   logEvent(group, 'gms.recovered', { view: table.view.id, lost: table.size - 1 });
-  sendOff(group, table, self.id, self.address);
+  redirectMembers(group, table, self.id, self.address);
   resetOpening(group);
   enterView(group, ownTable(group, table.view.id + 1), undefined);
 }
 
 /** Ends this group. All its members join the other group with the same name. */
-export function giveWay(group: GroupState, table: ViewTable, { leader, member }: PresenceBody): void {
-  sendOff(group, table, member.id, leader);
-  yieldTo(group, table, leader);
+export function dissolveGroup(group: GroupState, table: ViewTable, { leader, member }: PresenceBody): void {
+  redirectMembers(group, table, member.id, leader);
+  switchGroup(group, table, leader);
 }
 
 // A view of this member alone, as the first one of a group.
@@ -206,8 +231,11 @@ function ownTable(group: GroupState, epoch: number): ViewTable {
   return new ViewTable({ epoch, members, cut: log.received }, lineage, self);
 }
 
-// Members before 0.1.0 may ignore `survivor`. They ask this member, which forwards them.
-function sendOff(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
+/**
+ * Tells the other members to join the group at `survivor`. Members before 0.1.0 may ignore the address. They ask this
+ * member, which forwards them.
+ */
+function redirectMembers(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
   const { lineage } = table.stamp;
   const message = {
     kind: 'excluded',
@@ -220,9 +248,10 @@ function sendOff(group: GroupState, table: ViewTable, leader: NodeId, survivor: 
   for (const to of table.others) emit(group, { type: 'send', to, message });
 }
 
-export function yieldTo(group: GroupState, table: ViewTable, survivor: Address, epoch = table.view.id): void {
+/** This group has ended, so this member joins the one at `survivor`. */
+export function switchGroup(group: GroupState, table: ViewTable, survivor: Address, epoch = table.view.id): void {
   if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
-  dropOut(group, epoch, survivor);
+  acceptExclusion(group, epoch, survivor);
 
   // This group was fenced. Its state gets view 0, so that any state of the winning group ranks higher, even if that
   // group ends before this member has joined it.
@@ -235,7 +264,7 @@ export function install(group: GroupState, proposal: Proposal, broughtBy: Addres
   const { table, log, self } = group;
   if (table === undefined) return;
   const member = proposal.members.find(({ id }) => id === self.id);
-  if (member === undefined || member.isJoiner) return goOut(group, table, proposal, broughtBy);
+  if (member === undefined || member.isJoiner) return onRemoved(group, table, proposal, broughtBy);
   invariant(log.received >= proposal.cut, 'a member of the next view has all messages before the cut');
   log.truncate(proposal.cut);
   enterView(group, new ViewTable(proposal, table.stamp.lineage, self), broughtBy);
@@ -264,16 +293,20 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
     if (wasFlushing && group.opening.isOpen) emit(group, { type: 'unblocked' });
   }
   confirmView(group, table, broughtBy);
-  for (const { address } of change.gone)
-    if (table.rankAt(address) === undefined)
+  for (const { address } of change.gone) {
+    if (table.rankAt(address) === undefined) {
       group.deadlines.set(`forget ${address}`, group.now + group.config.forgetMs);
-  for (const { address } of table.view.members)
+    }
+  }
+  for (const { address } of table.view.members) {
     for (const kind of ['forget', 'unused'] as const) group.deadlines.delete(`${kind} ${address}`);
+  }
   emit(group, { type: 'watch', members: table.view.members });
   const { id: view, members } = table.view;
   logEvent(group, 'gms.view', { view, members: members.map(({ name }) => name).join(), cut: table.proposal.cut });
-  if (table.isLeader && before?.isLeader !== true)
+  if (table.isLeader && before?.isLeader !== true) {
     logEvent(group, 'gms.leads', { view, ...(before && { after: before.leader.name }) });
+  }
 }
 
 /** Called after all inputs of a step: a new member begins when the log has reached the received state. */
@@ -281,7 +314,7 @@ export function continueTransfer(group: GroupState): void {
   const { table, log, isSettled, config, blockedAt } = group;
   if (table === undefined || isSettled) return;
   if (log.bytes > config.joinerBytesMax) return startOver(group, 'too many messages while the state was coming');
-  const { isRestored, head } = group.intake;
+  const { isRestored, head } = group.incoming;
   if (isRestored && head !== undefined) {
     // During a flush, messages that arrived after its begin can still be dropped.
     if ((blockedAt ?? log.received) >= head.sequence) settle(group, table, head);
@@ -340,11 +373,11 @@ function forgetCovered(group: GroupState, next: number): void {
   emit(group, { type: 'covered', next });
 }
 
-// The other members decided a view without this one.
-function goOut(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
-  if (!isLeaving(group)) return dropOut(group, proposal.epoch);
+/** For a leaver, this view confirms the leave. For any other member, it is an exclusion. */
+function onRemoved(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
+  if (!isLeaving(group)) return acceptExclusion(group, proposal.epoch);
   const { log } = group;
-  if (group.hasDroppedBacklog) group.own.release(proposal.cut);
+  if (group.leave.stage === 'backlog-dropped') group.own.release(proposal.cut);
   if (log.received >= proposal.cut && log.delivered <= proposal.cut && group.isSettled) {
     log.truncate(proposal.cut);
     // All members have the messages up to the cut, so they are delivered with `safe`, too.
@@ -356,7 +389,8 @@ function goOut(group: GroupState, table: ViewTable, proposal: Proposal, broughtB
   forgetView(group);
 }
 
-export function dropOut(group: GroupState, epoch: number, by?: Address): void {
+/** The others continue without this member. It joins again, unless it wanted to leave anyway. */
+export function acceptExclusion(group: GroupState, epoch: number, by?: Address): void {
   const former = group.table?.others ?? [];
   if (group.isSettled) {
     group.wasExcluded = true;
@@ -366,10 +400,11 @@ export function dropOut(group: GroupState, epoch: number, by?: Address): void {
   logEvent(group, 'gms.excluded', { view: epoch });
   markOver(group, epoch);
   forgetView(group);
-  if (group.wantsToLeave) endMembership(group); // it wanted to leave anyway
-  else searchAgain(group, former, by);
+  if (group.leave.stage === 'none') searchAgain(group, former, by);
+  else endMembership(group);
 }
 
+/** The state transfer has failed, so this new member asks to join once more. */
 function startOver(group: GroupState, why: string): void {
   logEvent(group, 'gms.start-over', { why });
   const former = group.table?.others ?? [];
@@ -410,17 +445,48 @@ function forgetView(group: GroupState): void {
   keepDonations(group, undefined);
 }
 
-/** Leaves as soon as the leader has ordered all messages that were sent before. */
-export function leaveGroup(group: GroupState): void {
-  if (group.phase !== 'departing') group.wantsToLeave = true;
+/** Forgets the flush, because this member has a new view or none. */
+function forgetFlush(group: GroupState): void {
+  const { flush } = group;
+  flush.promised = undefined;
+  flush.accepted = undefined;
+  flush.proposing = undefined;
+  flush.pending = undefined;
+  flush.isMinority = false;
+  group.blockedAt = undefined;
+  for (const key of ['retry', 'flush'] as const) group.deadlines.delete(key);
 }
 
+/**
+ * Tells the sender that this node is not a member, although the sender's view lists it. Otherwise that group would wait
+ * for this node.
+ */
+export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
+  const { self } = group;
+  if (message.kind !== 'propose' && message.kind !== 'sync' && message.kind !== 'install') return;
+  const { members } = message.kind === 'propose' ? message.current : message.proposal;
+  const isCounted = message.kind === 'sync' || members.some(({ id }) => id === self.id);
+  if (!isCounted || !tryRepeat(group, `gone ${from}`)) return;
+  const epoch = message.kind === 'install' ? message.proposal.epoch : message.epoch;
+  const gone = { kind: 'leave', id: self.id, isGone: true, lineage: message.lineage, epoch } as const;
+  emit(group, { type: 'send', to: from, message: gone });
+}
+
+// A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
+// have installed that view, because otherwise they would have to detect its end as a crash.
+
+/** Leaves as soon as the leader has ordered all messages that were sent before. */
+export function leaveGroup(group: GroupState): void {
+  if (group.phase !== 'departing' && group.leave.stage === 'none') group.leave.stage = 'requested';
+}
+
+/** Called after all inputs of a step. */
 export function leaveWhenSent(group: GroupState): void {
   const { table, phase, self, own, isSettled } = group;
-  if (!group.wantsToLeave || phase === 'departing' || isLeaving(group)) return;
+  if (group.leave.stage === 'none' || phase === 'departing' || phase === 'left' || isLeaving(group)) return;
   if (phase === 'joining' && mayBeCounted(group, group.now)) return cancelJoin(group);
   if (phase !== 'member') return endMembership(group);
-  if (table === undefined || (isSettled && !own.isDrained && !group.isLeaveOverdue)) return;
+  if (table === undefined || (isSettled && !own.isDrained && !isLeaveOverdue(group))) return;
   if (table.size === 1) return endMembership(group);
   askToLeave(group, self.id);
   announceLeave(group, table);
@@ -431,11 +497,10 @@ export function leaveWhenSent(group: GroupState): void {
  *
  * Invariant: a leaver votes for the view without itself, or reports that it could not.
  */
-export function abandon(group: GroupState): void {
+export function onLeaveOverdue(group: GroupState): void {
   const { phase, flush, deadlines, now } = group;
-  if (phase === 'left' || group.isLeaveOverdue) return;
-  leaveGroup(group);
-  group.isLeaveOverdue = true;
+  if (phase === 'left' || isLeaveOverdue(group)) return;
+  group.leave.stage = 'overdue';
   if (flush.isMinority) return endUnconfirmed(group);
 
   deadlines.set('backlog', now + backlogMs);
@@ -455,7 +520,7 @@ export function dropBacklog(group: GroupState): void {
   const isAdvancing = now - group.advancedAt < backlogMs;
   if (!isAdvancing && log.bytes + own.waitingBytes < backlogBytesMin) return;
 
-  group.hasDroppedBacklog = true;
+  group.leave.stage = 'backlog-dropped';
   group.fills.clear();
   stopTransfer(group);
   for (const peer of table.others) emit(group, { type: 'forget', peer });
@@ -463,45 +528,31 @@ export function dropBacklog(group: GroupState): void {
   if (flush.proposing !== undefined) deadlines.set('retry', now);
 }
 
-function isGivingState({ donor, options, isHandingOver }: GroupState): boolean {
-  return isHandingOver || (donor.donations.size > 0 && options.isStateless !== true);
+function isGivingState({ donor, options, leave }: GroupState): boolean {
+  return leave.isHandingOver || (donor.donations.size > 0 && options.isStateless !== true);
 }
 
 /** Ends a leave that the others have not confirmed. */
 export function endUnconfirmed(group: GroupState): void {
-  group.isHandingOver = isGivingState(group);
-  if (group.phase === 'member' && !group.isHandingOver) emit(group, { type: 'leave-unconfirmed' });
+  group.leave.isHandingOver = isGivingState(group);
+  if (group.phase === 'member' && !group.leave.isHandingOver) emit(group, { type: 'leave-unconfirmed' });
   endMembership(group);
 }
 
+/** Ends this member without waiting for the others. */
 function endMembership(group: GroupState): void {
-  group.wantsToLeave = false;
   forgetView(group);
   endDeparture(group);
 }
 
-/** Forgets the flush, because this member has a new view or none. */
-function forgetFlush(group: GroupState): void {
-  const { flush } = group;
-  flush.promised = undefined;
-  flush.accepted = undefined;
-  flush.proposing = undefined;
-  flush.pending = undefined;
-  flush.isMinority = false;
-  group.blockedAt = undefined;
-  for (const key of ['retry', 'flush'] as const) group.deadlines.delete(key);
-}
-
-// A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
-// have installed that view, because otherwise they would have to detect its end as a crash.
-
-/** Sends the request to leave to the leader, and repeats it until the view has changed. */
+/** Sends the request to leave to the coordinator, and repeats it until the view has changed. */
 function announceLeave(group: GroupState, table: ViewTable): void {
   const { self, deadlines, now, config } = group;
   deadlines.set('leave', now + config.joinRetryMs);
-  const leader = speaker(group, table);
-  if (leader !== undefined && leader.id !== self.id)
-    send(group, leader.address, { kind: 'leave', id: self.id, isGone: false });
+  const coordinator = coordinatorOf(group, table);
+  if (coordinator !== undefined && coordinator.id !== self.id) {
+    send(group, coordinator.address, { kind: 'leave', id: self.id, isGone: false });
+  }
 }
 
 /** A view without this member was decided. */
@@ -511,29 +562,15 @@ function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal,
   // Only the proposer of the view waits for the others.
   const others = isOwn ? proposal.members.filter(({ isJoiner, id }) => !isJoiner && !isOut(group, id)) : [];
   const waiting = new Map(others.map(({ address, id }) => [address, id]));
-  group.departure = { waiting, proposal, lineage: table.stamp.lineage };
+  group.leave.departure = { waiting, proposal, lineage: table.stamp.lineage };
   deadlines.set('leave', now + config.joinRetryMs);
   if (waiting.size === 0) endDeparture(group);
 }
 
-/**
- * Tells the sender that this node is not a member, although the sender's view lists it. Otherwise that group would wait
- * for this node.
- */
-export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
-  const { self } = group;
-  if (message.kind !== 'propose' && message.kind !== 'sync' && message.kind !== 'install') return;
-  const { members } = message.kind === 'propose' ? message.current : message.proposal;
-  const isCounted = message.kind === 'sync' || members.some(({ id }) => id === self.id);
-  if (!isCounted || !mayRepeat(group, `gone ${from}`)) return;
-  const epoch = message.kind === 'install' ? message.proposal.epoch : message.epoch;
-  const gone = { kind: 'leave', id: self.id, isGone: true, lineage: message.lineage, epoch } as const;
-  emit(group, { type: 'send', to: from, message: gone });
-}
-
 /** Handles messages from members that have the new view. */
 export function onDepartureMessage(group: GroupState, from: Address, message: GroupMessage): void {
-  const { phase, departure } = group;
+  const { phase } = group;
+  const { departure } = group.leave;
   if (phase !== 'departing' || departure === undefined) return;
   if (message.lineage !== departure.lineage || message.epoch < departure.proposal.epoch) return;
   departure.waiting.delete(from);
@@ -541,7 +578,8 @@ export function onDepartureMessage(group: GroupState, from: Address, message: Gr
 }
 
 export function onLeaveDeadline(group: GroupState): void {
-  const { phase, table, deadlines, now, config, departure } = group;
+  const { phase, table, deadlines, now, config } = group;
+  const { departure } = group.leave;
   if (phase === 'member' && table !== undefined) return announceLeave(group, table);
   if (phase !== 'departing' || departure === undefined) return;
   const { proposal, lineage } = departure;
@@ -554,7 +592,8 @@ export function onLeaveDeadline(group: GroupState): void {
 
 /** Called after all inputs of a step: does not wait for members that are gone. */
 export function checkDeparture(group: GroupState): void {
-  const { phase, departure } = group;
+  const { phase } = group;
+  const { departure } = group.leave;
   if (phase !== 'departing' || departure === undefined || isLeaving(group)) return;
   for (const [address, id] of departure.waiting) if (isOut(group, id)) departure.waiting.delete(address);
   if (departure.waiting.size === 0) endDeparture(group);
@@ -564,8 +603,8 @@ function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';
   for (const key of ['leave', 'backlog', 'last-vote', 'join', 'founders'] as const) group.deadlines.delete(key);
-  if (group.isHandingOver) emit(group, { type: 'transfer-unfinished' });
+  if (group.leave.isHandingOver) emit(group, { type: 'transfer-unfinished' });
   const { firstKept, nextNumber } = group.own;
-  const isDropped = firstKept < (group.log.counts.next(group.self.id) ?? 1) && group.hasDroppedBacklog;
+  const isDropped = firstKept < (group.log.counts.next(group.self.id) ?? 1) && group.leave.stage === 'backlog-dropped';
   emit(group, { type: 'left', firstUnsent: firstKept, unsentCount: nextNumber - firstKept, isDropped });
 }

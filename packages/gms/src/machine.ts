@@ -34,14 +34,14 @@ import {
 } from './flush.ts';
 import { onOutdatedDeadline } from './kept-state.ts';
 import {
-  abandon,
+  onLeaveOverdue,
   becomeMember,
   cancelJoin,
   checkDeparture,
   continueTransfer,
   declineMembership,
   dropBacklog,
-  dropOut,
+  acceptExclusion,
   endSearch,
   endUnconfirmed,
   foundGroup,
@@ -98,14 +98,14 @@ import type { ViewTable } from './view-table.ts';
 import { onExcluded, onOvertakeDeadline, overtakeRivals, recheckRivals, sendExcluded } from './sides.ts';
 import {
   checkLeader,
-  endTrial,
+  onProbeDeadline,
   excludeLaggards,
   onCounted,
   onEcho,
   onLeaderAck,
   onProbe,
   onSlow,
-  onTrialReset,
+  onProbeReset,
   slowMemberOf,
   watchFollowers,
   watchLeader,
@@ -131,7 +131,7 @@ import {
   drop,
   emit,
   GroupState,
-  mayRepeat,
+  tryRepeat,
   type DeadlineKey,
   type Effect,
   type Input,
@@ -344,8 +344,8 @@ function take(group: GroupState, input: Input | Wake): void {
       return learnSeeds(group, input.addresses);
     case 'leave':
       return leaveGroup(group);
-    case 'abandon':
-      return abandon(group);
+    case 'leave-overdue':
+      return onLeaveOverdue(group);
     case 'suspect':
       return suspect(group, input.member);
     case 'trust':
@@ -533,8 +533,8 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
       return onMulticastDeadline(group, key);
     case 'leader':
       return checkLeader(group);
-    case 'trial':
-      return endTrial(group);
+    case 'probe':
+      return onProbeDeadline(group);
     case 'gather':
       return onGathered(group);
     case 'slow':
@@ -602,7 +602,7 @@ function receiveOther(group: GroupState, from: Address, message: GroupMessage): 
 // Any member tells an excluded one that it is excluded.
 function respondToUnknownPeer(group: GroupState, from: Address, lag: number, table: ViewTable): void {
   if (lag < 0) return need(group, from);
-  if (mayRepeat(group, `excluded ${from}`)) sendExcluded(group, table, from);
+  if (tryRepeat(group, `excluded ${from}`)) sendExcluded(group, table, from);
 }
 
 function respondToLaggard(group: GroupState, from: Address, message: GroupMessage): void {
@@ -612,7 +612,7 @@ function respondToLaggard(group: GroupState, from: Address, message: GroupMessag
   if (kind === 'dead') return forgetMember(group, message.id, 'dead');
   if (kind === 'ordered' || kind === 'request' || kind === 'accepted') return;
   const isBehind = kind === 'need' || kind === 'propose' || kind === 'promise';
-  if (isBehind && mayRepeat(group, `help ${from}`))
+  if (isBehind && tryRepeat(group, `help ${from}`))
     onNeed(group, from, message.epoch, 'received' in message ? message.received : Infinity);
 }
 
@@ -636,7 +636,7 @@ function onDecided(group: GroupState, from: Address, message: Extract<ControlMes
   if (proposal.epoch <= table.view.id) return confirmView(group, table, from); // the sender has missed the confirmation
   const isNewcomer = proposal.members.some(({ id, isJoiner }) => isJoiner && id === self.id);
   if (isNewcomer) {
-    dropOut(group, proposal.epoch - 1); // the others have already added this member again
+    acceptExclusion(group, proposal.epoch - 1); // the others have already added this member again
     return becomeMember(group, lineage, proposal);
   }
   if (proposal.epoch > table.view.id + 1) return need(group, from);
@@ -677,7 +677,7 @@ function onAdvance(group: GroupState, peer: Address): void {
 }
 
 function onReset(group: GroupState, peer: Address): void {
-  onTrialReset(group, peer);
+  onProbeReset(group, peer);
   onMemberReset(group, peer);
   group.fills.delete(peer);
   onTransferReset(group, peer);

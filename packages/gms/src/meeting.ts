@@ -2,12 +2,12 @@ import { defined, type Address, type Millis } from '@grp/core';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
 import { hasState } from './kept-state.ts';
-import { foundGroup, giveWay, continueAlone } from './lifecycle.ts';
-import { askIfGone, isOut, isUpToMe, noteLater, speaker } from './membership.ts';
+import { foundGroup, dissolveGroup, continueAlone } from './lifecycle.ts';
+import { askIfGone, isOut, isCoordinator, detectRestart, coordinatorOf } from './membership.ts';
 import type { PresenceState, PresenceBody } from './messages.ts';
 import type { Stamp } from './frames.ts';
 import type { ViewTable } from './view-table.ts';
-import { mayRepeat, send, type GroupState } from './state.ts';
+import { tryRepeat, send, type GroupState } from './state.ts';
 
 type Presence = PresenceBody & Stamp;
 
@@ -48,7 +48,7 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
 /** Tells a node that looks for the group that it exists, even if the node cannot join yet. */
 export function notifyOutsider(group: GroupState, to: Address): void {
   const { table, founding } = group;
-  if (table !== undefined && founding !== undefined && mayRepeat(group, `presence ${to}`))
+  if (table !== undefined && founding !== undefined && tryRepeat(group, `presence ${to}`))
     sendPresence(group, table, to, 'tell');
 }
 
@@ -64,9 +64,9 @@ export function onPresenceOutside(group: GroupState, from: Address, message: Pre
   const history = (keptPosition(group)?.sequence ?? 0) > 0 ? 'messages' : 'empty';
   const hasOtherState = message.lineage !== kept.lineage && message.stateAgeMs === undefined;
   const isRival = hasOtherState && message.delivery === options.delivery;
-  // A new member does not know the age of its group. The speaker responds to each request, before it adds the node.
-  const isSpeaker = message.member.address === message.leader;
-  if (isRival && isSpeaker && hasPriorMessages({ history, ageMs: now - kept.since }, message)) foundGroup(group);
+  // A new member does not know the age of its group. The coordinator responds to each request, before it adds the node.
+  const isRivalCoordinator = isRival && message.member.address === message.leader;
+  if (isRivalCoordinator && hasPriorMessages({ history, ageMs: now - kept.since }, message)) foundGroup(group);
   else onGroupFound(group, from, message.leader);
 }
 
@@ -76,9 +76,9 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   noteHeard(group, from);
   if (table === undefined || founding === undefined) return;
   if (message.group !== options.group || message.delivery !== options.delivery) return;
-  noteLater(group, table, message.member);
+  detectRestart(group, table, message.member);
   askIfGone(group, table, message.member);
-  if (!isUpToMe(group, table)) return notifyOutsider(group, message.leader); // it then contacts our leader
+  if (!isCoordinator(group, table)) return notifyOutsider(group, message.leader); // it then contacts our leader
   if (message.purpose === 'offer') takeOffer(group, table, from, message);
   else if (message.purpose === 'accept') acceptEnd(group, table, message);
   else compareWith(group, table, from, message);
@@ -121,7 +121,7 @@ function acceptEnd(group: GroupState, table: ViewTable, message: Presence): void
   const offer = meeting.offer;
   if (offer?.lineage !== message.lineage || group.now - offer.at >= offerMs) return;
   meeting.offer = undefined;
-  giveWay(group, table, message);
+  dissolveGroup(group, table, message);
 }
 
 // If a change of the view takes long, the majority is lost, even if the failure detector has not noticed it.
@@ -148,7 +148,7 @@ function strengthOf(group: GroupState, table: ViewTable): GroupStrength {
 function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose: PresenceBody['purpose']): void {
   const { self, options } = group;
   const { state, size, ageMs, stateAgeMs, history } = strengthOf(group, table);
-  const leader = (speaker(group, table) ?? self).address;
+  const leader = (coordinatorOf(group, table) ?? self).address;
   noteSending(group, to);
   const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose, history };
   send(group, to, { kind: 'presence', member: self, ...about, ...defined({ label: options.label, stateAgeMs }) }, true);
@@ -166,7 +166,7 @@ export function continueAfterLoss(group: GroupState): void {
     return;
   }
   meeting.lostSince ??= now;
-  if (!isUpToMe(group, table)) return;
+  if (!isCoordinator(group, table)) return;
   const lost = table.view.members.filter(({ id }) => isOut(group, id));
   const unknown = lost.filter(({ id }) => !group.membership.replaced.has(id)).length;
   if (unknown * 2 >= table.size) return;
@@ -198,7 +198,7 @@ export function onRecover(group: GroupState): void {
   if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
   const hasComeBack = meeting.passedAt !== undefined;
   if (hasComeBack || hasState(group)) continueAlone(group);
-  else if (mayRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
+  else if (tryRepeat(group, 'recover', group.config.flushTimeoutMs)) passRecovery(group, table);
 }
 
 /**

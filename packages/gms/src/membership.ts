@@ -1,10 +1,21 @@
+// Admission control and failure bookkeeping: collects joins, leaves and suspicions, and says who should be in the next
+// view. `flush.ts` then agrees on that view.
+//
+// The coordinator is the first member of the view that is not suspected: the leader, or its successor until the view has
+// changed. Other members forward requests to it. A node that asks to join is an applicant:
+//
+//   applicant  meaning                                                 next
+//   waiting    its request is fresh, so it causes a flush              it responds to `propose` → confirmed
+//   confirmed  it waits for the view, so `nextMembers` adds it         `updateMembership` → member
+//   stale      it has missed a retry, so it is not admissible          a request → waiting; `expireApplicants` forgets it
+//   unreached  it has not responded to a flush, so it causes no more   a direct response → waiting or confirmed
 import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from './api.ts';
 import { noteHeard, noteSending } from './founding.ts';
 import type { ControlBody, ControlMessage, ProposedMember } from './messages.ts';
 import { ping } from './multicast.ts';
 import type { ViewTable } from './view-table.ts';
-import { drop, emit, mayRepeat, send, type Applicant, type GroupState } from './state.ts';
+import { drop, emit, tryRepeat, send, type Applicant, type GroupState } from './state.ts';
 
 type JoinMessage = Extract<ControlMessage, { kind: 'join' }>;
 
@@ -13,7 +24,7 @@ const applicantsMax = 4_096;
 /** An applicant is forgotten after it has been silent for this many join retries. */
 const silentRetriesMax = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
-const freshness = 1.2;
+const freshRetriesMax = 1.2;
 /**
  * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
  */
@@ -22,8 +33,6 @@ const unreachedMs = 10_000;
 const confirmationMsMin = 500;
 /** A member that responds this long after a namesake has appeared is running. Earlier messages may have been on their way. */
 const namesakeProofMs = 1_000;
-
-// Who should be in the next view: collects joins, leaves and suspicions.
 
 /** The member is suspected or gone: nobody waits for it, and it is not in the next view. */
 export function isOut(group: GroupState, id: NodeId): boolean {
@@ -41,8 +50,9 @@ export function suspect(group: GroupState, id: NodeId): void {
   const { membership } = group;
   membership.suspects.delete(id);
   membership.suspects.add(id);
-  if (membership.suspects.size > suspectsMax)
+  if (membership.suspects.size > suspectsMax) {
     membership.suspects.delete(membership.suspects.values().next().value as NodeId);
+  }
 }
 
 export function trust(group: GroupState, id: NodeId): void {
@@ -66,9 +76,13 @@ export function findMembers(members: readonly GroupMember[], wanted: readonly st
   return members.filter(({ id, name }) => wanted.includes(id) || (wanted.includes(name) && isUnique(name)));
 }
 
-/** The first member of the view that is not gone. It acts for the view. */
-export function speaker(group: GroupState, table: ViewTable): GroupMember | undefined {
+/** The member that acts for the view. */
+export function coordinatorOf(group: GroupState, table: ViewTable): GroupMember | undefined {
   return table.view.members.find(({ id }) => !isOut(group, id));
+}
+
+export function isCoordinator(group: GroupState, table: ViewTable): boolean {
+  return coordinatorOf(group, table)?.id === group.self.id;
 }
 
 export function unmarkFailed(group: GroupState, id: NodeId): void {
@@ -83,8 +97,8 @@ export function markFailedAt(group: GroupState, rank: number): void {
 export function askToLeave(group: GroupState, id: NodeId): void {
   const { table, self } = group;
   if (table?.rankOf(id) === undefined) return;
-  if (id === self.id || isUpToMe(group, table)) group.membership.leavers.add(id);
-  else if (table.leader.id !== self.id) forwardToSpeaker(group, table, { kind: 'leave', id, isGone: false });
+  if (id === self.id || isCoordinator(group, table)) group.membership.leavers.add(id);
+  else if (table.leader.id !== self.id) forwardToCoordinator(group, table, { kind: 'leave', id, isGone: false });
 }
 
 /** A node wants to join. It may ask any member, and repeat its request. */
@@ -95,21 +109,24 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   if (message.group !== options.group) return refuse(group, from, 'other-group');
   if (message.delivery !== options.delivery) return refuse(group, from, 'other-delivery');
   const twin = table.view.members[table.rankOf(message.member.id) ?? -1];
-  if (twin !== undefined && twin.address !== message.member.address && !isOut(group, twin.id))
+  if (twin !== undefined && twin.address !== message.member.address && !isOut(group, twin.id)) {
     return drop(group, 'id of another member');
+  }
 
-  noteLater(group, table, message.member);
+  detectRestart(group, table, message.member);
   // A member that responds to a proposal of this view with a request is in no group, like one that has restarted.
-  if (namesView(table, message) && table.rankOf(message.member.id) !== undefined)
+  if (namesView(table, message) && table.rankOf(message.member.id) !== undefined) {
     markReplaced(group, message.member.id);
-  else if (!message.isForwarded) askIfGone(group, table, message.member);
-  if (isUpToMe(group, table)) addApplicant(group, table, message);
-  else if (!message.isForwarded) forwardToSpeaker(group, table, { ...message, isForwarded: true });
+  } else if (!message.isForwarded) askIfGone(group, table, message.member);
+  if (isCoordinator(group, table)) addApplicant(group, table, message);
+  else if (!message.isForwarded) forwardToCoordinator(group, table, { ...message, isForwarded: true });
 }
 
-// Two processes never share an address, so a request from the address of a member proves that this member has ended. Every
-// member draws this conclusion itself, because the ended member may be the leader.
-export function noteLater(group: GroupState, table: ViewTable, { id, name, address }: GroupMember): void {
+/**
+ * Marks the members that this node replaces. Two processes never share an address, so a request from the address of a member
+ * proves that this member has ended. Every member draws this conclusion itself, because the ended one may be the leader.
+ */
+export function detectRestart(group: GroupState, table: ViewTable, { id, name, address }: GroupMember): void {
   const { self, options } = group;
   for (const earlier of table.view.members) {
     if (earlier.id === id || earlier.id === self.id) continue;
@@ -126,8 +143,9 @@ function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember,
   const namesake = isOngoing ? known : { id, since: now, memberHeardAt: now, probedAt: now };
   namesake.probedAt = now;
   membership.namesakes.set(member.id, namesake);
-  if (isOut(group, member.id) || now - namesake.memberHeardAt >= config.silentExcludeMs)
+  if (isOut(group, member.id) || now - namesake.memberHeardAt >= config.silentExcludeMs) {
     return markReplaced(group, member.id);
+  }
 
   emit(group, { type: 'hint', member: member.id });
   ping(group, table, member.address);
@@ -165,7 +183,7 @@ function markReplaced({ membership }: GroupState, id: NodeId): void {
  * group, or the message is old. To find out, this sends the view: a node that is no longer in it responds with `leave`.
  */
 export function askIfGone(group: GroupState, table: ViewTable, { id, address }: GroupMember): void {
-  if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !mayRepeat(group, `ask ${address}`)) return;
+  if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !tryRepeat(group, `ask ${address}`)) return;
   ping(group, table, address);
 }
 
@@ -177,9 +195,9 @@ export function nextMembers(
   mustStay: readonly GroupMember[],
 ): readonly ProposedMember[] {
   const { options, table } = group;
-  let leaving = leaversMax(table?.size ?? 1, options.quorum);
   const mayLeave = (id: NodeId): boolean => group.membership.leavers.has(id) && !mustStay.some((one) => one.id === id);
-  const staying = continuing.filter(({ id }) => !mayLeave(id) || leaving-- <= 0);
+  const leaving = continuing.filter(({ id }) => mayLeave(id)).slice(0, leaversMax(table?.size ?? 1, options.quorum));
+  const staying = continuing.filter((member) => !leaving.includes(member));
   const joiners = admissible(group).filter(
     (applicant) => mayAdmit && isConfirmed(group, applicant) && !staying.some(({ id }) => id === applicant.member.id),
   );
@@ -207,8 +225,9 @@ export function noteUnreached(group: GroupState, id: NodeId): void {
 
 /** Call it before the next view replaces `before`. It notes new members that go without ever having been heard. */
 export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTable): void {
-  for (const [rank, { id, isJoiner }] of before.proposal.members.entries())
+  for (const [rank, { id, isJoiner }] of before.proposal.members.entries()) {
     if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
+  }
 }
 
 export function updateMembership(group: GroupState, table: ViewTable, joined: readonly GroupMember[]): void {
@@ -248,40 +267,39 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   if (rank !== undefined) {
     // It is in the view already. Either it does not know that yet, or it has lost its state and starts again.
     const isJoiner = table.proposal.members[rank]?.isJoiner === true;
-    if (isJoiner && group.multicast.heard[rank] !== true)
+    if (isJoiner && group.multicast.heard[rank] !== true) {
       return send(group, member.address, { kind: 'install', proposal: table.proposal });
+    }
     // An old request can arrive at any time, so only the member's response proves that it has started again.
     if (!membership.failed.has(member.id)) return askIfOutside(group, table, rank, member.address);
   }
   const holder = holderOfName(group, member);
   if (holder !== undefined) return refuseNamesake(group, holder, member);
-  if (
-    table.size + membership.applicants.size >= config.membersMax &&
-    !membership.applicants.has(member.id) &&
-    rank === undefined
-  )
-    return refuse(group, member.address, 'full');
-  if (mustStayOut(group, table, member.id)) return;
+  const isFull = table.size + membership.applicants.size >= config.membersMax;
+  const isCounted = rank !== undefined || membership.applicants.has(member.id);
+  if (isFull && !isCounted) return refuse(group, member.address, 'full');
+  if (isInCooldown(group, table, member.id)) return;
   if (membership.applicants.size >= applicantsMax) return drop(group, 'too many applicants');
+  if (membership.unreached.has(member.id) && !message.isForwarded) noteHeard(group, member.address);
   if (!isReached(group, table, message)) return askDirectly(group, table, member.address);
   membership.unreached.delete(member.id);
   const known = membership.applicants.get(member.id);
-  for (const [id, applicant] of membership.applicants)
+  for (const [id, applicant] of membership.applicants) {
     if (applicant.member.address === member.address) membership.applicants.delete(id);
+  }
   const confirmedAt = isConfirmation(group, table, message) ? now : (known?.confirmedAt ?? -Infinity);
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
 }
 
 /** A slow follower would delay `safe` delivery again. A group that changes anyway may need it, also for the state. */
-function mustStayOut({ speed: { absence }, blockedAt, now }: GroupState, table: ViewTable, id: NodeId): boolean {
-  return absence?.id === id && absence.view === table.view.id && now < absence.until && blockedAt === undefined;
+function isInCooldown({ speed: { cooldown }, blockedAt, now }: GroupState, table: ViewTable, id: NodeId): boolean {
+  return cooldown?.id === id && cooldown.view === table.view.id && now < cooldown.until && blockedAt === undefined;
 }
 
 function isReached(group: GroupState, table: ViewTable, message: JoinMessage): boolean {
   const failedAt = group.membership.unreached.get(message.member.id);
   if (failedAt === undefined) return true;
   if (message.isForwarded) return false;
-  noteHeard(group, message.member.address);
   return namesView(table, message) || (message.isCandidate !== true && group.now - failedAt >= unreachedMs);
 }
 
@@ -301,14 +319,17 @@ function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Add
   send(group, to, { kind: 'propose', ballot, received: group.log.received, current: table.proposal });
 }
 
+/** Forgets the applicants that have stopped asking, so that they no longer count towards `membersMax`. */
+export function expireApplicants({ membership: { applicants }, config, now }: GroupState): void {
+  for (const [id, { at }] of applicants) if (now - at > silentRetriesMax * config.joinRetryMs) applicants.delete(id);
+}
+
 /** The applicants that can be in the next view. */
 export function admissible(group: GroupState): Applicant[] {
   const { now, config, table, membership, options } = group;
-  const waiting = [...membership.applicants.values()].filter(({ member, at }) => {
-    if (now - at > silentRetriesMax * config.joinRetryMs) membership.applicants.delete(member.id);
-    const isFresh = now - at <= freshness * config.joinRetryMs; // a running applicant asks again
-    return isFresh && membership.applicants.has(member.id) && !membership.suspects.has(member.id);
-  });
+  const waiting = [...membership.applicants.values()].filter(
+    ({ member, at }) => now - at <= freshRetriesMax * config.joinRetryMs && !membership.suspects.has(member.id),
+  );
   return waiting.filter(({ member }, index) => {
     const isSecond = options.hasUniqueNames && waiting.findIndex((other) => other.member.name === member.name) < index;
     if (isSecond || holderOfName(group, member) !== undefined) return false;
@@ -318,14 +339,9 @@ export function admissible(group: GroupState): Applicant[] {
   });
 }
 
-/** Whether this member acts for the view. */
-export function isUpToMe(group: GroupState, table: ViewTable): boolean {
-  return speaker(group, table)?.id === group.self.id;
-}
-
-function forwardToSpeaker(group: GroupState, table: ViewTable, body: ControlBody): void {
-  const leader = speaker(group, table);
-  if (leader !== undefined) send(group, leader.address, body);
+function forwardToCoordinator(group: GroupState, table: ViewTable, body: ControlBody): void {
+  const coordinator = coordinatorOf(group, table);
+  if (coordinator !== undefined) send(group, coordinator.address, body);
 }
 
 function refuse(

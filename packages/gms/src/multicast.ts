@@ -13,7 +13,7 @@ import type { Batch } from './log.ts';
 import { firstChange, type ViewTable } from './view-table.ts';
 import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
-import { drop, emit, logEvent, mayRepeat, send, type GroupState } from './state.ts';
+import { drop, emit, logEvent, tryRepeat, send, type GroupState } from './state.ts';
 
 // Messages within a view: requests to the leader, ordered messages from the leader, acknowledgements, stability and
 // deliveries. Installs each view at its position between the deliveries.
@@ -40,7 +40,7 @@ export function onRequest(group: GroupState, rank: number, from: Address, messag
 
   // All requests that are under way show the same gap, and each `resend` costs a whole window.
   const nextRequest = multicast.sequencer.expected(rank);
-  if (mayRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs))
+  if (tryRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs))
     send(group, from, { kind: 'resend', nextRequest });
 }
 
@@ -66,8 +66,8 @@ export function onStable(group: GroupState, from: Address, { stable, last }: Sta
 
 /** Requests the messages after the last received one. */
 export function need(group: GroupState, from: Address): void {
-  if (group.hasDroppedBacklog && group.flush.proposing === undefined) return;
-  if (mayRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
+  if (group.leave.stage === 'backlog-dropped' && group.flush.proposing === undefined) return;
+  if (tryRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
 
 /** The links to this peer have a new session, so each side may lack the last messages of the other. */
@@ -143,8 +143,8 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   multicast.acks = table.view.members.map(() => 0);
   multicast.heard = table.view.members.map((_, rank) => rank === table.selfRank);
   multicast.stall = undefined;
-  group.speed.marks = [];
-  group.speed.doubt = undefined;
+  group.speed.ackSamples = [];
+  group.speed.leaderCheck = undefined;
   multicast.isOrdering = false;
   multicast.unackedBytes = 0;
   const { heartbeatMs } = group.config;
@@ -203,7 +203,7 @@ export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | '
 
 function sendOwn(group: GroupState, table: ViewTable): void {
   const { own, log, multicast } = group;
-  if (group.hasDroppedBacklog || group.outdated !== undefined) return;
+  if (group.leave.stage === 'backlog-dropped' || group.outdated !== undefined) return;
   for (let batch = own.take(); batch !== undefined; batch = own.take()) {
     if (multicast.sequencer !== undefined) {
       const { first, count, frame } = batch;

@@ -3,11 +3,11 @@
 import type { Address } from '@grp/core';
 import { propose } from './flush.ts';
 import { judgeView, type Side } from './history.ts';
-import { dropOut, onDepartureMessage, yieldTo } from './lifecycle.ts';
+import { acceptExclusion, onDepartureMessage, switchGroup } from './lifecycle.ts';
 import type { ViewTable } from './view-table.ts';
 import { isOut, markFailedAt } from './membership.ts';
 import type { ControlMessage } from './messages.ts';
-import { mayRepeat, send, type GroupState } from './state.ts';
+import { tryRepeat, send, type GroupState } from './state.ts';
 
 type Excluded = Extract<ControlMessage, { kind: 'excluded' }>;
 
@@ -29,7 +29,7 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   const isLater = message.epoch > table.view.id;
   if (options.quorum === 'majority' && (rank === undefined || !isLater)) return;
   if (message.survivor !== undefined && founding !== undefined && isLater)
-    return yieldTo(group, table, message.survivor);
+    return switchGroup(group, table, message.survivor);
   if (message.leader === self.id) return;
 
   const verdict = judgeRival(group, table, from, message);
@@ -37,7 +37,7 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   if (verdict === 'overtake') {
     if (rank !== undefined) markFailedAt(group, rank);
     if (meeting.rivals.size < config.membersMax) meeting.rivals.set(from, message);
-  } else if (rank === undefined && message.strength !== undefined && mayRepeat(group, `excluded ${from}`))
+  } else if (rank === undefined && message.strength !== undefined && tryRepeat(group, `excluded ${from}`))
     sendExcluded(group, table, from); // the side with the older view has to act
 }
 
@@ -102,6 +102,6 @@ function yieldToSide(group: GroupState, table: ViewTable, from: Address, epoch: 
   for (const peer of table.others)
     if (peer !== from) send(group, peer, { kind: 'leave', id: group.self.id, isGone: true }, true);
 
-  if (table.rankAt(from) === undefined) yieldTo(group, table, from, epoch);
-  else dropOut(group, epoch, from);
+  if (table.rankAt(from) === undefined) switchGroup(group, table, from, epoch);
+  else acceptExclusion(group, epoch, from);
 }

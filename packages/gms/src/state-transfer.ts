@@ -23,10 +23,10 @@ const keptMarginMs = 1_000;
 
 /** This member has joined a view and needs the state. */
 export function beginTransfer(group: GroupState): void {
-  const { intake } = group;
-  intake.refused.clear();
-  intake.stateless.clear();
-  intake.aloneSince = undefined;
+  const { incoming } = group;
+  incoming.refused.clear();
+  incoming.stateless.clear();
+  incoming.aloneSince = undefined;
   askDonor(group);
 }
 
@@ -37,19 +37,19 @@ export function keepState(group: GroupState, log: Log, foundedAt: Millis): void 
 }
 
 export function onStateHead(group: GroupState, from: Address, head: Head): void {
-  const { intake } = group;
-  if (!isFromDonor(group, from, head.transfer) || intake.head !== undefined) return;
+  const { incoming } = group;
+  if (!isFromDonor(group, from, head.transfer) || incoming.head !== undefined) return;
   if (head.sequence < group.log.delivered) {
     abortTransfer(group); // this member replaces an outdated state, and is ahead of the donor
     return retrySoon(group);
   }
-  intake.head = head;
-  intake.aloneSince = undefined;
+  incoming.head = head;
+  incoming.aloneSince = undefined;
   noteDonor(group);
   emit(group, {
     type: 'restore',
     transfer: head.transfer,
-    ...(intake.isBare && { missedCount: missedBefore(group, head) }),
+    ...(incoming.isBare && { missedCount: missedBefore(group, head) }),
   });
 }
 
@@ -59,19 +59,19 @@ function missedBefore({ kept }: GroupState, { sequence, hash }: Head): number {
 }
 
 export function onStateChunk(group: GroupState, from: Address, { transfer, bytes, isLast }: Chunk): void {
-  if (!isFromDonor(group, from, transfer) || group.intake.head === undefined) return;
+  if (!isFromDonor(group, from, transfer) || group.incoming.head === undefined) return;
   noteDonor(group);
-  group.intake.unreadBytes += bytes.length;
-  group.intake.isComplete = isLast;
+  group.incoming.unreadBytes += bytes.length;
+  group.incoming.isComplete = isLast;
   emit(group, { type: 'restore-chunk', transfer, bytes, isLast });
 }
 
 export function onStateRefused(group: GroupState, from: Address, { transfer, hasNone, epoch }: Refusal): void {
-  const { intake } = group;
-  if (!isFromDonor(group, from, transfer) || intake.donor === undefined) return;
+  const { incoming } = group;
+  if (!isFromDonor(group, from, transfer) || incoming.donor === undefined) return;
   const isStateless = hasNone === true && epoch === group.table?.view.id;
-  (isStateless ? intake.stateless : intake.refused).add(intake.donor);
-  intake.donor = undefined; // it needs no notice
+  (isStateless ? incoming.stateless : incoming.refused).add(incoming.donor);
+  incoming.donor = undefined; // it needs no notice
   abortTransfer(group);
   if (isStateless) askDonor(group);
   else retrySoon(group);
@@ -89,7 +89,7 @@ export function onTransferReset(group: GroupState, peer: Address): void {
     send(group, to, { kind: 'state-refused', transfer, isFinal: false });
   }
 
-  if (peer !== donorAddress(group) || group.intake.isComplete) return;
+  if (peer !== donorAddress(group) || group.incoming.isComplete) return;
   abortTransfer(group);
   retrySoon(group);
 }
@@ -101,46 +101,46 @@ export function onTransferReset(group: GroupState, peer: Address): void {
  * her `capture` hangs instead, the response arrives without a chunk, and her further messages excuse nothing.
  */
 export function onTransferAdvance(group: GroupState, peer: Address): void {
-  const { intake, table, now, config } = group;
+  const { incoming, table, now, config } = group;
   if (table === undefined || peer !== donorAddress(group)) return;
-  if (intake.ping === undefined && now - intake.heardAt >= config.stateTimeoutMs / 5) {
-    intake.ping = 'sent';
+  if (incoming.ping === undefined && now - incoming.heardAt >= config.stateTimeoutMs / 5) {
+    incoming.ping = 'sent';
     ping(group, table, peer);
   }
-  if (intake.ping === 'sent') intake.heardAt = now;
+  if (incoming.ping === 'sent') incoming.heardAt = now;
 }
 
 export function onDonorAck(group: GroupState, from: Address): void {
-  if (group.intake.ping === 'sent' && from === donorAddress(group)) group.intake.ping = 'answered';
+  if (group.incoming.ping === 'sent' && from === donorAddress(group)) group.incoming.ping = 'answered';
 }
 
 /** The application has begun to replace its state. */
 export function onStateRestoring(group: GroupState, transfer: number): void {
-  const { intake, options } = group;
+  const { incoming, options } = group;
   if (options.isRestoreAtomic !== true) group.kept = undefined;
-  if (transfer === intake.transfer && intake.head !== undefined) intake.isRestoring = true;
+  if (transfer === incoming.transfer && incoming.head !== undefined) incoming.isRestoring = true;
 }
 
 /** The application has processed so many bytes, so the donor may send more. */
 export function onStateConsumed(group: GroupState, transfer: number, bytes: number): void {
   const donor = donorAddress(group);
-  if (transfer !== group.intake.transfer || donor === undefined) return;
-  group.intake.unreadBytes -= bytes;
+  if (transfer !== group.incoming.transfer || donor === undefined) return;
+  group.incoming.unreadBytes -= bytes;
   noteDonor(group);
   send(group, donor, { kind: 'state-credit', transfer, bytes });
 }
 
 /** False: the application refused this state. */
 export function onStateRestored(group: GroupState, transfer: number, isOk: boolean): boolean {
-  const { intake } = group;
-  if (transfer !== intake.transfer || intake.head === undefined) return true; // belongs to an abandoned transfer
-  intake.isRestored = isOk;
-  intake.isRestoring = false;
+  const { incoming } = group;
+  if (transfer !== incoming.transfer || incoming.head === undefined) return true; // belongs to an abandoned transfer
+  incoming.isRestored = isOk;
+  incoming.isRestoring = false;
   noteDonor(group);
 
-  const { sequence, requests, hash, ageMs = 0 } = intake.head;
+  const { sequence, requests, hash, ageMs = 0 } = incoming.head;
   if (!isOk) return false;
-  const staysBlank = intake.isBare ? keptUntil(group) === 0 : intake.head.isBlank === true;
+  const staysBlank = incoming.isBare ? keptUntil(group) === 0 : incoming.head.isBlank === true;
   group.blankAt = staysBlank ? sequence : undefined;
   if (!staysBlank) group.outdated = undefined;
   keepState(group, new Log(sequence, RequestCounts.from(requests, new Set()), hash), group.now - ageMs);
@@ -149,27 +149,27 @@ export function onStateRestored(group: GroupState, transfer: number, isOk: boole
 
 /** Asks another donor if this one is silent. False: nobody is left who has the state. */
 export function checkDonor(group: GroupState): boolean {
-  const { now, config, deadlines, intake } = group;
-  if (intake.donor === undefined) return askDonor(group);
+  const { now, config, deadlines, incoming } = group;
+  if (incoming.donor === undefined) return askDonor(group);
 
-  const isOwnDelay = intake.isRestoring && (intake.isComplete || intake.unreadBytes > 0);
+  const isOwnDelay = incoming.isRestoring && (incoming.isComplete || incoming.unreadBytes > 0);
   // The log reaches a restored state soon, unless the donor has crashed with the messages before it.
-  const awaitsLog = intake.isRestored && !isOut(group, intake.donor);
+  const awaitsLog = incoming.isRestored && !isOut(group, incoming.donor);
   if (isOwnDelay || awaitsLog) noteDonor(group);
-  const deadline = intake.heardAt + config.stateTimeoutMs;
+  const deadline = incoming.heardAt + config.stateTimeoutMs;
   if (now < deadline) {
     deadlines.set('donor', deadline);
     return true;
   }
-  emit(group, { type: 'hint', member: intake.donor });
-  intake.refused.add(intake.donor);
+  emit(group, { type: 'hint', member: incoming.donor });
+  incoming.refused.add(incoming.donor);
   abortTransfer(group);
   return askDonor(group);
 }
 
 /** Asks another donor if this one is gone. False: nobody is left who has the state. */
 export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
-  const { donor, isComplete } = group.intake;
+  const { donor, isComplete } = group.incoming;
   if (donor === undefined || isComplete || (table.rankOf(donor) !== undefined && !isOut(group, donor))) return true;
   abortTransfer(group);
   return askDonor(group);
@@ -177,10 +177,10 @@ export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
 
 /** A view was installed. If the donor had delivered messages after its cut, they are not in the log. */
 export function checkStateCut(group: GroupState, table: ViewTable): void {
-  const { intake } = group;
-  intake.stateless.clear(); // they may have got a state from a member that is gone now
-  intake.ping = undefined; // a response from the last view is dropped
-  if (intake.head === undefined || intake.head.sequence <= table.proposal.cut) return;
+  const { incoming } = group;
+  incoming.stateless.clear(); // they may have got a state from a member that is gone now
+  incoming.ping = undefined; // a response from the last view is dropped
+  if (incoming.head === undefined || incoming.head.sequence <= table.proposal.cut) return;
   abortTransfer(group);
   askDonor(group); // if nobody is left, the next deadline notices it
 }
@@ -193,39 +193,39 @@ export function stopTransfer(group: GroupState): void {
 /** The state is complete. */
 export function endTransfer(group: GroupState): void {
   group.donor.turnedAway = undefined;
-  resetIntake(group);
+  resetIncoming(group);
   group.deadlines.delete('donor');
 }
 
 // False: for a long time, nobody was there who has the state. New members are spread over the old ones. The leader is the
 // last choice, because it has the most work.
 function askDonor(group: GroupState): boolean {
-  const { table, now, config, deadlines, intake } = group;
+  const { table, now, config, deadlines, incoming } = group;
   if (table === undefined) return true;
   const others = table.view.members.filter((_, rank) => rank !== table.selfRank);
-  intake.isBare = others.every(({ id }) => intake.stateless.has(id));
-  const live = others.filter(({ id }) => !isOut(group, id) && (intake.isBare || !intake.stateless.has(id)));
+  incoming.isBare = others.every(({ id }) => incoming.stateless.has(id));
+  const live = others.filter(({ id }) => !isOut(group, id) && (incoming.isBare || !incoming.stateless.has(id)));
   const veterans = live.filter(({ id }) => table.isOldMember(table.rankOf(id)));
   // If no old member is left, another new one may have the state by now.
   const able = veterans.length > 0 ? veterans : live;
-  const willing = able.filter(({ id }) => !intake.refused.has(id));
+  const willing = able.filter(({ id }) => !incoming.refused.has(id));
   if (willing.length === 0) {
     // All donors are busy or cannot be reached. Tries for a while, because this member already counts for the majority.
     // A flush does not end if the old members have no state either.
-    if (veterans.length > 0 && group.blockedAt === undefined) intake.aloneSince = undefined;
-    else intake.aloneSince ??= now;
-    intake.refused.clear();
+    if (veterans.length > 0 && group.blockedAt === undefined) incoming.aloneSince = undefined;
+    else incoming.aloneSince ??= now;
+    incoming.refused.clear();
     retrySoon(group);
-    return now - (intake.aloneSince ?? now) < 2 * config.stateTimeoutMs;
+    return now - (incoming.aloneSince ?? now) < 2 * config.stateTimeoutMs;
   }
   const donor = willing[(willing.length * 2 - 1 - (table.selfRank % willing.length)) % willing.length];
   if (donor === undefined) return true;
-  intake.donor = donor.id;
-  intake.transfer++;
+  incoming.donor = donor.id;
+  incoming.transfer++;
   noteDonor(group);
   deadlines.set('donor', now + config.stateTimeoutMs);
-  const request = { kind: 'state-request', transfer: intake.transfer, level: typedArrayLevel } as const;
-  const needsState = !intake.isBare && group.options.isStateless !== true;
+  const request = { kind: 'state-request', transfer: incoming.transfer, level: typedArrayLevel } as const;
+  const needsState = !incoming.isBare && group.options.isStateless !== true;
   send(group, donor.address, needsState ? { ...request, needsState, keptUntil: keptUntil(group) } : request);
   return true;
 }
@@ -236,36 +236,36 @@ function retrySoon(group: GroupState): void {
 }
 
 function abortTransfer(group: GroupState): void {
-  const { intake } = group;
-  const donor = intake.isComplete ? undefined : donorAddress(group);
+  const { incoming } = group;
+  const donor = incoming.isComplete ? undefined : donorAddress(group);
   if (donor !== undefined)
-    send(group, donor, { kind: 'state-credit', transfer: intake.transfer, bytes: 0, isAbandoned: true });
-  if (intake.head !== undefined) emit(group, { type: 'restore-abort', transfer: intake.transfer });
-  resetIntake(group);
+    send(group, donor, { kind: 'state-credit', transfer: incoming.transfer, bytes: 0, isAbandoned: true });
+  if (incoming.head !== undefined) emit(group, { type: 'restore-abort', transfer: incoming.transfer });
+  resetIncoming(group);
 }
 
-function resetIntake({ intake }: GroupState): void {
-  intake.isComplete = false;
-  intake.isRestoring = false;
-  intake.unreadBytes = 0;
-  intake.donor = undefined;
-  intake.head = undefined;
-  intake.isRestored = false;
+function resetIncoming({ incoming }: GroupState): void {
+  incoming.isComplete = false;
+  incoming.isRestoring = false;
+  incoming.unreadBytes = 0;
+  incoming.donor = undefined;
+  incoming.head = undefined;
+  incoming.isRestored = false;
 }
 
 function noteDonor(group: GroupState): void {
-  group.intake.heardAt = group.now;
-  group.intake.ping = undefined;
+  group.incoming.heardAt = group.now;
+  group.incoming.ping = undefined;
 }
 
 function donorAddress(group: GroupState): Address | undefined {
-  const { table, intake } = group;
-  const rank = intake.donor === undefined ? undefined : table?.rankOf(intake.donor);
+  const { table, incoming } = group;
+  const rank = incoming.donor === undefined ? undefined : table?.rankOf(incoming.donor);
   return rank === undefined ? undefined : table?.view.members[rank]?.address;
 }
 
 function isFromDonor(group: GroupState, from: Address, transfer: number): boolean {
-  return transfer === group.intake.transfer && from === donorAddress(group);
+  return transfer === group.incoming.transfer && from === donorAddress(group);
 }
 
 // The side of the donor: captures the state between two deliveries, and sends it in slices, as fast as the new member

@@ -62,15 +62,9 @@ export class GroupState {
   wasExcluded = false;
   /** The application was notified that the group is blocked, before this member was excluded. */
   wasBlocked = false;
-  wantsToLeave = false;
-  /** The time for its leave is over. It only votes for the view without itself. */
-  isLeaveOverdue = false;
-  /** Its vote has waited behind other messages, so it has given them up: see `dropBacklog`. */
-  hasDroppedBacklog = false;
+  readonly leave: LeaveState = { stage: 'none', isHandingOver: false, departure: undefined };
   /** When unfinished messages to or from any member last advanced. */
   advancedAt: Millis = -Infinity;
-  /** This member leaves, and no member that stays has the state yet. */
-  isHandingOver = false;
   /** By lineage, the newest view that has ended for this member. Late messages must not install it again. */
   readonly over = new Map<number, number>();
   /** The newest view that this member was in. */
@@ -82,20 +76,18 @@ export class GroupState {
   readonly search = new SearchState();
   readonly opening = new OpeningState();
   readonly meeting = new MeetingState();
-  readonly intake = new IntakeState();
+  readonly incoming = new IncomingTransfer();
   readonly donor = new DonorState();
   readonly speed: SpeedState = {
-    marks: [],
-    absence: undefined,
+    ackSamples: [],
+    cooldown: undefined,
     checkedRequest: 0,
-    doubt: undefined,
-    trials: { count: 0, lastAt: -Infinity, request: 0 },
+    leaderCheck: undefined,
+    probeBackoff: { count: 0, lastAt: -Infinity, request: 0 },
     probeNumber: 0,
-    finding: undefined,
+    slowMember: undefined,
   };
   progress: ProgressState = {};
-  /** Set once a view without this member is decided. */
-  departure: DepartureState | undefined;
   /** The last fill to each member: see `sendMissing`. */
   readonly fills = new Map<Address, Fill>();
   /** How many messages were sent to each peer outside the view since the last one from it. */
@@ -168,7 +160,7 @@ export type DeadlineKey =
   | 'early'
   | 'slow'
   | 'leader'
-  | 'trial'
+  | 'probe'
   | 'donor'
   | 'outdated'
   | 'open'
@@ -335,8 +327,8 @@ class SearchState {
   readonly foreign = new Set<Address>();
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
-  /** The speaker of the group that was last heard. */
-  speaker: Address | undefined;
+  /** The coordinator of the group that was last heard. */
+  coordinator: Address | undefined;
   decision: FoundingDecision | undefined;
   /** This node has confirmed its request, so until then a view may arrive that adds it. */
   confirmedUntil: Millis = -Infinity;
@@ -393,25 +385,26 @@ class MeetingState {
   readonly rivals = new Map<Address, Side>();
 }
 
-/** What a member knows about the speed of the others. */
+/** What a member knows about the speed of the others: `slow-members.ts`. */
 interface SpeedState {
-  /** At the leader: the last message that a majority had at each heartbeat, while some member still lacks it. */
-  marks: SpeedMark[];
+  /** At the leader: a sample for each heartbeat, while some member still lacks its message. */
+  ackSamples: AckSample[];
   /** At the leader: the last follower that it has excluded for delaying `safe` delivery. */
-  absence: Absence | undefined;
+  cooldown: Cooldown | undefined;
   /** The own requests before this one existed at the last check. */
   checkedRequest: number;
-  doubt: Doubt | undefined;
-  /** `request`: the own one that waited at the last trial. */
-  trials: { readonly count: number; readonly lastAt: Millis; readonly request: number };
-  /** Numbers the trials, from 1. */
+  leaderCheck: LeaderCheck | undefined;
+  /** The recent bandwidth probes. `request`: the own one that was pending at the last probe. */
+  probeBackoff: { readonly count: number; readonly lastAt: Millis; readonly request: number };
+  /** Numbers the bandwidth probes, from 1. */
   probeNumber: number;
-  /** The member that was last found slow. */
-  finding: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
+  /** For the health check: the member that was last found slow. */
+  slowMember: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
 }
 
-interface SpeedMark {
+interface AckSample {
   readonly at: Millis;
+  /** The last message that a majority had. */
   readonly sequence: number;
   /** By rank: the last message that each member had. */
   readonly acks: readonly number[];
@@ -420,11 +413,11 @@ interface SpeedMark {
 }
 
 /** A slow follower waits before it is added again. */
-export interface Absence {
+export interface Cooldown {
   readonly id: NodeId;
-  /** The view without it. Any later view ends the wait. */
+  /** The view without it. Any later view ends the cooldown. */
   readonly view: number;
-  readonly pauseMs: number;
+  readonly durationMs: number;
   until: Millis;
   /** The load that was too much for it. */
   readonly bytesPerMs: number;
@@ -432,25 +425,27 @@ export interface Absence {
   checked: { readonly at: Millis; readonly bytes: number };
 }
 
-/** Own messages wait, and the line to the leader is full. */
-export interface Doubt {
+/** Own messages are pending, so this follower checks whether its link to the leader is saturated. */
+export interface LeaderCheck {
   /** Undefined: the last response was quick, and the next check pings again. */
   pingedAt: Millis | undefined;
-  /** Whether the last response was quick. After a loss, even a full line has room for a moment. */
+  /** Whether the last response was quick. After a loss, even a saturated link is free for a moment. */
   wasQuick: boolean;
+  /** An own message has been pending for the whole interval before the last check. */
   isLate: boolean;
-  counted: (LineCounts & { readonly at: Millis }) | undefined;
-  /** The last checks in which the line has advanced. Only their mean counts, because bytes arrive in bursts after a loss. */
-  advances: readonly Advance[];
-  trial: Trial | undefined;
+  counted: (LinkCounts & { readonly at: Millis }) | undefined;
+  /** The last intervals with traffic. Only their mean counts, because bytes arrive in bursts after a loss. */
+  traffic: readonly TrafficSample[];
+  probe: BandwidthProbe | undefined;
 }
 
-export interface Advance extends LineCounts {
+export interface TrafficSample extends LinkCounts {
   readonly ms: number;
 }
 
-export interface Trial {
-  /** The rate of the leader's line. */
+/** Measures the throughput between this follower and the other ones. */
+export interface BandwidthProbe {
+  /** The throughput of the link to the leader. */
   bytesPerSecond: number;
   round: number;
   /** What each follower has got at the beginnings of the rounds. */
@@ -461,13 +456,13 @@ export interface Trial {
   readonly holders: Set<number>;
 }
 
-export interface LineCounts {
+export interface LinkCounts {
   readonly receivedBytes: number;
   readonly acknowledgedBytes: number;
 }
 
 /** The state that this member receives: `state-transfer.ts`. */
-class IntakeState {
+class IncomingTransfer {
   /** The number of the attempt. */
   transfer = 0;
   donor: NodeId | undefined;
@@ -514,8 +509,16 @@ export interface Donation {
   isDrawing: boolean;
 }
 
-/** A graceful leave, which ends when the others have the view without this member: `lifecycle.ts`. */
-interface DepartureState {
+/** A graceful leave. `lifecycle.ts` explains its stages. */
+interface LeaveState {
+  stage: 'none' | 'requested' | 'overdue' | 'backlog-dropped';
+  /** No member that stays has the state yet. */
+  isHandingOver: boolean;
+  /** Set once a view without this member is decided. */
+  departure: Departure | undefined;
+}
+
+interface Departure {
   /** Members that may not have the view yet. */
   readonly waiting: Map<Address, NodeId>;
   /** The view without this member. */
@@ -531,7 +534,7 @@ export type Input =
   /** Unfinished messages to or from this peer have advanced. */
   | { readonly type: 'advance'; readonly peer: Address }
   | { readonly type: 'drained'; readonly peer: Address }
-  | { readonly type: 'counted'; readonly counts: LineCounts }
+  | { readonly type: 'counted'; readonly counts: LinkCounts }
   /** The links report that this peer may have failed. */
   | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
   | { readonly type: 'suspect'; readonly member: NodeId }
@@ -547,7 +550,7 @@ export type Input =
   | { readonly type: 'contacts'; readonly addresses: readonly Address[] }
   | { readonly type: 'leave' }
   /** The time for a leave is over, perhaps before it has begun. */
-  | { readonly type: 'abandon' }
+  | { readonly type: 'leave-overdue' }
   /** Own messages wait in the queue. */
   | { readonly type: 'flush' }
   /** The next part of a captured state, for a new member. `capture-failed`: the application could not provide it. */
@@ -600,7 +603,7 @@ export type Effect =
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
   /** Asks for the input `drained` when the messages so far have left the queue to this peer. */
   | { readonly type: 'track'; readonly peer: Address }
-  /** Asks for the input `counted`, with the bytes that the line to this peer has carried. */
+  /** Asks for the input `counted`, with the bytes that the link to this peer has carried. */
   | { readonly type: 'count'; readonly peer: Address }
   | { readonly type: 'forget'; readonly peer: Address }
   /** Captures the application's state as it is now, for a member that reads states up to this format level. */
@@ -621,6 +624,10 @@ export type Effect =
   /** The next delivery is the first message after this state. */
   | { readonly type: 'state'; readonly sequence: number; readonly view: number; readonly hash: HashState }
   | { readonly type: 'log'; readonly event: string; readonly fields: Readonly<Record<string, string | number>> };
+
+export function isLeaveOverdue({ leave }: GroupState): boolean {
+  return leave.stage === 'overdue' || leave.stage === 'backlog-dropped';
+}
 
 export function emit(group: GroupState, effect: Effect): void {
   group.effects.push(effect);
@@ -644,8 +651,8 @@ export function drop(group: GroupState, why: string): void {
 const rateLimitMs = 50;
 const limitedMax = 1_024;
 
-/** True at most once in `intervalMs` for each subject, so that responses do not multiply. */
-export function mayRepeat({ respondedAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
+/** A rate limiter, so that responses do not multiply: it succeeds at most once in `intervalMs` for each subject. */
+export function tryRepeat({ respondedAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
   const last = respondedAt.get(subject);
   if (last !== undefined && now - last < intervalMs) return false;
   respondedAt.delete(subject);

@@ -6,7 +6,7 @@ import { joinHint } from './errors.ts';
 import { knownAddresses, missingMembers, whyJoining } from './founding.ts';
 import type { ViewTable } from './view-table.ts';
 import { mayRecover } from './meeting.ts';
-import { isOut, speaker } from './membership.ts';
+import { isOut, coordinatorOf } from './membership.ts';
 import { slowest } from './multicast.ts';
 import type { GroupState } from './state.ts';
 
@@ -157,7 +157,7 @@ function searchStall(group: GroupState): Wait | undefined {
 
 function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   const { members } = table.view;
-  const { flush, intake } = group;
+  const { flush, incoming } = group;
   const others = members.filter((_, rank) => rank !== table.selfRank);
   const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
   if (flush.isMinority)
@@ -167,7 +167,7 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
     };
   if (!group.isSettled) {
     const hint = 'Check that restore returns, and look for errors of capture in the other members.';
-    return { waitsFor: `the state from ${names(others.filter(({ id }) => id === intake.donor))}`, hint };
+    return { waitsFor: `the state from ${names(others.filter(({ id }) => id === incoming.donor))}`, hint };
   }
   if (!group.opening.isOpen)
     return missingMembers(group) === 0
@@ -176,7 +176,9 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
     const silent = others.filter(({ id }) =>
-      proposing === undefined ? id === speaker(group, table)?.id : !proposing.promises.has(table.rankOf(id) ?? -1),
+      proposing === undefined
+        ? id === coordinatorOf(group, table)?.id
+        : !proposing.promises.has(table.rankOf(id) ?? -1),
     );
     return { waitsFor: `${names(silent)} to agree on the next view` };
   }

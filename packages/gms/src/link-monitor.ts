@@ -1,4 +1,4 @@
-// What the links know about messages that are under way. On a slow line, one message can take longer than every timeout.
+// Monitors the progress of messages that are under way. On a slow link, one message can take longer than every timeout.
 import type { Address, Millis } from '@grp/core';
 import { Arrival } from '@grp/core/internal';
 import type { Links } from './api.ts';
@@ -49,7 +49,7 @@ export class Advances {
 }
 
 /** Turns the state of the links into inputs of the group's machine. */
-export class Lines {
+export class LinkMonitor {
   readonly #links: Links;
   readonly #outbox: Outbox;
   readonly #advances: Advances;
@@ -67,12 +67,12 @@ export class Lines {
     this.#tracked.set(peer, undefined);
   }
 
-  /** Called before each step. Returns its inputs, after those about the lines to these peers. */
+  /** Called before each step. Returns its inputs, after those about the links to these peers. */
   addTo<Other>(inputs: readonly Other[], peers: readonly Address[], now: Millis): readonly (Input | Other)[] {
     if (now - this.#sampledAt < sampleMs) return inputs;
     this.#sampledAt = now;
 
-    const news = this.#advances.sample(peers, now).map((peer): Input => ({ type: 'advance', peer }));
+    const updates = this.#advances.sample(peers, now).map((peer): Input => ({ type: 'advance', peer }));
     for (const [peer, known] of this.#tracked) {
       if (known === undefined && this.#outbox.has(peer)) continue;
       const isUnderWay = known ?? this.#links.track?.(peer);
@@ -80,8 +80,8 @@ export class Lines {
       if (isUnderWay?.()) continue;
 
       this.#tracked.delete(peer);
-      news.push({ type: 'drained', peer });
+      updates.push({ type: 'drained', peer });
     }
-    return [...news, ...inputs];
+    return [...updates, ...inputs];
   }
 }

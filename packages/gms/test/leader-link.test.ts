@@ -1,0 +1,25 @@
+// How a follower measures the link to its leader. Seeds 103 and 145 of the scenario `slow` found these cases.
+import { expect, test } from 'vitest';
+import { checkLeader, onCounted } from '../src/slow-members.ts';
+import type { LeaderCheck, GroupState } from '../src/state.ts';
+
+/** A follower whose message waits, a second after its last ping and count. */
+function checkingFollower() {
+  const counted = { receivedBytes: 500_000, acknowledgedBytes: 0, at: 0 };
+  const check: LeaderCheck = { pingedAt: 0, wasQuick: true, isLate: true, counted, traffic: [], probe: undefined };
+  const table = { size: 3, leader: { address: 'a:1' } };
+  const group = { now: 1_000, table, own: {}, leave: { stage: 'none' }, speed: { leaderCheck: check }, effects: [] };
+  return { group: group as unknown as GroupState, check };
+}
+
+test('a quick response no longer counts when the next one is overdue', () => {
+  const { group, check } = checkingFollower();
+  checkLeader(group);
+  expect(check.wasQuick).toBe(false);
+});
+
+test('the check in which a stream has ended does not count for the rate', () => {
+  const { group, check } = checkingFollower();
+  onCounted(group, { receivedBytes: 0, acknowledgedBytes: 100_000 });
+  expect(check.traffic).toEqual([]);
+});
