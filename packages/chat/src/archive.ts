@@ -1,6 +1,7 @@
 // Exports and imports the chat as lines of JSON: everything in `ChatState` except sessions and the ids of old requests.
 import { ChatMachine } from './chat-machine.ts';
-import { deletedHash, isDeleted, isName, parseRoom } from './names.ts';
+import { deletedHash, isDeleted } from './deleted-accounts.ts';
+import { isName, parseRoom } from './names.ts';
 import { ByteRange, keyOf, utf8 } from './fields.ts';
 import type { Account, Room } from './model.ts';
 import { captureState } from './snapshot.ts';

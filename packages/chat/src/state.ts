@@ -1,5 +1,6 @@
 import { stateConfig, type StateConfig } from './config.ts';
-import { foldName, FormerNames, isDeleted, isName, parseRoom } from './names.ts';
+import { FormerNames, isDeleted } from './deleted-accounts.ts';
+import { foldName, isName, parseRoom } from './names.ts';
 import { RecentRooms } from './recent-rooms.ts';
 import { ByteRange, keyOf, decodeText, utf8 } from './fields.ts';
 import {

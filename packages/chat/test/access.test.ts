@@ -2,7 +2,7 @@
 import { describe, expect, test } from 'vitest';
 import type { ChatClient, ChatMachine, ChatServer } from '../src/index.ts';
 import { decodeCommand } from '../src/log-messages.ts';
-import { deletedHash } from '../src/names.ts';
+import { deletedHash } from '../src/deleted-accounts.ts';
 import { Gate } from '../src/server/gate.ts';
 import { hashOf } from '../src/server/proposer.ts';
 import { unreadCounter, unreadLimits } from '../src/server/unread.ts';

@@ -1,5 +1,7 @@
 import { describe, expect, test } from 'vitest';
-import { deletedHash, matchesPattern, parseRoom } from '../src/names.ts';
+import { deletedHash } from '../src/deleted-accounts.ts';
+import { matchesPattern } from '../src/glob.ts';
+import { parseRoom } from '../src/names.ts';
 import { ChatState } from '../src/state.ts';
 import { requestId, Script, tokenOf } from './support.ts';
 

@@ -5,7 +5,7 @@ import { chatError, specialErrors } from '../errors.ts';
 import { ByteRange, keyOf } from '../fields.ts';
 import type { Change, Command } from '../log-messages.ts';
 import { grantsIn, type Invitation } from '../model.ts';
-import { isDeleted } from '../names.ts';
+import { isDeleted } from '../deleted-accounts.ts';
 import type { ChatView } from '../view.ts';
 
 /** What the rules need to know of a command. */

@@ -4,7 +4,7 @@ import { randomBytes } from 'node:crypto';
 import { chatError } from '../errors.ts';
 import { bytesOfKey } from '../fields.ts';
 import type { Account, Invitation } from '../model.ts';
-import { deletedHash, isDeleted } from '../names.ts';
+import { deletedHash, isDeleted } from '../deleted-accounts.ts';
 import type { ChatView } from '../view.ts';
 import { uninvite } from './invitations.ts';
 import { hashOf, newToken, requireToken, type Caller, type Proposer } from './proposer.ts';

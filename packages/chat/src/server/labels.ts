@@ -1,7 +1,8 @@
 // The names that an account has for rooms and conversations.
 import { isGranted } from '@grp/core';
 import { grantsIn, type Account, type Room } from '../model.ts';
-import { foldName, formerName } from '../names.ts';
+import { formerName } from '../deleted-accounts.ts';
+import { foldName } from '../names.ts';
 import type { ChatView } from '../view.ts';
 
 /** Messages whose authors are checked to find the other side of a conversation. */

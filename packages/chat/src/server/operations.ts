@@ -1,6 +1,8 @@
 import { isGranted } from '@grp/core';
 import { randomBytes } from 'node:crypto';
-import { foldName, isDeleted, matchesPattern, nameProblem, parseRoom } from '../names.ts';
+import { isDeleted } from '../deleted-accounts.ts';
+import { matchesPattern } from '../glob.ts';
+import { foldName, nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
 import { ByteRange, hasSameBytes, keyOf, decodeText, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';

@@ -1,0 +1,28 @@
+/**
+ * Matches a glob pattern with `*` and `?`, regardless of case. A mismatch backtracks only to the last `*`, so the time is
+ * at most proportional to the product of both lengths.
+ */
+export function matchesPattern(pattern: string, name: string): boolean {
+  const wanted = pattern.toLowerCase();
+  const text = name.toLowerCase();
+  let at = 0;
+  let star = -1;
+  let resume = 0;
+  let position = 0;
+  while (position < text.length) {
+    if (at < wanted.length && (wanted[at] === '?' || wanted[at] === text[position]) && wanted[at] !== '*') {
+      at++;
+      position++;
+    } else if (wanted[at] === '*') {
+      star = at++;
+      resume = position;
+    } else if (star >= 0) {
+      at = star + 1;
+      position = ++resume;
+    } else {
+      return false;
+    }
+  }
+  while (wanted[at] === '*') at++;
+  return at === wanted.length;
+}
