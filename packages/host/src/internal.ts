@@ -37,7 +37,8 @@ export {
   livingMembers,
   parseTlsName,
 } from './roles/membership.ts';
-export { encrypted, FaultSet, type FaultChange, type NodeFaults } from './network/networks.ts';
+export { encrypted } from './network/encryption.ts';
+export { FaultSet, type FaultChange, type NodeFaults } from './network/faults.ts';
 export type { HostContext, ResolvedOptions } from './options/options.ts';
 export { reachableHost } from './network/own-address.ts';
 export { loadPeers, openPeersFile, type PeersFile } from './data/peers-file.ts';

@@ -1,6 +1,6 @@
 import { chance } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-import { faultRandom } from '../src/network/networks.ts';
+import { faultRandom } from '../src/network/faults.ts';
 
 const draws = (seed: string, count = 8) => {
   const random = faultRandom(seed);

@@ -1,17 +1,10 @@
-import {
-  defined,
-  formatAddress,
-  parseAddress,
-  tryParseAddress,
-  type Address,
-  type Random,
-  type Streams,
-} from '@grp/core';
+// Opens the sockets of a node's roles, and chooses the address that each one advertises.
+import { defined, formatAddress, parseAddress, tryParseAddress, type Address, type Streams } from '@grp/core';
 import { lookupUsualMs, settlesWithin } from '@grp/core/edge';
-import { fnv1a } from '@grp/core/wire';
-import { sealStreams, type Faults, type FaultSettings, type Network } from '@grp/transport-udp';
+import type { Faults, Network } from '@grp/transport-udp';
 import { isWildcard } from '@grp/transport-udp/internal';
-import type { HostContext, ResolvedOptions } from '../options/options.ts';
+import type { ResolvedOptions } from '../options/options.ts';
+import { FaultSet, withFaults } from './faults.ts';
 import {
   advertiseHint,
   checkBind,
@@ -23,48 +16,6 @@ import {
 } from './own-address.ts';
 import type { HostParts, RolePort } from './ports.ts';
 import { sharePort } from './shared-port.ts';
-
-/** The faults of a node, as the HTTP API shows them. */
-export interface NodeFaults extends FaultSettings {
-  /** Addresses that are blocked in both directions. */
-  readonly block: readonly Address[];
-}
-
-/** A change of the faults. `block` replaces the whole list. */
-export type FaultChange = Partial<FaultSettings> & { readonly block?: readonly string[] | undefined };
-
-/** The faults of all networks of a node, which are changed together. */
-export class FaultSet {
-  readonly #controls: readonly Faults[];
-  #blocked: readonly Address[] = [];
-
-  constructor(controls: readonly Faults[]) {
-    this.#controls = controls;
-  }
-
-  get(): NodeFaults {
-    const none = { loss: 0, lossIncoming: 0, delayMs: 0, delayJitterMs: 0, duplicate: 0 };
-    return { ...(this.#controls[0]?.get() ?? none), block: this.#blocked };
-  }
-
-  /** Changes only the given faults. @throws GrpError ADDRESS_INVALID, CONFIG_INVALID; then nothing has changed */
-  set({ block, ...settings }: FaultChange): void {
-    const wanted = block?.map((text) => {
-      const { host, port } = parseAddress(text);
-      return formatAddress(host, port);
-    });
-    for (const control of this.#controls) control.set(settings);
-    if (wanted === undefined) return;
-    // An address that stays blocked must not be reachable in between. So everything is unblocked only if an address was
-    // removed from the list.
-    const heals = this.#blocked.some((address) => !wanted.includes(address));
-    for (const control of this.#controls) {
-      if (heals) control.unblock();
-      control.block(wanted);
-    }
-    this.#blocked = [...new Set(wanted)];
-  }
-}
 
 /** The address at which other nodes reach a node. */
 export interface Advertised {
@@ -125,14 +76,6 @@ export async function openNetworks(options: ResolvedOptions, parts: HostParts) {
   };
 }
 
-/** The same streams, encrypted if the cluster has a key. Then only nodes with this key can use them. */
-export function encrypted(
-  { options: { keyring, handshakes }, clock, logger }: Pick<HostContext, 'options' | 'clock' | 'logger'>,
-  streams: Streams,
-): Streams {
-  return keyring === undefined ? streams : sealStreams({ streams, keyring, clock, logger, ...handshakes });
-}
-
 /** The address for sockets that listen on all addresses, by bind address. Empty if the user has set it. */
 type ChosenHosts = ReadonlyMap<string, ChosenHost>;
 
@@ -163,13 +106,11 @@ async function openOne(
 ) {
   const { given, logger, hostOf, portOf } = options;
   const { offset, connects = false, streams } = role;
-  const { allow, loss, delayMs, duplicate, seed } = given;
-  const chance = seed === undefined ? parts.random : faultRandom(`${seed}/${given.name ?? ''}`);
   const advertise = role.host === undefined ? shifted(given.advertise, offset) : formatAddress(role.host, 0);
   const network = await parts.openNetwork({
     bind: formatAddress(hostOf(name), portOf(name)),
     advertise,
-    allow,
+    allow: given.allow,
     connect: connects,
     ...streams,
     ...defined(given.network ?? {}),
@@ -177,8 +118,7 @@ async function openOne(
     logger,
   });
   try {
-    const faults = { ...defined(given.faults ?? {}), ...defined({ loss, delayMs, duplicate }) };
-    return parts.injectFaults(network, { clock: parts.clock, random: chance.fork(`faults-${offset}`), ...faults });
+    return withFaults(network, given, parts, offset);
   } catch (cause) {
     await network.close(); // a fault setting is out of bounds
     throw cause;
@@ -190,30 +130,4 @@ function shifted(advertise: string | undefined, offset: number): string | undefi
   if (advertise === undefined || offset === 0) return advertise;
   const parsed = tryParseAddress(advertise);
   return parsed === undefined || parsed.port === 0 ? advertise : formatAddress(parsed.host, parsed.port + offset);
-}
-
-/**
- * Random numbers that depend only on a text, for faults that must be the same in the next run. Never use them for keys,
- * names or timers.
- */
-export function faultRandom(seed: string): Random {
-  let state = hash(seed);
-  return {
-    // mulberry32 (Tommy Ettinger).
-    nextU32() {
-      state = (state + 0x6d2b79f5) | 0;
-      let mixed = Math.imul(state ^ (state >>> 15), state | 1);
-      mixed ^= mixed + Math.imul(mixed ^ (mixed >>> 7), mixed | 61);
-      return (mixed ^ (mixed >>> 14)) >>> 0;
-    },
-    fork: (label) => faultRandom(`${seed}/${label}`),
-  };
-}
-
-/** FNV-1a (Fowler, Noll, Vo) with the final mix of MurmurHash3, so that similar seeds give different sequences. */
-function hash(text: string): number {
-  let value = fnv1a(text);
-  value = Math.imul(value ^ (value >>> 16), 0x85ebca6b);
-  value = Math.imul(value ^ (value >>> 13), 0xc2b2ae35);
-  return value ^ (value >>> 16);
 }

@@ -22,7 +22,7 @@ import {
 } from '@grp/raft/protocol';
 import { memoryCapacity } from '../health/capacity.ts';
 import { nodeError } from '../errors.ts';
-import { encrypted } from '../network/networks.ts';
+import { encrypted } from '../network/encryption.ts';
 import type { RaftContext } from '../options/options.ts';
 import { isRoleReady, type RunningRole } from '../roles/running-role.ts';
 import { differenceWarning, snapshotWarning } from './group-reports.ts';

@@ -5,7 +5,7 @@ import type { History } from '../data/history.ts';
 import type { EventHub } from '../http/events.ts';
 import type { Router } from '../http/router.ts';
 import type { Registry } from '@grp/core/metrics';
-import type { FaultSet } from '../network/networks.ts';
+import type { FaultSet } from '../network/faults.ts';
 import type { HostContext, ResolvedOptions } from '../options/options.ts';
 import type { RolePort } from '../network/ports.ts';
 import type { Departure } from '../raft/departure.ts';
