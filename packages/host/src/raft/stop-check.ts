@@ -13,6 +13,7 @@ import {
   type GroupReports,
   type StopObstacle,
 } from '@grp/core/judgement';
+import { allServers } from '@grp/raft/internal';
 import { diskContents, type DiskContents } from '../data/disk-contents.ts';
 import { rolesOfPorts } from '../network/ports.ts';
 import type { Membership } from '../roles/membership.ts';
@@ -77,8 +78,7 @@ export function groupsOf({ own, others = [] }: Survey): readonly JudgedGroup[] {
 
 /** The servers that a node has in a group. An old one may be left from a disk that it has lost. */
 export function serversOf({ servers, reports }: JudgedGroup, node: string): readonly string[] {
-  const ids = new Set([...servers.voters, ...servers.outgoing, ...servers.learners]);
-  return [...ids].filter((id) => currentNodeOf(id, reports) === node);
+  return allServers(servers).filter((id) => currentNodeOf(id, reports) === node);
 }
 
 /** Why the raft groups need a node or its disk, or why this is not known. */

@@ -95,7 +95,7 @@ export function allVoters({ voters, outgoing }: Configuration): ServerId[] {
 }
 
 /** All servers of the configuration. */
-export function allServers(configuration: Configuration): ServerId[] {
+export function allServers(configuration: Omit<Configuration, 'addresses'>): ServerId[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
 }
 
