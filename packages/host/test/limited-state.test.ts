@@ -1,16 +1,16 @@
 import { readFileSync } from 'node:fs';
 import { defineConfig, setting } from '@grp/core';
 import { expect, test } from 'vitest';
-import { LimitedState } from '../src/raft/limited-state.ts';
+import { LimitedState, type LimitedParts, type LimitsListener } from '../src/raft/limited-state.ts';
 
 const table = defineConfig({ itemsMax: setting(2, 'count', [1, 100]), slots: setting(8, 'count', [1, 100]) });
 const add = Uint8Array.of(1);
 
 /** Counts up to its limit. */
-function counter() {
+function counter(listener?: LimitsListener) {
   const own = { count: 0, limits: table.defaults as Readonly<Record<string, unknown>>, isReleased: false };
   let text = '';
-  const state = new LimitedState({
+  const parts: LimitedParts = {
     table,
     machine: {
       setLimits: (limits) => void (own.limits = limits),
@@ -30,7 +30,8 @@ function counter() {
         if (isLast) own.count = Number(/^count (\d+)$/.exec(text)?.[1]);
       },
     },
-  });
+  };
+  const state = new LimitedState(parts, listener);
   const run = (...log: readonly Uint8Array[]): number => {
     for (const [index, command] of log.entries()) state.apply(command, index + 1);
     return own.count;
@@ -77,10 +78,9 @@ test('an entry with limits that are out of range changes nothing', () => {
 });
 
 test('a server that has used other limits than the leader learns of it, and takes no snapshot', () => {
-  const { state, run } = counter();
   const reported: unknown[] = [];
+  const { state, run } = counter({ onChange() {}, onFirst() {}, onDiverged: (leaders) => void reported.push(leaders) });
   state.beginWith({ itemsMax: 1, slots: 8 });
-  state.onDiverged = (leaders) => reported.push(leaders);
   run(add, add, raised);
   expect(reported).toEqual([table.defaults]);
   expect(() => state.snapshot()).toThrow('other limits than the leader');

@@ -32,7 +32,8 @@ export function unusualValues(given: { readonly table: object }): Values {
 }
 
 /** These only check the settings, or pass them on. */
-const forwarders = /\/(?:node\/src\/roles|open-raft|tracker\/src\/nodejs\/open|agreed-limits|limited-state)\.ts/;
+const forwarders =
+  /\/(?:node\/src\/roles|open-raft|tracker\/src\/nodejs\/open|(?:agreed|first)-limits|limited-state)\.ts/;
 
 /** One call of `resolve`. */
 export interface Arrival {

@@ -31,6 +31,8 @@ export interface OpenOptions extends ConsistentState {
   readonly hasContentElsewhere?: boolean | undefined;
   /** Whether the state has only had the role's own bookkeeping. Such a group loses against one with data (default false). */
   readonly isUnused?: (() => boolean) | undefined;
+  /** Tells the other servers the first limits of the state, and learns theirs. */
+  readonly firstLimits?: { own(): object; heard(theirs: unknown): void } | undefined;
   /** The number of voters, if an operator has set it (default: it follows the number of hosts). */
   readonly voterCount?: number | undefined;
   /** Servers of older releases that ask to be added in a way of their role. */

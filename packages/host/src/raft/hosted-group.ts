@@ -52,8 +52,7 @@ export class HostedGroup extends ServerShortcuts {
   readonly #listeners: ((event: RaftEvent) => void)[] = [];
   /** The addresses of the other servers that its directory named at the start. */
   remembered: readonly string[] = [];
-  /** Tells the other servers the first limits of the state, and learns theirs. */
-  firstLimits: { own(): object; heard(theirs: unknown): void } | undefined;
+  readonly firstLimits: GroupParts['firstLimits'];
 
   constructor(parts: HostedParts, network: RaftNetwork, name: string, stateMachine: StateMachine) {
     super();
@@ -61,6 +60,7 @@ export class HostedGroup extends ServerShortcuts {
     this.#parts = parts;
     this.#network = network;
     this.name = name;
+    this.firstLimits = parts.firstLimits;
     const [path, format] = [logFolder(dataDir.folder, name), nodeFormat(dataDir.folder, name)];
     this.#folder = new ServerFolder({ path, group: name, format, clock, logger });
     this.#address = options.cluster.find(({ id }) => id === parts.name)?.peer ?? parts.network.self;

@@ -26,6 +26,16 @@ export interface LimitedParts {
   readonly table: Pick<ConfigDefinition<ConfigTable>, 'defaults'> & { resolve(given: {}): Limits };
 }
 
+/** What a running server learns from its state. */
+export interface LimitsListener {
+  /** The log has changed the limits. */
+  onChange(): void;
+  /** The first entry with limits has come, and the limits before it were not the defaults. */
+  onFirst(): void;
+  /** The leader has applied the entries so far under these limits, but this server has used others. */
+  onDiverged(leaders: Limits): void;
+}
+
 /** Begins the entry with limits, and a snapshot with them. Then come their length (two bytes) and JSON. */
 const head = Buffer.from('\u00ffgrp-limits', 'latin1');
 const jsonAt = head.length + 2;
@@ -48,10 +58,18 @@ export function differing(one: Limits, other: Limits): readonly string[] {
   return Object.keys(one).filter((name) => one[name] !== other[name]);
 }
 
+/** The limits that differ, in words. */
+export function differenceText(own: Limits, other: Limits, where: string): string {
+  return differing(own, other)
+    .map((name) => `${name} is ${own[name]} here and ${other[name]} ${where}`)
+    .join(', ');
+}
+
 /** A state machine whose limits come from its log. */
 export class LimitedState implements StateMachine {
   readonly inPieces = true;
   readonly #parts: LimitedParts;
+  readonly #listener: LimitsListener | undefined;
   /** The limits until the log has some. */
   #first: Limits;
   #limits: Limits;
@@ -60,18 +78,11 @@ export class LimitedState implements StateMachine {
   #hasDiverged = false;
   /** The beginning of a snapshot, until it shows whether it has limits. */
   #beginning: Uint8Array | undefined;
-  /** Called when the log has changed the limits. */
-  onChange: () => void = () => {};
-  /** Called at the first entry with limits, if those before it were not the defaults. */
-  onFirst: () => void = () => {};
-  /**
-   * Called with the limits under which the leader has applied the entries so far, if this server has used others.
-   * Undefined: the state is that of a stopped server, which must stay recoverable.
-   */
-  onDiverged: ((leaders: Limits) => void) | undefined;
 
-  constructor(parts: LimitedParts) {
+  /** Without a listener, the state is that of a stopped server, which must stay recoverable. */
+  constructor(parts: LimitedParts, listener?: LimitsListener) {
     this.#parts = parts;
+    this.#listener = listener;
     this.#first = parts.table.defaults;
     this.#limits = parts.table.defaults;
   }
@@ -132,7 +143,7 @@ export class LimitedState implements StateMachine {
     this.#hasApplied = false;
     this.#use(limits);
     machine.restore(bytes.subarray(size), { isFirst: true, isLast });
-    this.onChange();
+    this.#listener?.onChange();
   }
 
   #applyLimits(entry: Uint8Array): void {
@@ -140,12 +151,12 @@ export class LimitedState implements StateMachine {
     if (limits === undefined || before === undefined) return; // no leader writes this, so a client has made it up
     const { table } = this.#parts;
     if (!this.#isInLog && this.#hasApplied && differing(before, this.#limits).length > 0) {
-      this.#hasDiverged = this.onDiverged !== undefined;
-      this.onDiverged?.(before);
-    } else if (!this.#isInLog && differing(before, table.defaults).length > 0) this.onFirst();
+      this.#hasDiverged = this.#listener !== undefined;
+      this.#listener?.onDiverged(before);
+    } else if (!this.#isInLog && differing(before, table.defaults).length > 0) this.#listener?.onFirst();
     this.#isInLog = true;
     this.#use(limits);
-    this.onChange();
+    this.#listener?.onChange();
   }
 
   #read(frame: Uint8Array, field: 'limits' | 'before'): Limits | undefined {

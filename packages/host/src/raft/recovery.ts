@@ -213,7 +213,7 @@ const unknownMachine = (group: string): StateMachine => ({
  */
 async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string) {
   const { keepContent, renewStoreRecord } = await import('../data/keep-content.ts');
-  const { readFirstLimits } = await import('./agreed-limits.ts');
+  const { readFirstLimits } = await import('./first-limits.ts');
   const { LimitedState } = await import('./limited-state.ts');
   const { contentFolder: content, contentNames } = replicatedFacts(roles, group) ?? {};
   const state = await replicatedFacts(roles, group)?.offline();
