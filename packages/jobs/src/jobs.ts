@@ -31,7 +31,7 @@ import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobVi
 import {
   checkJob,
   closeWaitMs,
-  jobMillis,
+  millisOf,
   resolvePolicy,
   resolveOptions,
   type CloseOptions,
@@ -196,7 +196,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     const timeZone = options.timeZone ?? 'UTC';
     const on = { ...options.on };
     const mayRun = Object.entries(on).every(([tag, value]) => this.#options.tags?.[tag] === value);
-    this.#jobs.set(name, { work: bindContext(work), timeLimitMs: jobMillis(options, 'timeLimit') });
+    this.#jobs.set(name, { work: bindContext(work), timeLimitMs: millisOf(options, 'timeLimit') });
     this.#push({ type: 'define', job: { name, cron, timeZone, mayRun, on, only, ...policy } });
     void detached(() => this.#read(name, 'view'));
   }

@@ -1,5 +1,7 @@
+// The options of `openJobs`, of a job and of `close`, with their checks and defaults. Each duration has a name for ms, such
+// as `ttlMs`, and a deprecated one for seconds, such as `ttl`.
 import type { AnyLogger, Clock, Millis } from '@grp/core';
-import { checkOptions, checkValue, is, openChecks, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, openChecks, type Check, type OptionChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobNews } from './machine.ts';
 import { checkName } from './records.ts';
@@ -91,6 +93,9 @@ export interface CloseOptions {
   readonly wait?: number | undefined;
 }
 
+/** Options with a duration under both of its names. */
+type Duration<Name extends string> = { readonly [Option in Name | `${Name}Ms`]?: number | undefined };
+
 const choices = {
   overlap: ['wait', 'skip', 'stop'],
   missed: ['last', 'all', 'none'],
@@ -100,6 +105,13 @@ const durations = ['notLaterThan', 'retryPause', 'timeLimit'] as const;
 const amountMax = 2_000_000;
 /** All options of a job. With a misspelled `timeZone`, it would run at a wrong time. */
 const known = ['cron', 'timeZone', ...Object.keys(choices), ...durations.map((name) => `${name}Ms`), 'retries', 'on'];
+
+const tagsCheck = is.recordOf(is.anything);
+const onCheck = is.such("tags with their values, such as { disk: 'large' }", (value) => tagsCheck.holds(value ?? {}));
+const choiceCheck = (allowed: readonly unknown[]): Check =>
+  is.such(allowed.join(', '), (value) => allowed.includes(value));
+const amountCheck = (max: number): Check =>
+  is.such(`a number from 0 to ${max}`, (value) => value === null || (isAmount(value) && Number(value) <= max));
 
 /**
  * Checks a job as `schedule` does, without a store.
@@ -114,48 +126,52 @@ export function checkJob(name: string, options: JobOptions): void {
 
 /** @throws GrpError JOB_OPTION_INVALID */
 export function resolvePolicy(name: string, options: JobOptions): JobPolicy {
-  const wrong = (option: string, problem: string): Error =>
-    jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
-  for (const [option, allowed] of Object.entries(choices)) {
-    const value = options[option as keyof typeof choices];
-    if (value !== undefined && !(allowed as readonly string[]).includes(value))
-      throw wrong(option, `use ${allowed.join(', ')}`);
-  }
-  const unknown = Object.keys(options).find((option) => !known.includes(option) && !known.includes(`${option}Ms`));
-  if (unknown !== undefined) throw wrong(unknown, `there is no such option; use ${known.join(', ')}`);
-  const checkAmount = (option: keyof JobOptions, max: number): void => {
-    const value = options[option] ?? 0;
-    if (!(isAmount(value) && Number(value) <= max)) throw wrong(option, `use a number from 0 to ${max}`);
-  };
-  checkAmount('retries', amountMax);
-  for (const option of durations) {
-    checkAmount(option, amountMax);
-    checkAmount(`${option}Ms`, amountMax * 1_000);
-    if (options[option] !== undefined && options[`${option}Ms`] !== undefined)
-      throw wrong(option, `leave it out, because the job has ${option}Ms`);
-  }
-  if (!tagsCheck.holds(options.on ?? {})) throw wrong('on', "use tags with their values, such as { disk: 'large' }");
+  checkJobOptions(name, options);
   const { overlap = 'wait', missed = 'last', afterCrash = 'again', retries = 0 } = options;
-  const notLaterThan = jobMillis(options, 'notLaterThan') ?? Infinity;
-  // `null` has always meant no pause.
-  const retryPause = jobMillis(options, 'retryPause') ?? (options.retryPause === null ? 0 : 10_000);
+  const notLaterThan = millisOf(options, 'notLaterThan') ?? Infinity;
+  // `null` means no pause.
+  const retryPause = millisOf(options, 'retryPause') ?? (options.retryPause === null ? 0 : 10_000);
   return { overlap, missed, afterCrash, retries, retryPause, notLaterThan };
 }
 
-/** A duration of a job that `resolvePolicy` has checked, under either of its names. */
-export function jobMillis(options: JobOptions, name: (typeof durations)[number]): Millis | undefined {
-  const ms = options[`${name}Ms`] ?? undefined;
-  const seconds = options[name] ?? undefined;
-  const [value, factor] = ms === undefined ? [seconds, 1_000] : [ms, 1];
-  return value === undefined ? undefined : value * factor;
+/** Unlike `checkOptions`, it throws JOB_OPTION_INVALID, which names the job, and takes numeric strings without a warning. */
+function checkJobOptions(name: string, options: JobOptions): void {
+  const invalid = (option: string, problem: string): Error =>
+    jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
+  const check = (option: string, { holds, wanted }: Check): void => {
+    const value = options[option as keyof JobOptions];
+    if (value !== undefined && !holds(value)) throw invalid(option, `use ${wanted}`);
+  };
+
+  for (const [option, allowed] of Object.entries(choices)) check(option, choiceCheck(allowed));
+  const unknown = Object.keys(options).find((option) => !known.includes(option) && !known.includes(`${option}Ms`));
+  if (unknown !== undefined) throw invalid(unknown, `there is no such option; use ${known.join(', ')}`);
+  check('retries', amountCheck(amountMax));
+  for (const option of durations) {
+    check(option, amountCheck(amountMax));
+    check(`${option}Ms`, amountCheck(amountMax * 1_000));
+    const hasBoth = options[option] !== undefined && options[`${option}Ms`] !== undefined;
+    if (hasBoth) throw invalid(option, `leave it out, because the job has ${option}Ms`);
+  }
+  check('on', onCheck);
+}
+
+/** A checked duration in ms, under either of its names. */
+export function millisOf<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): Millis | undefined {
+  const option = givenName(options, name);
+  if (option === undefined) return undefined;
+  return Number(options[option]) * (option === name ? 1_000 : 1);
+}
+
+/** The name under which a duration is given. `null` counts as not given. */
+function givenName<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): Name | `${Name}Ms` | undefined {
+  return ([`${name}Ms`, name] as const).find((option) => options[option] !== undefined && options[option] !== null);
 }
 
 /** Programs also pass numbers as they get them from the environment. */
 function isAmount(value: unknown): boolean {
   return (typeof value === 'number' || typeof value === 'string') && Number(value) >= 0;
 }
-
-const tagsCheck = is.recordOf(is.anything);
 
 const jobsChecks: OptionChecks<JobsOptions> = {
   ...openChecks,
@@ -174,10 +190,13 @@ export function resolveOptions(
   given: JobsOptions,
 ): JobsOptions & { readonly ttlMs: Millis; readonly blockLimitMs: Millis } {
   const options = checkOptions('openJobs', given, jobsChecks);
-  const ttlMs = resolveMillis('ttl', options.ttlMs, options.ttl) ?? 10_000;
-  if (ttlMs === 0 || ttlMs === Infinity)
+  checkDuration(options, 'ttl');
+  const ttlMs = millisOf(options, 'ttl') ?? 10_000;
+  if (ttlMs === 0 || ttlMs === Infinity) {
     throw jobError('JOB_TIME_INVALID', { context: { option: 'ttlMs', value: ttlMs }, hint: 'Use a time above 0.' });
-  const blockLimitMs = resolveMillis('blockLimit', options.blockLimitMs, options.blockLimit) ?? 120_000;
+  }
+  checkDuration(options, 'blockLimit');
+  const blockLimitMs = millisOf(options, 'blockLimit') ?? 120_000;
   return { ...options, tags: { ...options.tags }, ttlMs, blockLimitMs };
 }
 
@@ -185,17 +204,18 @@ export function resolveOptions(
 export function closeWaitMs(given: CloseOptions | undefined): Millis {
   // As a listener for a signal of the process, `close` gets its name.
   if (typeof given === 'string') return 0;
-  const { waitMs, wait } = checkOptions('jobs.close', given, { waitMs: is.anything, wait: is.anything });
-  return resolveMillis('wait', waitMs, wait) ?? 0;
+  const options = checkOptions('jobs.close', given, { waitMs: is.anything, wait: is.anything });
+  checkDuration(options, 'wait');
+  return millisOf(options, 'wait') ?? 0;
 }
 
-/** A duration that has a name for ms, and an older one for seconds. @throws GrpError JOB_TIME_INVALID */
-function resolveMillis(name: string, ms: number | undefined, seconds: number | undefined): Millis | undefined {
-  const [option, value, factor] = (ms ?? undefined) === undefined ? [name, seconds, 1_000] : [`${name}Ms`, ms, 1];
-  if (value === undefined || value === null) return undefined;
-  const shown = typeof value === 'object' ? 'an object' : String(value);
-  if (!isAmount(value)) throw jobError('JOB_TIME_INVALID', { context: { option, value: shown } });
-  if (factor === 1 && seconds !== undefined)
-    throw jobError('JOB_TIME_INVALID', { context: { option, value: shown }, hint: `Leave out ${name} beside it.` });
-  return value * factor;
+/** For the durations of `openJobs` and `close`, which have no upper limit. @throws GrpError JOB_TIME_INVALID */
+function checkDuration<Name extends string>(options: Duration<NoInfer<Name>>, name: Name): void {
+  const option = givenName(options, name);
+  if (option === undefined) return;
+  const value = options[option];
+  const context = { option, value: typeof value === 'object' ? 'an object' : String(value) };
+  if (!isAmount(value)) throw jobError('JOB_TIME_INVALID', { context });
+  const hasBoth = option !== name && options[name] !== undefined;
+  if (hasBoth) throw jobError('JOB_TIME_INVALID', { context, hint: `Leave out ${name} beside it.` });
 }
