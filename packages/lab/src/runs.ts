@@ -3,9 +3,10 @@
  *
  * @module
  */
-export { Accuracy, Agreement, Completeness, crashBounds, Incarnations, LeaveIsNotDeath, Quiet } from './swim/run.ts';
-export { turbulentBounds, SwimRun } from './swim/run.ts';
-export type { CompletenessBounds, SwimChecker, Violation, SwimRunOptions, SwimRunReport } from './swim/run.ts';
+export { Accuracy, Agreement, Completeness, Incarnations, LeaveIsNotDeath, Quiet } from './swim/checkers.ts';
+export { crashBounds, turbulentBounds } from './swim/checkers.ts';
+export type { CompletenessBounds, SwimChecker, Violation } from './swim/checkers.ts';
+export { SwimRun, type SwimRunOptions, type SwimRunReport } from './swim/run.ts';
 export { chaosKinds, chaosRun, flappingRun, hintRun, killRun, leaveRun, massKillRun } from './swim/scenarios.ts';
 export { partitionRun, restartRun, skewRun, steadyRun } from './swim/scenarios.ts';
 export type { ChaosKind, ChaosRunOptions, FlappingOptions } from './swim/scenarios.ts';

@@ -1,6 +1,7 @@
 import { below, chance, pick, sample } from '@grp/core';
 import { median } from '../engine/run.ts';
-import { crashBounds, SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';
+import { crashBounds } from './checkers.ts';
+import { SwimRun, type SwimRunOptions, type SwimRunReport } from './run.ts';
 import { liveNames, swimPort } from './cluster.ts';
 import { chaos, cut, kindsOf, partition, type Faults } from '../engine/chaos.ts';
 
