@@ -57,7 +57,8 @@ export function checkOpenOptions<Options extends NetworkOptions>(
     return Object.fromEntries(Object.entries(checked).filter(([name]) => Object.hasOwn(table, name))) as Options;
   } catch (cause) {
     if (!(cause instanceof GrpError) || cause.code !== 'OPTION_UNKNOWN') throw cause;
-    const message = `${String(cause.context['name'])} is not a setting; ${cause.hint?.replace('Did', 'did')}`;
+    const { name, suggestion } = cause.context;
+    const message = `${String(name)} is not a setting; did you mean ${String(suggestion)}?`;
     const hint = `The options of ${call} are ${Object.keys(table).join(', ')}.`;
     throw new GrpError({ code: 'CONFIG_INVALID', kind: 'usage', message, hint, context: { problemCount: 1 } });
   }
@@ -149,6 +150,7 @@ export function acceptedBy(report: Report, accept: () => StreamHandlers | undefi
 
 /** Checks the option `oldHandshake`. @throws GrpError NETWORK_HANDSHAKE_INVALID */
 export function checkHandshake(value: unknown = 'accept'): void {
-  if (value !== 'accept' && value !== 'refuse')
+  if (value !== 'accept' && value !== 'refuse') {
     throw networkError('NETWORK_HANDSHAKE_INVALID', { context: { value: String(value) } });
+  }
 }

@@ -344,10 +344,13 @@ function reportUnknown(
   // For a switch such as `createsBuckets`, `false` is the protection.
   const asksForNothing = isOff && secrets.every((one) => table[one]?.wanted !== is.boolean.wanted);
   const isUnprotected = secrets.length > 0 && !asksForNothing && secrets.every((one) => !given[one]);
+  const fallback = isUnprotected ? choiceText(secrets.map((one) => prefix + one)) : undefined;
+  const suggestion = near === undefined ? fallback : prefix + near;
   let advice = known.length === 0 ? 'Leave it out.' : `Its options are ${known.join(', ')}.`;
-  if (near !== undefined) advice = `Did you mean ${prefix}${near}?`;
-  else if (isUnprotected) advice = `Did you mean ${choiceText(secrets.map((one) => prefix + one))}?`;
-  const error = edgeError('OPTION_UNKNOWN', { context: { call, name: prefix + name, advice } });
+  if (suggestion !== undefined) advice = `Did you mean ${suggestion}?`;
+  const error = edgeError('OPTION_UNKNOWN', {
+    context: { call, name: prefix + name, advice, ...(suggestion && { suggestion }) },
+  });
   const isRefused =
     rules.unknown === 'refuse' || (rules.unknown === 'refuse-misspelt' && isMisspelt && !given[near ?? '']);
   if (isUnprotected || isRefused) throw error;
