@@ -50,7 +50,7 @@ export function foldName(name: string): string {
 
 /**
  * Letters that look like Latin ones after lower-casing, for the scripts that names may use. A name has only one script
- * (`scripts.ts`), so a short table is enough. The full table of UTS #39 has 6,300 entries, nearly all for scripts that
+ * (see `patterns`), so a short table is enough. The full table of UTS #39 has 6,300 entries, nearly all for scripts that
  * names must not use.
  */
 const lookalikes: Readonly<Record<string, string>> = {

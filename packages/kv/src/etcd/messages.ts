@@ -38,7 +38,7 @@ export const WatchRequest = message({
   }),
 });
 
-/** The events, field 11, are encoded by themselves: see `event-codec.ts`. */
+/** The events, field 11, are encoded by themselves: see `EventCodec` in `responses.ts`. */
 export const WatchResponse = message({
   watchId: int64(2),
   created: bool(3),
