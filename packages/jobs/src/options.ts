@@ -138,9 +138,9 @@ export function resolvePolicy(name: string, options: JobOptions): JobPolicy {
 function checkJobOptions(name: string, options: JobOptions): void {
   const invalid = (option: string, problem: string): Error =>
     jobError('JOB_OPTION_INVALID', { context: { option, name, problem } });
-  const check = (option: string, { holds, wanted }: Check): void => {
+  const check = (option: string, rule: Check): void => {
     const value = options[option as keyof JobOptions];
-    if (value !== undefined && !holds(value)) throw invalid(option, `use ${wanted}`);
+    if (value !== undefined && !rule.holds(value)) throw invalid(option, `use ${rule.wanted}`);
   };
 
   for (const [option, allowed] of Object.entries(choices)) check(option, choiceCheck(allowed));
