@@ -4,7 +4,7 @@ import { checkValue, is } from './edge/checks.ts';
 import { bindContext } from './edge/context.ts';
 import { guarded, warn } from './edge/guard.ts';
 import type { Cancel, Clock, Millis, Random } from './ports.ts';
-import { Advances, patienceAfter, stillMoving } from './progress.ts';
+import { Advances, graceAfter, stillMoving } from './progress.ts';
 import { below, fraction } from './random.ts';
 import { SlowServers } from './slow-servers.ts';
 
@@ -165,7 +165,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     const { servers, hedgeMs } = this.#options;
     const last = historyOf(servers).advances.latest(server, askedAt);
     if (last === undefined || last.at <= askedAt) return -Infinity;
-    return last.at + hedgeMs + patienceAfter(last.at - last.askedAt);
+    return last.at + hedgeMs + graceAfter(last.at - last.askedAt);
   }
 
   #slowLinkProblem(): string | undefined {

@@ -19,6 +19,6 @@ export {
 } from './store-identity.ts';
 export { ClientStore, type ClientStorePorts } from './client-store.ts';
 export type { KnownStore, OwnStore, StoreName } from './store-identity.ts';
-export { Advances, Arrival, GrpcReads, patienceAfter, stillMoving } from './progress.ts';
+export { Advances, Arrival, GrpcReads, graceAfter, stillMoving } from './progress.ts';
 export { asPassed } from './edge/guard.ts';
 export { diskFullText } from './values.ts';

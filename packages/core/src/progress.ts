@@ -12,7 +12,7 @@ const recordsMax = 64;
  * The grace period that is added to a timeout when a message has been under way for this long. On a saturated link, TCP loses
  * packets, and delivers nothing until it has repeated them. On a fast link this is nearly 0, so a crash is noticed as early.
  */
-export function patienceAfter(underWayMs: Millis): Millis {
+export function graceAfter(underWayMs: Millis): Millis {
   return Math.min(underWayMs, graceMsMax);
 }
 

@@ -38,9 +38,9 @@ const reusedBytesMin = 65_536;
 const stepBytes = 524_288;
 /** A segment up to this size is filled at once. */
 const unpacedBytesMax = 4_194_304;
-/** After a step, the disk is left to the log for so many times as long, up to `restMsMax`. */
-const restFactor = 4;
-const restMsMax = 20;
+/** After a step, the disk is left to the log for so many times as long, up to `pauseMsMax`. */
+const pauseFactor = 4;
+const pauseMsMax = 20;
 
 /**
  * Prepares the next segment before it is needed: it is filled with zeros, named and synced, so that the log can
@@ -249,8 +249,8 @@ export class SegmentPool {
       const from = clock.now();
       await disk.preallocate(file, size);
       await disk.sync(file);
-      const restMs = Math.min(restFactor * (clock.now() - from), restMsMax);
-      if (restMs > 0 && !this.#isHurried) await sleep(clock, restMs);
+      const pauseMs = Math.min(pauseFactor * (clock.now() - from), pauseMsMax);
+      if (pauseMs > 0 && !this.#isHurried) await sleep(clock, pauseMs);
     }
   }
 

@@ -46,7 +46,7 @@ export function serveStream(
   };
   return {
     keepalive: frames.serverKeepalive,
-    // An open query came before the arriving request. It waits for this server, not for the line.
+    // An open query came before the arriving request. It waits for this server, not for the link.
     progress: () => (openQueryCount === 0 ? frames.serverProgress : undefined),
     take(frame: Uint8Array): boolean {
       if (frames.isClientKeepalive(frame)) return true;

@@ -16,8 +16,8 @@ const silentTicksMax = 3;
  * Peers of earlier versions send no keep-alives. If such a stream stays open for this many ticks, it counts as working.
  */
 const provenTicks = 3;
-/** A link that may rest does so after this many ticks without a message: 5 s. */
-const restTicks = 10;
+/** A link can become dormant after this many ticks without a message: 5 s. */
+const dormantTicks = 10;
 
 interface LinkOptions {
   readonly group: string;
@@ -31,7 +31,7 @@ interface LinkOptions {
   /** The first frame of each stream. */
   readonly hello: () => Uint8Array;
   /** Whether the link needs no keep-alives while it carries no messages. */
-  readonly mayRest: () => boolean;
+  readonly mayBeDormant: () => boolean;
   /** `isPlain`: without encryption, so the peer has not proved that it has the key. */
   readonly onOpen: (isPlain: boolean) => void;
   readonly onBroken: () => void;
@@ -56,7 +56,7 @@ interface Connection {
  * One stream to one peer. If it breaks or is silent, this opens another one. Otherwise, TCP could wait after an outage
  * for as long as the outage lasted.
  *
- * A link that rests sends no keep-alives, and expects none. If it has sent some before, the peer closes the stream once,
+ * A dormant link sends no keep-alives, and expects none. If it has sent some before, the peer closes the stream once,
  * and the next one stays open. Its first message wakes it, so a stream that has died meanwhile is replaced within 1.5 s.
  */
 export class Link {
@@ -76,7 +76,7 @@ export class Link {
   /** Whether the peer responds with keep-alives. Earlier versions do not. */
   #sendsKeepAlives = false;
   /** Ticks since the last message. */
-  #idleTicks = restTicks;
+  #idleTicks = dormantTicks;
 
   constructor(options: LinkOptions) {
     this.#options = options;
@@ -116,7 +116,7 @@ export class Link {
     if (!this.isOpen || connection === undefined) return;
     if (++connection.openTicks === provenTicks && !this.#sendsKeepAlives) this.#proven();
     connection.silentTicks =
-      connection.isHeard || !this.#sendsKeepAlives || this.#isResting ? 0 : connection.silentTicks + 1;
+      connection.isHeard || !this.#sendsKeepAlives || this.#isDormant ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
     // Other messages get a response, too, so a keep-alive is needed only if there were none.
@@ -142,12 +142,12 @@ export class Link {
     this.#connection?.stream.end();
   }
 
-  get #isResting(): boolean {
-    return this.#idleTicks >= restTicks && this.#options.mayRest();
+  get #isDormant(): boolean {
+    return this.#idleTicks >= dormantTicks && this.#options.mayBeDormant();
   }
 
   #keepAlive(connection: Connection): void {
-    if (!this.isOpen || this.#isResting || connection.frames.waitingBytes > queueBytesMax) return;
+    if (!this.isOpen || this.#isDormant || connection.frames.waitingBytes > queueBytesMax) return;
     connection.isWatched = true;
     connection.frames.frame((writer) => writer.raw(keepalive));
   }

@@ -613,7 +613,7 @@ class Group {
           label: groupId?.label,
         }),
       // Keep-alives between all pairs would grow with the square of the servers. An election needs only those of voters.
-      mayRest: () =>
+      mayBeDormant: () =>
         this.#configured.size > smallGroupMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
       onOpen: (isPlain) => {
         if (!isPlain) this.#proved(id);

@@ -40,7 +40,7 @@ export interface RequestParts<Command, Answer, Query, Result> {
   readonly refusal: () => GrpError | undefined;
 }
 
-/** A server that is behind, or on a slow line, tries a read for this long, and then forwards it. */
+/** A server that is behind, or on a slow link, tries a read for this long, and then forwards it. */
 const behindMs: Millis = 1_000;
 const backoffMs: Millis = 20;
 

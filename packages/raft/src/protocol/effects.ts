@@ -31,7 +31,7 @@ export type Input =
   /** The first input, once. */
   | { readonly type: 'start' }
   | { readonly type: 'receive'; readonly from: ServerId; readonly message: Message }
-  /** More bytes of a long message have arrived. A host that reports this prevents elections on a slow line. */
+  /** More bytes of a long message have arrived. A host that reports this prevents elections on a slow link. */
   | { readonly type: 'receiving'; readonly from: ServerId }
   /** Has no effect. Hosts that were written for 0.7.0 may send it. */
   | { readonly type: 'slow-requests'; readonly waitedMs: number }

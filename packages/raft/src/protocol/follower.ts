@@ -1,6 +1,6 @@
 // A follower receives entries (§5.3) and snapshots (§7) from the leader, and acknowledges what is on disk.
 import { invariant } from '@grp/core';
-import { patienceAfter } from '@grp/core/internal';
+import { graceAfter } from '@grp/core/internal';
 import type { AppendRequest, SnapshotRequest } from './messages.ts';
 import type { LogIndex, ServerId, Term } from './types.ts';
 import { checkGoal, heedSetBack, learnGoal } from './recovery.ts';
@@ -36,8 +36,8 @@ export function onReceiving(state: RaftState, from: ServerId): void {
   if (election.doubted.has(from)) becomeFollower(state, term, from);
   if (state.leader !== from) return;
 
-  election.leaderMovesUntil = now + state.config.electionTimeoutMs + patienceAfter(lagMs);
-  waitForElection(state, now + leaderTimeoutMs(state, from) + patienceAfter(lagMs));
+  election.leaderMovesUntil = now + state.config.electionTimeoutMs + graceAfter(lagMs);
+  waitForElection(state, now + leaderTimeoutMs(state, from) + graceAfter(lagMs));
   following.mustRespond = true;
 }
 

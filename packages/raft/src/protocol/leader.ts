@@ -1,7 +1,7 @@
 // The leader (§5.3): it replicates its log and its snapshots, commits entries, proves with rounds of heartbeats that it
 // still leads, and changes the configuration.
 import { invariant, type Millis } from '@grp/core';
-import { patienceAfter } from '@grp/core/internal';
+import { graceAfter } from '@grp/core/internal';
 import type { ClientPayload, MembershipStep, Ticket } from './effects.ts';
 import type { AppendResponse, SnapshotResponse } from './messages.ts';
 import { type Configuration, type Entry, entryBytes, type LogIndex, type Payload, type ServerId } from './types.ts';
@@ -212,7 +212,7 @@ function isSoleVoter({ configuration, id }: RaftState): boolean {
 }
 
 /**
- * Whether a quorum has been silent for too long. Any response counts, also one to an old round: on a slow line, newer
+ * Whether a quorum has been silent for too long. Any response counts, also one to an old round: on a slow link, newer
  * rounds wait behind entries.
  */
 function lacksQuorum({ configuration, id, now, config, peerBackoff, leading }: RaftState): boolean {
@@ -226,7 +226,7 @@ function lacksQuorum({ configuration, id, now, config, peerBackoff, leading }: R
     return progress === undefined || progress.recovery !== undefined ? confirmedAt : progress.heardAt;
   });
   const lagMs = heardAt - confirmedAt;
-  return lagMs > lagMsMax || now - heardAt > timeoutMs + patienceAfter(lagMs);
+  return lagMs > lagMsMax || now - heardAt > timeoutMs + graceAfter(lagMs);
 }
 
 export function onHeartbeat(state: RaftState): void {
@@ -470,7 +470,7 @@ function rankOf({ leading: { ranks, followers }, configuration }: RaftState, pro
 /**
  * Sends one chunk of a snapshot at a time (§7).
  *
- * Invariant: a line never holds two copies of a chunk. Only a closed connection shows a loss, or a heartbeat that was
+ * Invariant: a link never holds two copies of a chunk. Only a closed connection shows a loss, or a heartbeat that was
  * sent behind the chunk and got its response first. The follower's disk then still gets some time to store the chunk.
  */
 function continueSnapshot(state: RaftState, { transfer }: Progress): void {

@@ -66,8 +66,8 @@ export function leaderTimeoutMs(state: RaftState, leader: ServerId): Millis {
   const { election, config, peerBackoff } = state;
   // A crash would close the connection to the leader, so while it is open, this server waits longer.
   const graceMs = election.connected.has(leader) ? config.leaderPatienceMs + peerBackoff.extraMs : 0;
-  const restMs = election.connected.has(leader) && wantsSlowBeats(state) ? 2 * slowBeatMs : 0;
-  return electionTimeoutMs(state) + graceMs + restMs;
+  const slowBeatsMs = election.connected.has(leader) && wantsSlowBeats(state) ? 2 * slowBeatMs : 0;
+  return electionTimeoutMs(state) + graceMs + slowBeatsMs;
 }
 
 /** Progress delays suspicion at most this long. A leader whose heartbeats take longer is of no use. */

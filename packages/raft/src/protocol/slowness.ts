@@ -9,7 +9,7 @@
 //
 // The level of a cooldown is 1 to 6. Each level doubles the cooldown, and the least tenure of the next leader.
 import type { Millis } from '@grp/core';
-import { patienceAfter } from '@grp/core/internal';
+import { graceAfter } from '@grp/core/internal';
 import { responseTimeoutMs } from '../checks.ts';
 import { allVoters, quorumValue } from './configurations.ts';
 import type { Progress } from './progress.ts';
@@ -37,7 +37,7 @@ function normalLagMs({ config }: RaftState): Millis {
 
 /** Whether a follower that was last heard then still responds. On a saturated link, TCP delivers in bursts. */
 function isResponding({ config, now }: RaftState, heardAt: Millis): boolean {
-  return now - heardAt <= config.quorumTimeoutMs + patienceAfter(Infinity);
+  return now - heardAt <= config.quorumTimeoutMs + graceAfter(Infinity);
 }
 
 function doubled(firstMs: Millis, level: number): Millis {

@@ -254,7 +254,7 @@ export class LogStorage implements RaftStorage {
     const writer = this.#createSnapshot({ id, index, term, configuration });
     const clock = this.#isHurried ? undefined : this.#clock;
     this.#isHurried = false;
-    writeAll(writer, clock === undefined ? pieces : withRests(pieces, clock, this.#paceOf(writer, clock))).then(
+    writeAll(writer, clock === undefined ? pieces : withPauses(pieces, clock, this.#paceOf(writer, clock))).then(
       // A newer snapshot may have arrived from the leader meanwhile.
       () =>
         done(latestId(this.#log) === id ? { id, index, term, configuration, sizeBytes: writer.sizeBytes } : undefined),
@@ -528,8 +528,8 @@ async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise
   await writer.commit();
 }
 
-async function* withRests(pieces: SnapshotPieces, clock: Clock, pace: Pace): AsyncGenerator<Uint8Array, void, void> {
-  // The time for a piece that comes by a promise may be spent waiting, which needs no rest.
+async function* withPauses(pieces: SnapshotPieces, clock: Clock, pace: Pace): AsyncGenerator<Uint8Array, void, void> {
+  // The time for a piece that comes by a promise may be spent waiting, which needs no pause.
   const workMsMax = Symbol.asyncIterator in pieces ? idleRhythm.workMs : Infinity;
   let from = clock.now();
   for await (const piece of pieces) {

@@ -328,7 +328,7 @@ export class Replica {
 
   /**
    * An entry of this term is committed, and terms never fall in a log. So no proposal of an earlier term can follow it.
-   * Otherwise, the callers of a former leader would wait until its slow line has brought the entries that replace theirs.
+   * Otherwise, the callers of a former leader would wait until its slow link has brought the entries that replace theirs.
    */
   #endProposalsBefore(term: Term): void {
     const ended = [...this.#accepted].filter(([, waiting]) => waiting.term < term);

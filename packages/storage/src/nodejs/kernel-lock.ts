@@ -17,7 +17,7 @@ export type KernelLock =
 /** Two processes that try at the same moment can refuse each other, so each tries again for about 200 ms. */
 const attemptsMax = 9;
 const pauseMsMax = 50;
-const patienceMs = 200;
+const busyTimeoutMs = 200;
 
 const sqliteFlag = '--experimental-sqlite';
 /** With its journal in memory the transaction writes nothing to the disk. */
@@ -115,7 +115,7 @@ const { parentPort, workerData } = require('node:worker_threads');
 try {
   const { DatabaseSync } = require('node:sqlite');
   globalThis.database = new DatabaseSync(workerData.file);
-  database.exec('PRAGMA busy_timeout = ' + workerData.patienceMs);
+  database.exec('PRAGMA busy_timeout = ' + workerData.busyTimeoutMs);
   database.exec(workerData.statement);
   setInterval(() => {}, 2 ** 31 - 1);
   parentPort.postMessage(undefined);
@@ -130,7 +130,7 @@ async function holdInWorker(file: string): Promise<() => Promise<void>> {
     eval: true,
     ...ownThreadOptions(),
     execArgv,
-    workerData: { file, statement, patienceMs },
+    workerData: { file, statement, busyTimeoutMs },
   });
   const end = async (): Promise<void> => {
     await worker.terminate();

@@ -14,7 +14,7 @@ import {
   type Millis,
 } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
-import { FailoverLog, otherStoreProblem, patienceAfter } from '@grp/core/internal';
+import { FailoverLog, otherStoreProblem, graceAfter } from '@grp/core/internal';
 import { decodeReply, encodeRequest } from '../../codec.ts';
 import type { ClientConfig } from '../../config.ts';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
@@ -149,7 +149,7 @@ export class MetaClient {
     if (this.#leader !== this.#servers.leader && this.#leader !== undefined) this.#servers.lead(this.#leader);
     const over = signal === undefined ? this.#closed.signal : anySignal([signal, this.#closed.signal]);
     const first = this.firstAddress;
-    const hedgeMs = timings.hedgeMs + (first ? patienceAfter(this.#context.peers.at(first).patienceMs) : 0);
+    const hedgeMs = timings.hedgeMs + (first ? graceAfter(this.#context.peers.at(first).graceMs) : 0);
     const settings = { ...timings, hedgeMs, clock, timeoutMs: transfer.requestMs, servers: this.#servers, random };
     try {
       return await callServers<MetaReply>(attempt, {

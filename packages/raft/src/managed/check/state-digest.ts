@@ -44,9 +44,9 @@ export class StateDigest {
         else if (this.value === 'pending') this.value = sum;
         const now = clock.now();
         this.tookMs = now - begunAt;
-        const rest = pace.after(now - from);
-        if (rest !== undefined) await rest;
-        from = rest === undefined ? now : clock.now();
+        const pause = pace.after(now - from);
+        if (pause !== undefined) await pause;
+        from = pause === undefined ? now : clock.now();
       }
     } finally {
       await iterator.return?.();
