@@ -250,6 +250,9 @@ importers:
       '@grp/chat':
         specifier: workspace:^
         version: link:../chat
+      '@grp/chat-server':
+        specifier: workspace:^
+        version: link:../chat-server
       '@grp/core':
         specifier: workspace:^
         version: link:../core
@@ -286,6 +289,9 @@ importers:
       '@grp/node':
         specifier: workspace:^
         version: link:../node
+      '@grp/raft-server':
+        specifier: workspace:^
+        version: link:../raft-server
       '@grp/storage':
         specifier: workspace:^
         version: link:../storage

@@ -294,7 +294,7 @@ export const chatCommands = {
     args: { name: argument('name of the account: letters, digits, dots, dashes, underscores') },
     oneNode: false,
     async run({ args: { name }, flags }) {
-      const { chatApi } = await import('@grp/node/api');
+      const { chatApi } = await import('@grp/chat-server/api');
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
@@ -320,7 +320,7 @@ export const chatCommands = {
     args: { name: argument('name of the account') },
     oneNode: false,
     async run({ args: { name }, flags }) {
-      const { chatApi } = await import('@grp/node/api');
+      const { chatApi } = await import('@grp/chat-server/api');
       const password = randomBytes(12).toString('base64url');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       await this.askLeader(flags, (client) => client.ask(chatApi.password, { name, password }, { timeoutMs }), {
@@ -346,7 +346,7 @@ export const chatCommands = {
     oneNode: false,
     formatLevel: 4,
     async run({ args: { name }, flags }) {
-      const { chatApi } = await import('@grp/node/api');
+      const { chatApi } = await import('@grp/chat-server/api');
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
       const {

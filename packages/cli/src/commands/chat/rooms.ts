@@ -146,7 +146,7 @@ export const roomCommands = {
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
       const options = { isRepeatable: false, timeoutMs, group: 'chat' };
-      const { chatApi } = await import('@grp/node/api');
+      const { chatApi } = await import('@grp/chat-server/api');
       await this.askLeader(flags, (client) => client.ask(chatApi.closeRoom, { room }, { timeoutMs }), options);
       return this.show(document('grp.chat.close-room/1', { room }), () => `${sanitizeText(room)} is deleted.`);
     },
@@ -167,7 +167,7 @@ export const roomCommands = {
     shared: { deletes: ['days'] },
     async run({ args: { room }, flags }) {
       const { timeout: timeoutMs = timeoutMsDefault } = flags;
-      const { chatApi } = await import('@grp/node/api');
+      const { chatApi } = await import('@grp/chat-server/api');
       const { days, rooms } = await this.askLeader(
         flags,
         (client) =>

@@ -327,7 +327,7 @@ const RaftMap = command(GrpCommand, {
     const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
     if (expected !== undefined && type !== 'compare-and-set')
       throw usageError('Only compare-and-set takes --expected.');
-    const { mapApi } = await import('@grp/node/api');
+    const { mapApi } = await import('@grp/raft-server/api');
     const response = await this.askLeader(
       flags,
       (client) => client.ask(mapApi.map, { type, key, value, expected }, { timeoutMs }),
