@@ -56,10 +56,11 @@ function programsByUrl(): readonly string[] {
     Array.from(
       readFileSync(file, 'utf8').matchAll(/new URL\(\s*'([^']+\.[cm]?[jt]s)',\s*import\.meta\.url/g),
       ([, url = '']) => {
-        if (dirname(file) !== 'src' || !/^\.\/.*\.ts$/.test(url))
+        if (dirname(file) !== 'src' || !/^\.\/.*\.ts$/.test(url)) {
           throw new Error(
             `${file}: ${url} would be missing when installed. Name its source, in a file directly in src.`,
           );
+        }
         return `./src/${url.slice(2)}`;
       },
     ),

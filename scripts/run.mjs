@@ -50,8 +50,9 @@ const tasks = {
 Object.assign(tasks, { docs: tasks['build:manual'], site: tasks['build:lab'] });
 
 const [task, ...rest] = process.argv.slice(2);
-if (task === undefined || !Object.hasOwn(tasks, task))
+if (task === undefined || !Object.hasOwn(tasks, task)) {
   fail(`usage: node scripts/run.mjs ${Object.keys(tasks).join('|')} [arguments]`, 2);
+}
 
 // How hints spell the command, for whoever types it through npm.
 const invocation = ['grp', 'demo'].includes(task) ? { GRP_INVOCATION: 'npm run grp --' } : {};
@@ -68,8 +69,9 @@ const env = {
 };
 for (const [position, [command, ...args]] of steps.entries()) {
   const last = position === steps.length - 1;
-  if (task === 'verify' || isTestStep)
+  if (task === 'verify' || isTestStep) {
     process.stderr.write(`\n› ${position + 1}/${steps.length} ${command} ${args.join(' ')}\n`);
+  }
   const code = await run(command, last ? [...args, ...given] : args);
   if (code !== 0) process.exit(code);
 }
@@ -87,8 +89,9 @@ function checkFilters(args) {
 /** Without a change, as after a commit on `main`, turbo would check nothing and report success. */
 function requireChange(since) {
   const git = (...args) => spawnSync('git', args, { cwd: root, encoding: 'utf8' });
-  if (git('diff', '--quiet', '--merge-base', since).status === 0 && git('status', '--porcelain').stdout === '')
+  if (git('diff', '--quiet', '--merge-base', since).status === 0 && git('status', '--porcelain').stdout === '') {
     fail(`Nothing differs from ${since}. Name a package or a commit: npm run check -- swim, or -- --since HEAD~1`, 2);
+  }
 }
 
 function run(command, args) {

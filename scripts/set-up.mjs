@@ -80,8 +80,9 @@ function alone(action) {
   while (!link(own, lock)) {
     const holder = readIfThere(lock);
     if (holder !== undefined && !isRunning(Number(holder))) breakLock(lock, holder);
-    else if (holder !== undefined && holder !== known)
+    else if (holder !== undefined && holder !== known) {
       note(`waiting for process ${holder}, which sets up this checkout`);
+    }
     known = holder;
     sleep(100);
   }
@@ -186,8 +187,9 @@ export function bring(name, version) {
   note(`bringing ${name} ${version}`);
   const work = `${folder}.${process.pid}`;
   mkdirSync(work, { recursive: true });
-  if (!runNpm(['install', '--no-save', `--prefix=${work}`, `${name}@${version}`], work))
+  if (!runNpm(['install', '--no-save', `--prefix=${work}`, `${name}@${version}`], work)) {
     fail(`cannot install ${name} ${version}: is the npm registry reachable?`);
+  }
   // Another process may have been faster.
   if (!isBrought(name, version)) {
     rmSync(folder, { recursive: true, force: true });

@@ -12,8 +12,9 @@ const hasWalResetBug = process.versions.sqlite.localeCompare('3.51.3', 'en', { n
 export async function flushWhile(path, writing) {
   async function flush() {
     await using file = await open(path, 'a');
-    for (let isDone = false; !isDone; await file.datasync())
+    for (let isDone = false; !isDone; await file.datasync()) {
       isDone = await Promise.race([writing.then(() => true), sleep(10, false)]);
+    }
   }
   await Promise.all([writing, flush()]);
 }

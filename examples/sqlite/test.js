@@ -73,11 +73,12 @@ async function add(name) {
 
 async function expectEqualReplicas() {
   const texts = Array.from({ length: count }, (_, at) => `note-${count - at}`);
-  for (const name of names)
+  for (const name of names) {
     assert.deepEqual(
       (await ask(name, 'GET /notes')).map(({ text }) => text),
       texts,
     );
+  }
   // The group may still count a server that was replaced.
   await until(async () => (await ask('a', 'POST /-/verify')).isEqual, 'the replicas are equal');
 }

@@ -36,7 +36,7 @@ const codePattern = /^[A-Z][A-Z\d]*(?:_[A-Z\d]+)+$/;
 export function errorEntries(): readonly ErrorEntry[] {
   const inTables: ErrorEntry[] = [];
   const single: ErrorEntry[] = [];
-  for (const { packageName, tree } of parsed(/defineErrors|new GrpError|ErrorText/))
+  for (const { packageName, tree } of parsed(/defineErrors|new GrpError|ErrorText/)) {
     for (const object of find(tree, ts.isObjectLiteralExpression)) {
       const field = (name: string): string => stringOf(fieldOf(object, name));
       const key = ts.isPropertyAssignment(object.parent) ? object.parent.name.getText() : '';
@@ -52,6 +52,7 @@ export function errorEntries(): readonly ErrorEntry[] {
         hint: field('hint'),
       });
     }
+  }
   const known = new Set(inTables.map((one) => one.code));
   const others = single.filter((one) => !known.has(one.code) && known.add(one.code));
   return [...inTables, ...others].toSorted((a, b) => (a.code < b.code ? -1 : Number(a.code > b.code)));

@@ -36,12 +36,16 @@ const foreignLabels = { grp_s3_requests_total: ['method', 'status'] };
 export function declaredMetrics(): ReadonlyMap<string, readonly string[]> {
   const metrics = new Map<string, readonly string[]>();
   for (const { tree } of parsed(/\b(?:grp|process|nodejs)_[a-z]/)) {
-    for (const { name, initializer } of find(tree, ts.isPropertyAssignment))
-      if (namePattern.test(name.getText()) && ts.isArrayLiteralExpression(initializer))
+    for (const { name, initializer } of find(tree, ts.isPropertyAssignment)) {
+      if (namePattern.test(name.getText()) && ts.isArrayLiteralExpression(initializer)) {
         metrics.set(name.getText(), labelsIn(initializer));
-    for (const call of find(tree, ts.isCallExpression))
-      if (call.expression.getText().endsWith('.addHistogram') && call.arguments[2] !== undefined)
+      }
+    }
+    for (const call of find(tree, ts.isCallExpression)) {
+      if (call.expression.getText().endsWith('.addHistogram') && call.arguments[2] !== undefined) {
         metrics.set(stringOf(call.arguments[0]), labelsIn(call.arguments[2]));
+      }
+    }
   }
   return new Map([...metrics, ...Object.entries(foreignLabels)]);
 }

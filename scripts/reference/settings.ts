@@ -36,9 +36,11 @@ export async function settingsTables(): Promise<readonly SettingsTable[]> {
   const tables: SettingsTable[] = [];
   for (const source of parsed(/= defineConfig\(/)) {
     const variables = find(source.tree, ts.isVariableDeclaration);
-    for (const { name, initializer } of variables)
-      if (initializer && ts.isCallExpression(initializer) && initializer.expression.getText() === 'defineConfig')
+    for (const { name, initializer } of variables) {
+      if (initializer && ts.isCallExpression(initializer) && initializer.expression.getText() === 'defineConfig') {
         tables.push(await loadTable(source, name.getText(), initializer));
+      }
+    }
   }
   return tables;
 }

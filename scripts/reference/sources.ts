@@ -113,8 +113,9 @@ export async function constant<Value>(name: string, packageName?: string): Promi
     (one) => (packageName ?? one.packageName) === one.packageName && declaration.test(one.text),
   );
   const [source] = declaring;
-  if (source === undefined || declaring.length > 1)
+  if (source === undefined || declaring.length > 1) {
     throw new Error(`The reference needs one constant ${name} in the packages, but there are ${declaring.length}.`);
+  }
   return (await loadVariables<Readonly<Record<string, Value>>>(source, [name]))[name] as Value;
 }
 

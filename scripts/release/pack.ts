@@ -118,15 +118,17 @@ async function writeStandalone(root: string, to: string, libraries: readonly str
     declarations: declarationFiles(entries.map(({ types }) => types)),
   };
   for (const one of placed) copyPackage(one, to, needed);
-  for (const { source, path } of placed.filter(({ manifest }) => bundled.includes(manifest.name)))
+  for (const { source, path } of placed.filter(({ manifest }) => bundled.includes(manifest.name))) {
     await bundlePackage(source, join(to, path), bundled);
+  }
   for (const { name, script } of entries) {
     const folder = dirname(join(to, name));
     mkdirSync(folder, { recursive: true });
     // By its path: in the package `@grp/cli`, Node takes the name `@grp/cli` for the package itself.
     const target = relative(folder, join(to, 'node_modules', '@grp', script)).replaceAll(sep, '/');
-    for (const extension of ['js', 'd.ts'])
+    for (const extension of ['js', 'd.ts']) {
       writeFileSync(join(to, `${name}.${extension}`), `export * from './${target}';\n`);
+    }
   }
   // npm links to this file, and with --preserve-symlinks-main a relative import would start at the link.
   const command = `#!/usr/bin/env node

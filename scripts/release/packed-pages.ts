@@ -39,8 +39,12 @@ export function writePages(folder: string, to: string): void {
       if (words === undefined) return whole;
       const target = path === '' ? file : resolveTarget(file, path as string);
       const packed = places.get(target);
-      if (packed === undefined || (fragment !== undefined && !fragmentsIn(pages.get(target) ?? '').includes(fragment)))
+      if (
+        packed === undefined ||
+        (fragment !== undefined && !fragmentsIn(pages.get(target) ?? '').includes(fragment))
+      ) {
         return path === '' ? words : `${words} (\`${target}\` in the repository)`;
+      }
       const link = path === '' ? '' : posix.relative(posix.dirname(place), packed);
       return `${whole.startsWith('!') ? '!' : ''}[${words}](${link}${fragment === undefined ? '' : `#${fragment}`})`;
     });

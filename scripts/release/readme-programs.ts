@@ -85,8 +85,9 @@ export function projectForPrograms(): string {
   link('@types/node', join(root, 'node_modules/@types/node'));
   for (const own of globSync(join(root, 'packages/*'))) {
     link(`@grp/${basename(own)}`, own);
-    for (const name of globSync('{[a-z]*,@*/*}', { cwd: join(own, 'node_modules') }))
+    for (const name of globSync('{[a-z]*,@*/*}', { cwd: join(own, 'node_modules') })) {
       link(name, join(own, 'node_modules', name));
+    }
   }
   return folder;
 }

@@ -123,8 +123,9 @@ if (import.meta.main) {
   const dependencies = runtimeDependencies(process.cwd());
   const text = noticesText(dependencies);
   const refused = dependencies.filter(({ licence }) => !isAllowed(licence));
-  for (const { name, version, licence } of refused)
+  for (const { name, version, licence } of refused) {
     process.stderr.write(`${name} ${version}: ${licence} is not allowed\n`);
+  }
   if (!process.argv.includes('--check')) writeFileSync(file, text);
   else if (readFileSync(file, 'utf8') !== text) {
     process.stderr.write(`${file} is out of date: node scripts/release/third-party.ts\n`);

@@ -99,11 +99,14 @@ export function guideReaders(project: ProjectReflection): void {
     describeEntry(entry, entries);
     for (const child of entry.children ?? []) fillComment(child, borrowedSummary(child));
   }
-  for (const parameter of project.getReflectionsByKind(ReflectionKind.Parameter))
+  for (const parameter of project.getReflectionsByKind(ReflectionKind.Parameter)) {
     expandOptions(parameter as ParameterReflection);
-  for (const option of project.getReflectionsByKind(ReflectionKind.Property))
-    if (option.parent?.name.endsWith('Options') === true)
+  }
+  for (const option of project.getReflectionsByKind(ReflectionKind.Property)) {
+    if (option.parent?.name.endsWith('Options') === true) {
       fillComment(option, optionSummary(option as DeclarationReflection));
+    }
+  }
 }
 
 function putMainNamesFirst(entry: DeclarationReflection): void {
@@ -123,8 +126,9 @@ function describeEntry(entry: DeclarationReflection, entries: readonly Declarati
     return target === undefined ? part : { kind: 'inline-tag', tag: '@linkcode', text: target.name, target };
   });
   if (!isCovered(entry.name)) comment.summary.push(...text("Only grp's own packages may use this entry."));
-  if (lowLevel.test(entry.name))
+  if (lowLevel.test(entry.name)) {
     comment.summary.push(...text('\n\nThis entry is low-level: most programs do not need it.'));
+  }
 }
 
 function fillComment(one: Reflection, summary: readonly CommentDisplayPart[] | undefined): void {

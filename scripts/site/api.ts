@@ -95,8 +95,9 @@ export async function checkApi(): Promise<void> {
     ...undocumented(project),
     ...unexplainedEntries(project),
     ...undescribedOptions(project, isDeprecatedIn),
-  ])
+  ]) {
     app.logger.error(problem);
+  }
   if (app.logger.hasErrors() || app.logger.hasWarnings()) throw new Error('The docstrings have the problems above.');
 }
 
@@ -121,8 +122,9 @@ function isDeprecatedIn(entry: string, name: string): boolean {
  */
 async function convertCurrent(app: Application): Promise<ProjectReflection> {
   app.converter.on(Converter.EVENT_RESOLVE_BEGIN, ({ project }) => {
-    for (const one of Object.values(project.reflections).filter((each) => each.isDeprecated()))
+    for (const one of Object.values(project.reflections).filter((each) => each.isDeprecated())) {
       project.removeReflection(one);
+    }
   });
   const read = ts.sys.readFile.bind(ts.sys);
   ts.sys.readFile = (path) =>

@@ -32,7 +32,7 @@ export async function writeManual(folder: string, names: readonly ApiName[] = []
     eleventy.amendLibrary('md', (library) => amendMarkdown(library, lessons));
     eleventy.addTemplate('_includes/page.11ty.js', { render });
     const all = [startPage(), ...pages, ...linked.filter((file) => !isImage(file)).map(pageOfFile)];
-    for (const [index, { source, title, markdown }] of all.entries())
+    for (const [index, { source, title, markdown }] of all.entries()) {
       eleventy.addTemplate(`${index}.md`, markdown, {
         source,
         title,
@@ -40,6 +40,7 @@ export async function writeManual(folder: string, names: readonly ApiName[] = []
         layout: 'page.11ty.js',
         templateEngineOverride: 'md',
       });
+    }
   };
   // Eleventy wants paths from the working directory. Its input has no templates: they are added above.
   const [input, output] = [relative('.', join(import.meta.dirname, 'browser')), relative('.', folder)];
@@ -78,8 +79,9 @@ function linkedFiles(pages: readonly Page[]): readonly string[] {
   const files = new Set(pages.map(({ source }) => source));
   for (const file of files) {
     const markdown = file.endsWith('.md') ? readFileSync(join(root, file), 'utf8') : '';
-    for (const [, link = ''] of markdown.matchAll(/\]\((?![a-z]+:)([^)\s#]+)/g))
+    for (const [, link = ''] of markdown.matchAll(/\]\((?![a-z]+:)([^)\s#]+)/g)) {
       if (existsSync(join(root, resolveTarget(file, link)))) files.add(resolveTarget(file, link));
+    }
   }
   return [...files].slice(pages.length);
 }

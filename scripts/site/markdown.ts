@@ -52,8 +52,9 @@ function addAnchors({ tokens, env: { source } }: MarkdownState): void {
   const hasRows = /^docs\/(?:GLOSSARY|reference\/(?!commands))/.test(source);
   for (const [index, token] of tokens.entries()) {
     if (token.type === 'heading_open') anchor(token, fragmentOf(textOf(tokens[index + 1])));
-    if (hasRows && token.type === 'tr_open' && tokens[index + 1]?.type === 'td_open')
+    if (hasRows && token.type === 'tr_open' && tokens[index + 1]?.type === 'td_open') {
       anchor(token, textOf(tokens[index + 2]).replaceAll(/\W+/g, '-'));
+    }
   }
 }
 

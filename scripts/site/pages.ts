@@ -44,13 +44,14 @@ export interface Page {
 /** All pages, in the order of the navigation. */
 export function readPages(): readonly Page[] {
   const pages = new Map<string, Page>();
-  for (const [group, patterns] of Object.entries({ ...sidebar, ...others }))
+  for (const [group, patterns] of Object.entries({ ...sidebar, ...others })) {
     for (const source of patterns.flatMap(inOrder).flatMap((pattern) => globSync(pattern, { cwd: root }).toSorted())) {
       if (pages.has(source)) continue;
       const markdown = readFileSync(join(root, source), 'utf8');
       const title = (/^# (.*)$/m.exec(markdown)?.[1] ?? source).replaceAll('`', '');
       pages.set(source, { source, title, group, markdown });
     }
+  }
   return [...pages.values()];
 }
 

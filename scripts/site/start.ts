@@ -27,10 +27,11 @@ export function startPage(): Omit<Page, 'group'> {
   const [, program, commands] = /^(```js\n.*?^```)$.*?^(```sh\n.*?^```)$/ms.exec(readme) ?? [];
   const table = /^## The five systems\n.*?^## /ms.exec(readme)?.[0] ?? '';
   const systems = [...table.matchAll(/^\| (\[.*?\]\(.*?\)).*?\| (.*?) +\|/gm)];
-  if (program === undefined || systems.length !== 5)
+  if (program === undefined || systems.length !== 5) {
     throw new Error(
       'README.md needs a block of js, one of sh, and a table under "The five systems": the start page shows them.',
     );
+  }
   const markdown = `<div class="hero"><div>
 
 # Group communication for Node.js

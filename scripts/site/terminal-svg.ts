@@ -28,13 +28,14 @@ export function animatedSvg(frames: readonly Frame[], { columns, rows, title, de
   const shapes = frames.map(({ screen }) => new Set(shapesOf(screen)));
   /** By first frame and the frame after the last one. */
   const spans = new Map<string, string[]>();
-  for (const [first, shown] of shapes.entries())
+  for (const [first, shown] of shapes.entries()) {
     for (const shape of shown) {
       if (shapes[first - 1]?.has(shape) === true) continue;
       let end = first;
       while (shapes[end]?.has(shape) === true) end++;
       spans.set(`${first}-${end}`, [...(spans.get(`${first}-${end}`) ?? []), shape]);
     }
+  }
   const startMs = frames[0]?.atMs ?? 0;
   const totalMs = Math.round((frames.at(-1)?.atMs ?? 0) - startMs + restMs);
   const percent = (index: number): string =>
@@ -85,10 +86,11 @@ function shapesOf(screen: string): readonly string[] {
       const { length } = Array.from(token);
       const [x, width] = [margin.left + column * cell.width, length * cell.width];
       column += length;
-      if (pen.background !== undefined)
+      if (pen.background !== undefined) {
         shapes.push(
           `<rect x="${x}" y="${y + 1}" width="${width}" height="${cell.height - 2}" fill="${pen.background}"/>`,
         );
+      }
       if (token.startsWith(' ')) continue;
       const fill = pen.colour ?? (pen.isDim ? dim : plain);
       shapes.push(`<text x="${x}" y="${y + 16}" textLength="${width}" fill="${fill}">${escaped(token)}</text>`);

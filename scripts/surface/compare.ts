@@ -48,8 +48,9 @@ export function breaksOf(old: ts.Type, now: ts.Type, place: Place): readonly str
   if (isObject(old) && isObject(now)) return remembered(old, now, place);
 
   // Each side declares its own brands and unique symbols.
-  if (old.isIntersection() && now.isIntersection())
+  if (old.isIntersection() && now.isIntersection()) {
     return breaksOf(old.types[0] as ts.Type, now.types[0] as ts.Type, place);
+  }
   if (old.flags & now.flags & TypeFlags.UniqueESSymbol) return [];
   return checker.isTypeAssignableTo(given, taken) ? [] : changed(old, now, place);
 }
@@ -136,8 +137,9 @@ function tagsOf(type: ts.Type, checker: ts.TypeChecker): ReadonlyMap<string, rea
 /** Whether two cases can be versions of each other. */
 function canMatch(old: ts.Type, now: ts.Type, checker: ts.TypeChecker): boolean {
   if (isGeneric(old) || isGeneric(now) || (old.isIntersection() && now.isIntersection() && !isObject(old))) return true;
-  if (!isObject(old) || !isObject(now))
+  if (!isObject(old) || !isObject(now)) {
     return checker.isTypeAssignableTo(old, now) || checker.isTypeAssignableTo(now, old);
+  }
   const tags = tagsOf(now, checker);
   return [...tagsOf(old, checker)].every(
     ([field, values]) => tags.get(field)?.some((one) => values.includes(one)) ?? true,
@@ -215,8 +217,9 @@ function memberBreaks(old: ts.Type, now: ts.Type, outer: Place): readonly string
     if (type === undefined) return `${place.name} is gone`;
     const wasNeeded = before !== undefined && !isOptional(before);
     const isNeeded = after !== undefined && !isOptional(after);
-    if (place.flow === 'in' && isNeeded && !wasNeeded && !isSetting(after, checker))
+    if (place.flow === 'in' && isNeeded && !wasNeeded && !isSetting(after, checker)) {
       return `${place.name} is now required`;
+    }
     return before === undefined ? [] : breaksOf(checker.getTypeOfSymbol(before), type, place);
   });
 }
@@ -283,8 +286,9 @@ function signatureBreaks(old: ts.Signature, now: ts.Signature, place: Place): re
   const least = (one: ts.Signature): number =>
     declared(one).filter((node) => !ts.isRestParameter(node) && !checker.isOptionalParameter(node)).length;
   if (place.flow === 'out' && least(now) > least(old)) return [`${place.name} needs more arguments`];
-  if (now.parameters.length < old.parameters.length && !declared(now).some(ts.isRestParameter))
+  if (now.parameters.length < old.parameters.length && !declared(now).some(ts.isRestParameter)) {
     return [`${place.name} has fewer parameters`];
+  }
 
   const against: Place = { ...place, flow: place.flow === 'out' ? 'in' : 'out' };
   const ofParameters = old.parameters.flatMap((_, index) =>

@@ -192,8 +192,9 @@ function documentFields(root: string): readonly string[] {
     for (const schema of body === undefined ? [] : schemas) {
       if (!/^(grp\.)?[a-z-]+\.[a-z.-]+(\/\d+)?$/.test(schema)) continue;
       const whole = schema.startsWith('grp.') ? schema : `grp.${schema}/1`;
-      for (const field of fieldsOf(typesFor(body as ts.Expression, whole, checker), checker))
+      for (const field of fieldsOf(typesFor(body as ts.Expression, whole, checker), checker)) {
         lines.add(`document ${whole} ${field}`);
+      }
     }
     ts.forEachChild(node, visit);
   };
@@ -211,8 +212,12 @@ function documentAt(
     return schema === undefined ? [[]] : [textsOf(schema, checker), body];
   }
   // To ask for the types of all objects takes most of the time.
-  if (!ts.isObjectLiteralExpression(node) || !node.properties.some(({ name }) => !name || name.getText() === 'schema'))
+  if (
+    !ts.isObjectLiteralExpression(node) ||
+    !node.properties.some(({ name }) => !name || name.getText() === 'schema')
+  ) {
     return [[]];
+  }
   const schema = checker.getTypeAtLocation(node).getProperty('schema');
   const written = schema?.valueDeclaration;
   if (schema === undefined || written === undefined) return [[]];
@@ -268,9 +273,11 @@ function fieldsOf(types: readonly ts.Type[], checker: ts.TypeChecker): readonly 
     const dot = path === '' ? '' : '.';
     const values = checker.getIndexTypeOfType(type, ts.IndexKind.String);
     if (values !== undefined) visitAll(values, `${dot}*`);
-    for (const property of checker.getPropertiesOfType(type))
-      if (path !== '' || property.name !== 'schema')
+    for (const property of checker.getPropertiesOfType(type)) {
+      if (path !== '' || property.name !== 'schema') {
         visitAll(checker.getTypeOfSymbol(property), `${dot}${property.name}`);
+      }
+    }
   };
   for (const type of types) visit(type, '', []);
   return fields;

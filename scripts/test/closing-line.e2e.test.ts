@@ -33,8 +33,9 @@ test('the closing line counts and names every kind of failure', () => {
     late: `test('t', async () => { Promise.reject(new Error('rejection')); await new Promise(setImmediate); });`,
   });
   expect({ status, lastLine }).toEqual({ status: 1, lastLine: '2 passed, 5 failed, 1 skipped' });
-  for (const why of ['inner hook', 'outer hook', 'import', 'test', 'rejection'])
+  for (const why of ['inner hook', 'outer hook', 'import', 'test', 'rejection']) {
     expect(stdout).toContain(`\n  ${why}\n`);
+  }
 });
 
 test.each([

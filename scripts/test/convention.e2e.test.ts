@@ -165,8 +165,9 @@ describe.for(titled(openers))('%s', ([, subject]) => {
       for (const [name, call] of calls) {
         const outcome = await call({});
         const error = 'error' in outcome ? outcome.error : undefined;
-        if (!(error instanceof GrpError) || /unknown|may (?:still|have)/.test(error.message))
+        if (!(error instanceof GrpError) || /unknown|may (?:still|have)/.test(error.message)) {
           problems.push(`${name} after close: ${'error' in outcome ? textOf(outcome.error) : 'resolves'}`);
+        }
       }
       expect({ problems, warnings }).toEqual({ problems: [], warnings: [] });
     },
@@ -185,8 +186,9 @@ async function waitingCalls(subject: Subject, running: Running) {
   const calls = new Map<string, (options: object) => Promise<Outcome>>();
   for (const [name, given] of Object.entries(subject.methods ?? {})) {
     const args = typeof given === 'string' || name === 'leave' ? [] : await methodArgs(subject, name, running);
-    if (args.at(-1) === wait)
+    if (args.at(-1) === wait) {
       calls.set(name, (options) => outcomeOf(() => finished(running.handle[name]?.(...args.slice(0, -1), options))));
+    }
   }
   return calls;
 }

@@ -173,11 +173,12 @@ describe('a function of the program has the async context of its registration, o
         request.run('a listening request', () => handle['on']?.(one.event, spy('a listener')));
       }
       const peer = await request.run('the starter', () => one.start?.(handle, scene));
-      for (const name of ['request a', 'request b'])
+      for (const name of ['request a', 'request b']) {
         await request.run(name, async () => {
           await register?.(handle as never, spy, peer as never);
           await one.works?.(handle, peer);
         });
+      }
       const kept = await resources.kept();
       await request.run('the closer', () => handle['close']?.());
 

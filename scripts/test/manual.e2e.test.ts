@@ -27,7 +27,8 @@ test.each([
   ['systems/files.md', /range/, ['text/plain bytes 2-5/10\n2345\n']],
 ])('the programs of %s with %s print their result, and end', { timeout: 300_000 }, async (page, wanted, expected) => {
   const outputs: string[] = [];
-  for (const { code } of readPrograms(join(root, 'docs', page)))
+  for (const { code } of readPrograms(join(root, 'docs', page))) {
     if (wanted.test(code)) outputs.push(await runProgram(code));
+  }
   expect(outputs).toEqual(expected);
 });

@@ -11,8 +11,9 @@ const meant = { file, title: 'a lock ends', why: 'It ended too late.' };
 
 test('a failed test of a release is excused by its file and its whole title', () => {
   expect(judge([failure], [meant]).problems).toEqual([]);
-  for (const other of [{ title: 'a lock' }, { title: '' }, { file: 'lock.test.ts' }])
+  for (const other of [{ title: 'a lock' }, { title: '' }, { file: 'lock.test.ts' }]) {
     expect(judge([failure], [{ ...meant, ...other }]).problems[0]).toContain(failure.problem);
+  }
 });
 
 test('no reason excuses a file that does not load', () => {

@@ -94,8 +94,9 @@ async function waysThatLose(wish: Omit<Wish, 'extra'>, name: string, isOfHost: b
     if (opening === undefined) continue;
     const error: unknown = await opening.catch((cause: unknown) => cause);
     const given = (isOfHost ? wish.ofHost : wish.ofRole)[name];
-    if (!isDeepStrictEqual(name === 'onError' ? asPassed(arrived) : arrived, given))
+    if (!isDeepStrictEqual(name === 'onError' ? asPassed(arrived) : arrived, given)) {
       lost.push(`${way}: ${String(error)}`);
+    }
   }
   return lost;
 }

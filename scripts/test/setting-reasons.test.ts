@@ -16,7 +16,8 @@ test('a built setting has its comment as its reason, and is otherwise the same',
   });
   const url = `data:text/javascript;base64,${Buffer.from(outputFiles[0]?.contents ?? []).toString('base64')}`;
   const { table } = ((await import(url)) as { readonly raftConfig: typeof raftConfig }).raftConfig;
-  for (const [name, setting] of Object.entries(raftConfig.table))
+  for (const [name, setting] of Object.entries(raftConfig.table)) {
     expect(table).toHaveProperty(name, { ...setting, reason: expect.stringMatching(/^[A-Z][^*\n]+\.$/) });
+  }
   expect(table.readsMax.reason).toBe('Reads that wait. More are refused.');
 });

@@ -25,8 +25,9 @@ const { tasks } = JSON.parse(printed) as { readonly tasks: readonly Task[] };
 /** The files in the hash of a task and of those that it depends on. */
 function hashedFiles(id: string): ReadonlySet<string> {
   const found = new Set(tasks.filter(({ taskId }) => taskId === id));
-  for (const { dependencies } of found)
+  for (const { dependencies } of found) {
     for (const task of tasks) if (dependencies.includes(task.taskId)) found.add(task);
+  }
   return new Set(
     [...found].flatMap(({ directory, inputs }) =>
       Object.keys(inputs).map((file) => posix.join(directory.replaceAll('\\', '/'), file)),

@@ -31,10 +31,11 @@ export default class ClosingLine implements Reporter {
       count.passed -= repeated.length;
       failed.push(...repeated);
     }
-    if (failed.length === 0 && (reason === 'failed' || reason === 'interrupted'))
+    if (failed.length === 0 && (reason === 'failed' || reason === 'interrupted')) {
       failed.push(
         entry('the run', [{ message: reason === 'failed' ? 'See the lines above.' : 'It was interrupted.' }]),
       );
+    }
     if (failed.length > 0) process.exitCode ||= 1;
     if (modules.length > slowFiles) section('Slowest files', slowest(modules));
     section('Passed at the second try only', repeated);
@@ -47,8 +48,9 @@ export default class ClosingLine implements Reporter {
 function errorsOutsideTests(module: TestModule): readonly string[] {
   const file = module.relativeModuleId;
   const found = module.errors().length > 0 ? [entry(file, module.errors())] : [];
-  for (const suite of module.children.allSuites())
+  for (const suite of module.children.allSuites()) {
     if (suite.errors().length > 0) found.push(entry(`${file} > ${suite.fullName}`, suite.errors()));
+  }
   return found;
 }
 

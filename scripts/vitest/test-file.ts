@@ -13,8 +13,9 @@ const withoutDisk = ['wrong-calls', 'convention', 'options', 'unusual-calls', 'e
 // For `--base-port 0`, in this process and in those that it starts.
 process.env['GRP_FREE_PORTS'] = await ownPorts();
 // The command keeps keys and completion scripts there, by default in the home directory.
-for (const name of ['XDG_STATE_HOME', 'XDG_CACHE_HOME'])
+for (const name of ['XDG_STATE_HOME', 'XDG_CACHE_HOME']) {
   process.env[name] = join(process.env['TEST_INSTALLED'] as string, '..', randomUUID());
+}
 
 const { disk, memory } = JSON.parse(process.env['TEST_TMPDIRS'] as string) as Readonly<Record<string, string>>;
 const { testPath = '' } = expect.getState();

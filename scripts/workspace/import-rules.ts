@@ -40,10 +40,11 @@ export function importProblems(file: string, text: string): readonly string[] {
   const [, owner, folder] = file.split('/');
   const problems = text.split('\n').flatMap((line, index) => {
     const problem = (words: string): string => `${file}:${index + 1}: ${words}`;
-    if (line.includes('@boundaries-ignore'))
+    if (line.includes('@boundaries-ignore')) {
       return problem(
         'Make no exception: import through an entry such as /internal, or move the helper to @grp/testkit.',
       );
+    }
     const [path = ''] = importsOf(file, line);
     const imported = /^(?:packages|@grp)\/([^/]+)/.exec(path)?.[1];
     if (imported === 'cli' && owner !== 'cli') return problem('No package may import cli. Start the command instead.');

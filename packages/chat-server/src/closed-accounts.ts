@@ -57,8 +57,9 @@ export class ClosedAccounts {
     if ((this.#view()?.deletedAccountCount ?? 0) <= this.#endedCount) return;
     await this.endKeys().catch((cause: unknown) => {
       const hint = 'The S3 keys of closed accounts still work. The node tries again each second.';
-      if (!this.#hasFailed && this.#cancel !== undefined)
+      if (!this.#hasFailed && this.#cancel !== undefined) {
         this.#context.logger.log('warn', 'chat.keys-not-ended', { problem: causeText(cause), hint });
+      }
       this.#hasFailed = true;
     });
   }

@@ -80,8 +80,9 @@ function* linesOf(view: ChatView, passwords: boolean): Generator<object> {
       yield { type: 'message', room, sequence, from, at: isoTime(atMs), text, id, index, ...marks };
     }
   }
-  for (const [room, ageMs] of view.retention.ages)
+  for (const [room, ageMs] of view.retention.ages) {
     yield { type: 'retention', ...(room !== allRooms && { room }), ageMs, at: isoTime(view.retention.nowMs) };
+  }
   for (const { index, atMs } of view.retention.floors) yield { type: 'retention-floor', index, at: isoTime(atMs) };
   yield { type: 'end', ...counts };
 }
@@ -139,8 +140,9 @@ export class ArchiveReader {
   /** Returns the chat as a state machine, and the index of its last entry. @throws GrpError CHAT_ARCHIVE_INCOMPLETE */
   finish(): { readonly machine: ChatMachine; readonly index: number } {
     if (!this.#isEnded) throw archiveError('CHAT_ARCHIVE_INCOMPLETE', { context: { line: this.#lineNumber } });
-    for (const closed of this.#without.values())
+    for (const closed of this.#without.values()) {
       if (this.#state.account(closed.name) === undefined) this.#state.restoreAccount(closed);
+    }
 
     const machine = new ChatMachine();
     let held: Uint8Array | undefined;
@@ -172,15 +174,17 @@ export class ArchiveReader {
     this.#counts.accounts++;
     if (typeof name !== 'string' || !isName(name)) throw this.#invalid('the account name is invalid');
     const index = this.#whole(fields, 'index', 1, this.#index);
-    if (this.#accounts.has(index) || this.#without.has(index) || this.#state.account(name) !== undefined)
+    if (this.#accounts.has(index) || this.#without.has(index) || this.#state.account(name) !== undefined) {
       throw this.#invalid('the account is there twice');
+    }
     if (passwordHash === undefined) {
       const createdAtMs = fields['createdAt'] === undefined ? 0 : this.#time(fields, 'createdAt');
       this.#without.set(index, { name, passwordHash: deletedHash, index, passwordIndex: index, createdAtMs });
       return;
     }
-    if (typeof passwordHash !== 'string' || !/^\$[!-~]{1,500}$/.test(passwordHash))
+    if (typeof passwordHash !== 'string' || !/^\$[!-~]{1,500}$/.test(passwordHash)) {
       throw this.#invalid('passwordHash is not a valid hash');
+    }
     const passwordIndex = this.#whole(fields, 'passwordIndex', index, this.#index);
     const account = { name, passwordHash, index, passwordIndex, createdAtMs: this.#time(fields, 'createdAt') };
     this.#accounts.set(index, account);
@@ -265,8 +269,9 @@ export class ArchiveReader {
   }
 
   #end(fields: Fields): void {
-    for (const key of ['accounts', 'rooms', 'members', 'messages'] as const)
+    for (const key of ['accounts', 'rooms', 'members', 'messages'] as const) {
       if (fields[key] !== this.#counts[key]) throw this.#invalid(`there are ${this.#counts[key]} ${key} before it`);
+    }
     this.#isEnded = true;
   }
 

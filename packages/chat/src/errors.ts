@@ -174,8 +174,9 @@ export const specialErrors = {
  */
 export function specialHint(code: string, text: string): string | undefined {
   if (code !== 'CHAT_FULL') return Object.values(specialErrors).find(({ message }) => message === text)?.hint;
-  if (text.includes('accountsMax'))
+  if (text.includes('accountsMax')) {
     return 'Raise chat.limits.accountsMax on all servers. A closed account keeps its name, and so it still counts.';
+  }
   return text.includes('roomsMax') ? 'Delete rooms, or raise chat.limits.roomsMax on all servers.' : undefined;
 }
 

@@ -36,10 +36,12 @@ export function sizedChat(view: () => ChatView): SizedState {
 export function limitReached(view: ChatView, command: Uint8Array): string {
   const { change } = decodeCommand(command) ?? {};
   const { stateBytesMax, accountsMax, roomsMax } = view.limits;
-  if (change?.case === 'register' && view.accountCount >= accountsMax)
+  if (change?.case === 'register' && view.accountCount >= accountsMax) {
     return `it has ${view.accountCount} accounts, and chat.limits.accountsMax is ${accountsMax}`;
+  }
   const hasSpace = view.sizeBytes + growthOf(view, change) <= stateBytesMax || change?.case === 'join';
-  if (hasSpace && view.roomCount >= roomsMax)
+  if (hasSpace && view.roomCount >= roomsMax) {
     return `it has ${view.roomCount} rooms, and chat.limits.roomsMax is ${roomsMax}`;
+  }
   return `it has ${view.sizeBytes} bytes in memory, and chat.limits.stateBytesMax is ${stateBytesMax}`;
 }

@@ -201,8 +201,9 @@ export class MessageList {
     this.length++;
     this.textBytes += message.text.length;
     if (message.deleted) this.deletedCount++;
-    if (page.isFull && page.bytes.length - page.size > page.size * slackShare)
+    if (page.isFull && page.bytes.length - page.size > page.size * slackShare) {
       page.bytes = page.bytes.slice(0, page.size);
+    }
     return page;
   }
 
@@ -219,8 +220,9 @@ export class MessageList {
 
   /** Returns the messages from one sequence on, without the one at `to`. */
   *between(from: number, to: number): Generator<StoredMessage, void, void> {
-    for (let sequence = Math.max(this.forgotten + 1, from); sequence < to && sequence <= this.length; sequence++)
+    for (let sequence = Math.max(this.forgotten + 1, from); sequence < to && sequence <= this.length; sequence++) {
       yield this.at(sequence) as StoredMessage;
+    }
   }
 
   [Symbol.iterator](): Iterator<StoredMessage, void, void> {
@@ -254,12 +256,13 @@ export class MessageList {
   forget(upTo: number): void {
     if (upTo <= this.forgotten) return;
     if (upTo >= this.length) [this.deletedCount, this.textBytes] = [0, 0];
-    else
+    else {
       for (let sequence = this.forgotten + 1; sequence <= upTo; sequence++) {
         const { deleted, text } = this.record(sequence) as MessageRecord;
         this.textBytes -= text.length;
         if (deleted) this.deletedCount--;
       }
+    }
     let emptied = 0;
     for (const page of this.#pages) {
       if (page.firstSequence > upTo) break;

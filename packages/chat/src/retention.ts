@@ -61,8 +61,9 @@ export class Retention {
   /** Sets the time at which a first retention begins. Without a retention, its time stands still. */
   begin(startMs: number): void {
     const nowMs = (this.nowMs = Math.max(this.nowMs, startMs));
-    for (const [at, floor] of this.#floors.entries())
+    for (const [at, floor] of this.#floors.entries()) {
       if (floor.atMs > nowMs) this.#floors[at] = { ...floor, atMs: nowMs };
+    }
   }
 
   addFloor(floor: Floor): void {

@@ -74,8 +74,9 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
       const value = { tokenHash: bytesOfKey(key), name: account.name, accountIndex: account.index, expiresAtMs };
       yield framed({ case: 'session', value });
     }
-    for (const [id, outcome] of requests)
+    for (const [id, outcome] of requests) {
       yield framed({ case: 'request', value: { requestId: bytesOfKey(id), outcome: outcomeRecord(outcome) } });
+    }
     for (const value of deletedRooms) yield framed({ case: 'deletedRoom', value });
     for (const [room, ageMs] of ages) yield framed({ case: 'retention', value: { room, ageMs } });
     if (retentionMs > 0) yield framed({ case: 'retentionTime', value: { atMs: retentionMs } });
@@ -87,12 +88,14 @@ function recordsOf(state: ChatState, before: Before): Iterable<Uint8Array> {
       const members = before.members.get(room) ?? [...room.members];
       before.rooms.delete(room);
       before.members.delete(room);
-      for (const [account, read] of members)
+      for (const [account, read] of members) {
         yield framed({ case: 'membership', value: { room: name, name: names.get(account) ?? '', read } });
+      }
       yield* pages;
     }
-    for (const { hash, ...invitation } of invitations)
+    for (const { hash, ...invitation } of invitations) {
       yield framed({ case: 'invitation', value: { hash: bytesOfKey(hash), ...invitation } });
+    }
   })();
 }
 
@@ -130,8 +133,9 @@ export class StateRestorer {
   #restore({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version, appliedIndex, atMs } = record.value;
-      if (!versions.includes(version))
+      if (!versions.includes(version)) {
         throw invalid(`it has version ${version}`, { isNewer: version > Math.max(...versions) });
+      }
       this.#state.restoreHead(appliedIndex, atMs, version);
       this.#begun = true;
       return;

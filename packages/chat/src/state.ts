@@ -215,11 +215,14 @@ export class ChatState implements ChatView {
 
   /** Keeps the endings of the state that this one replaces, and adds its private rooms that were deleted since. */
   inherit(earlier: ChatState): void {
-    for (const name of this.#deletedRooms.keys())
-      if (earlier.room(name)?.invitedOnly ?? earlier.endings.privateRooms.has(name))
+    for (const name of this.#deletedRooms.keys()) {
+      if (earlier.room(name)?.invitedOnly ?? earlier.endings.privateRooms.has(name)) {
         this.endings.privateRooms.add(name);
-    for (const [index, left] of earlier.endings.accounts)
+      }
+    }
+    for (const [index, left] of earlier.endings.accounts) {
       if (this.#deleted.has(index)) this.endings.accounts.set(index, left);
+    }
   }
 
   restoreHead(appliedIndex: number, nowMs: number, version = 1): void {
@@ -297,8 +300,9 @@ export class ChatState implements ChatView {
     if (change.case === 'purgeRoom') return this.#purgeRoom(index, change.value);
     if (change.case === 'setRetention') return this.#setRetention(index, change.value);
     if (change.case === 'upkeep') return this.#upkeep(index, change.value);
-    if (change.case !== 'logout')
+    if (change.case !== 'logout') {
       return this.#asAccount(change.value, (account) => this.#changeAs(account, index, id, change));
+    }
     // A missing session is no error, so that a repeated logout succeeds.
     this.#sessions.delete(keyOf(new ByteRange(change.value.tokenHash)));
     return this.#done(index);
@@ -371,8 +375,9 @@ export class ChatState implements ChatView {
   #close({ index }: Account): void {
     this.#deleted.add(index);
     const rooms = new Set<string>();
-    for (const room of this.#rooms.values())
+    for (const room of this.#rooms.values()) {
       if (room.invitedOnly && this.#membersOf(room).delete(index)) rooms.add(room.name);
+    }
     if (rooms.size === 0) return;
 
     const invitations = [...this.#invitations.values()].flatMap(({ room, hash }) => (rooms.has(room) ? hash : []));
@@ -389,8 +394,9 @@ export class ChatState implements ChatView {
     this.#formerNames.add(account.name);
     this.sizeBytes -= overheadBytes + account.name.length;
     for (const [key, session] of this.#sessions) if (session.account === account) this.#sessions.delete(key);
-    for (const room of this.#rooms.values())
+    for (const room of this.#rooms.values()) {
       if (room.members.has(account.index)) this.#membersOf(room).delete(account.index);
+    }
     return this.#done(index);
   }
 
@@ -516,10 +522,12 @@ export class ChatState implements ChatView {
 
   #upkeep(index: number, { elapsedMs, sessionsEndMs, dropsDeleted }: ChangeOf<'upkeep'>): Outcome {
     this.retention.advance(this.nowMs, elapsedMs);
-    for (const [room, upTo] of this.retention.due(this.#rooms.values(), this.nowMs, dropsDeleted))
+    for (const [room, upTo] of this.retention.due(this.#rooms.values(), this.nowMs, dropsDeleted)) {
       this.#shrink(room, (messages) => messages.forget(upTo));
-    for (const [key, session] of sessionsEndMs > 0 ? this.#sessions : [])
+    }
+    for (const [key, session] of sessionsEndMs > 0 ? this.#sessions : []) {
       if (session.expiresAtMs > sessionsEndMs) this.#sessions.set(key, { ...session, expiresAtMs: sessionsEndMs });
+    }
     return this.#done(index);
   }
 
@@ -552,8 +560,9 @@ export class ChatState implements ChatView {
     // Somebody who was invited must not use the same token for another room.
     if (invitation.length !== 32 || this.#invitations.has(hash)) return failed('malformed');
     const own = [...this.#invitations.values()].filter(({ from }) => from === account.index);
-    for (const old of own.slice(0, Math.max(0, own.length + 1 - this.limits.invitationsPerAccountMax)))
+    for (const old of own.slice(0, Math.max(0, own.length + 1 - this.limits.invitationsPerAccountMax))) {
       this.#dropInvitation(old);
+    }
     for (const old of this.#invitations.values()) if (this.#canDrop(old)) this.#dropInvitation(old);
     if (this.#isFull(0)) return failed('full');
     this.raise(invitedVersion);

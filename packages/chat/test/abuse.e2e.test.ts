@@ -158,8 +158,9 @@ describe('half-open streams', () => {
       const client = server.client();
       const streams = Array.from({ length: 8 }, () => server.converse(token, client));
       const all = streams.map((stream) => heard(stream));
-      for (const stream of streams)
+      for (const stream of streams) {
         stream.write({ request: { case: 'follow', value: { room: 'nobody', afterSequence: 0n } } } as never);
+      }
       await expect.poll(() => all.every(({ responses }) => responses.length === 1)).toBe(true);
       const { ended } = heard(server.converse(token));
       expect(await ended).toBe(RESOURCE_EXHAUSTED); // a ninth

@@ -208,10 +208,11 @@ async function round(run: Run): Promise<void> {
     [...seen.links].every(([id, room]) => model.links.get(id)?.room === room) &&
     [...seen.sessions].every(([id, visible]) => isDeepStrictEqual(visibleTo(model, id), visible));
   const models = run.models.flatMap((model) => [...explain(model, stepsOf(requests, results))]).filter(fits);
-  if (models.length === 0)
+  if (models.length === 0) {
     throw new Error(
       inspect({ before: run.models, requests, results, seen }, { depth: 8, breakLength: 200, compact: 5 }),
     );
+  }
 
   run.models = models.filter((model, at) => models.findIndex((other) => isDeepStrictEqual(other, model)) === at);
   for (const [id, visible] of seen.sessions) if (visible === undefined) tokens.delete(id);

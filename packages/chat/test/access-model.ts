@@ -167,8 +167,9 @@ export function after(before: Model, request: Request): Model | undefined {
   if (rules[request.kind](model, request) === false) return undefined;
 
   const invited = new Set([...model.links.values()].map(({ room }) => room));
-  for (const [name, { isPrivate, members }] of model.rooms)
+  for (const [name, { isPrivate, members }] of model.rooms) {
     if (isPrivate && members.length === 0 && !invited.has(name)) remove(model, name);
+  }
   return model;
 }
 

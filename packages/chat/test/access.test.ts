@@ -110,8 +110,9 @@ describe('the gate', () => {
     const { chat, ann, bob } = await open();
     await ann.join('other').then(() => ann.deleteRoom('other')); // raises the format level
     const repeat = async (): Promise<void> => {
-      for (let count = 0; count < 5; count++)
+      for (let count = 0; count < 5; count++) {
         await (call === 'addMember' ? ann.addMember('plans', 'bob') : bob.deleteRoom('plans').catch(() => {}));
+      }
     };
     const send = async (): Promise<void> => {
       for (let count = 0; count < 3; count++) await ann.send('plans', 'hello');

@@ -89,8 +89,9 @@ describe('an export of the chat', () => {
 
   test('is incomplete wherever it is cut off', () => {
     const lines = linesOf(story());
-    for (let count = 0; count < lines.length; count++)
+    for (let count = 0; count < lines.length; count++) {
       expect(codeOf(lines.slice(0, count))).toBe('CHAT_ARCHIVE_INCOMPLETE');
+    }
   });
 
   test('may have blank lines after its end, but nothing else', () => {
@@ -104,8 +105,9 @@ describe('an export of the chat', () => {
     for (let at = 1; at < lines.length; at++) {
       expect(codeOf(lines.toSpliced(at, 1))).toMatch(/^CHAT_ARCHIVE_IN/);
       expect(codeOf(lines.toSpliced(at, 0, lines[at] as string))).toBe('CHAT_ARCHIVE_INVALID');
-      for (const line of ['', '{}', '[]', 'null', '{"type":"message"}', (lines[at] as string).slice(1)])
+      for (const line of ['', '{}', '[]', 'null', '{"type":"message"}', (lines[at] as string).slice(1)]) {
         expect(codeOf(lines.with(at, line))).toBe('CHAT_ARCHIVE_INVALID');
+      }
     }
     expect(codeOf(['{"schema":"grp.chat.export/3"}'])).toBe('CHAT_ARCHIVE_NEWER');
     expect(codeOf(['{"schema":"grp.dfs.ls/1"}'])).toBe('CHAT_ARCHIVE_INVALID');

@@ -84,8 +84,9 @@ test('an account that a server of the first release has removed: its conversatio
   await ann.send('@bob', 'a letter');
   await bob.send('@ann', 'an answer');
   await removeAsBefore(bob, 900);
-  for (const room of ['@bob', '@Bob (deleted)'])
+  for (const room of ['@bob', '@Bob (deleted)']) {
     expect(await said(ann, room)).toEqual(['ann: a letter', 'bob: an answer']);
+  }
   expect(await ann.rooms()).toMatchObject([{ name: '@bob (deleted)', unread: 0 }]);
   await expect(arrive('Bob')).rejects.toMatchObject({ code: 'CHAT_NAME_TAKEN' });
 });
@@ -109,8 +110,9 @@ test('where somebody else has taken the name already, old messages are not shown
   // A server that has started from a snapshot shows the same.
   const restored = new ChatMachine();
   const pieces = [...server.machine.snapshot()];
-  for (const [at, piece] of pieces.entries())
+  for (const [at, piece] of pieces.entries()) {
     restored.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+  }
   const record = restored.view.room('general')?.messages.record(1);
   if (record === undefined) throw new Error('the message is there');
   expect(restored.view.withAuthor(record).from.length).toBe('bob (deleted)'.length);

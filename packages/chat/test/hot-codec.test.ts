@@ -82,8 +82,9 @@ test('outcomes', () => {
     { ok: true, index: 1, atMs: 2, room: 'general' },
     { ok: false, error: 'text-too-long' },
   ];
-  for (const outcome of outcomes)
+  for (const outcome of outcomes) {
     expect(encodeOutcome(outcome)).toEqual(encodeShape(OutcomeRecord, outcomeRecord(outcome)));
+  }
   expect(decodeSent(encodeOutcome(outcomes[0] as Outcome))).toEqual(outcomes[0]);
   for (const outcome of outcomes.slice(1)) expect(decodeSent(encodeOutcome(outcome))).toBeUndefined();
 });

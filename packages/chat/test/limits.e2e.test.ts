@@ -61,15 +61,17 @@ test('a page of history that is larger than a response may be is cut, and nothin
   await client.login('ann', 'password of ann');
   const count = 1_200;
   const text = (number: number): string => `${number} `.padEnd(4_000, 'x');
-  for (let sent = 0; sent < count; sent += 50)
+  for (let sent = 0; sent < count; sent += 50) {
     await Promise.all(Array.from({ length: 50 }, (_, at) => client.send('long', text(sent + at))));
+  }
   const all = await client.history('long');
   expect(all.map(({ sequence }) => sequence)).toEqual(Array.from({ length: count }, (_, at) => at + 1));
   expect(new Set(all.map((message) => message.text)).size).toBe(count);
-  for (const limit of [3, 500, 1_100])
+  for (const limit of [3, 500, 1_100]) {
     expect((await client.history('long', { limit })).map(({ sequence }) => sequence)).toEqual(
       Array.from({ length: limit }, (_, at) => count - limit + at + 1),
     );
+  }
   client.close();
 }, 60_000);
 
@@ -77,10 +79,11 @@ test('a client of commit ea23c49 gets all rooms at once, ours gets them in pages
   server = await new TestServer().start();
   const token = await server.arrive('ann');
   const count = 2_100;
-  for (let at = 0; at < count; at += 100)
+  for (let at = 0; at < count; at += 100) {
     await Promise.all(
       Array.from({ length: 100 }, (_, index) => server.call('send', { room: `r${at + index}`, text: 'x' }, { token })),
     );
+  }
   const { rooms, next } = await server.call('listRooms', {}, { token });
   expect([(rooms as unknown[]).length, next]).toEqual([count, 0n]);
   const page = await server.call('listRooms', { limit: 10, from: 2_095n }, { token });

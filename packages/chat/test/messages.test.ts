@@ -8,9 +8,11 @@ import { Chat } from './gen/grp/chat/v1/chat_pb.ts';
 /** A message with a value in each field; of a `oneof`, one message for each case. */
 function samplesOf({ fields = {} }: Pick<Shape<unknown>, 'fields'>): readonly object[] {
   const entries = Object.entries(fields);
-  for (const [name, { cases }] of entries)
-    if (cases !== undefined)
+  for (const [name, { cases }] of entries) {
+    if (cases !== undefined) {
       return Object.entries(cases).map(([kind, field]) => ({ [name]: { case: kind, value: valueOf(field) } }));
+    }
+  }
   return [Object.fromEntries(entries.map(([key, field]) => [key, sampleOf(key, field)]))];
 }
 

@@ -14,8 +14,9 @@ function recordOf(sequence: number, index: number, text: string): MessageRecord 
 /** @param texts by the log index of their messages */
 function roomOf(label: string, texts: Readonly<Record<number, string>>) {
   const messages = new MessageList(label);
-  for (const [index, text] of Object.entries(texts))
+  for (const [index, text] of Object.entries(texts)) {
     messages.append(recordOf(messages.length + 1, Number(index), text));
+  }
   return {
     label,
     name: label,

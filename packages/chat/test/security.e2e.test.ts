@@ -101,8 +101,9 @@ describe('log-ins', () => {
 
   test('who guesses locks out nobody else behind the same address', async () => {
     await server.arrive('bob');
-    for (let guess = 0; guess < 11; guess++)
+    for (let guess = 0; guess < 11; guess++) {
       await server.failure('login', { name: 'nobody', password: `guess ${guess}` });
+    }
     expect(await server.login('bob')).toBeTypeOf('string');
   });
 
@@ -159,8 +160,9 @@ describe('a token', () => {
     const other = await server.login('cid');
     const remove = () => server.call('deleteAccount', { password: 'password of cid' }, { token: other });
     expect(await endOf(token, remove)).toBe(UNAUTHENTICATED);
-    for (const ended of [token, other])
+    for (const ended of [token, other]) {
       expect(await server.failure('unread', {}, { token: ended })).toEqual([UNAUTHENTICATED, 'CHAT_NOT_LOGGED_IN']);
+    }
     const taken = await server.failure('register', { name: 'Cid', password: 'password of a stranger' });
     expect(taken[1]).toBe('CHAT_NAME_TAKEN');
     expect(await server.failure('login', { name: 'cid', password: 'password of cid' })).toEqual([
@@ -234,8 +236,9 @@ describe('TLS', () => {
     await server.call('register', { name: 'ann', password: 'password of ann' }, { client: before });
     server.setTls({ cert: nextCert, key: nextKey });
     const after = server.client(credentials.createSsl(nextCert));
-    for (const client of [before, after])
+    for (const client of [before, after]) {
       expect(await server.failure('listUsers', list, { client })).toEqual([UNAUTHENTICATED, 'CHAT_NOT_LOGGED_IN']);
+    }
   });
 
   test('with an authority for clients, whoever has no certificate of it stays outside', async () => {

@@ -119,7 +119,7 @@ export class SimulatedChat {
   }
 
   async #propose(id: number, command: Uint8Array): Promise<Uint8Array> {
-    if (this.#leader.id !== id)
+    if (this.#leader.id !== id) {
       for (;;) {
         await this.delay(4);
         const admission = this.servers[this.#leader.id]?.admit?.(command);
@@ -127,6 +127,7 @@ export class SimulatedChat {
         const refusal = await admission;
         if (refusal !== undefined) throw refusal;
       }
+    }
 
     const index = this.entries.push(command);
     if (this.#happens(10)) this.elect();
@@ -138,7 +139,8 @@ export class SimulatedChat {
   #apply(id: number, upTo: number): void {
     const machine = this.machines[id] as ChatMachine;
     this.#committed = Math.max(this.#committed, upTo);
-    for (let index = machine.view.appliedIndex + 1; index <= upTo; index++)
+    for (let index = machine.view.appliedIndex + 1; index <= upTo; index++) {
       this.#responses[index] = machine.apply(this.entries[index - 1] as Uint8Array, index);
+    }
   }
 }

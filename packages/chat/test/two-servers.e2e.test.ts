@@ -22,8 +22,9 @@ async function twoServers() {
         return second.apply(command, index);
       },
       async readBarrier() {
-        if (network.isCut && machine === first)
+        if (network.isCut && machine === first) {
           throw new GrpError({ code: 'RAFT_NO_LEADER', kind: 'no-quorum', message: 'There is no leader.' });
+        }
       },
       leader: () => undefined,
       servers: () => addresses,

@@ -37,8 +37,9 @@ function open(limits: Partial<StateConfig> = {}) {
   log.propose = async (command) => {
     const take = (bytes: number): boolean => bytes <= Math.max(0, world.budgetBytes - machine.sized.usedBytes());
     const context = { usedBytes: 0, maxBytes: 0, server: 'b', problem: 'the memory of b is full' };
-    if (machine.sized.admit(command, { ...context, take }) === undefined || machine.sized.isRepeated?.(command))
+    if (machine.sized.admit(command, { ...context, take }) === undefined || machine.sized.isRepeated?.(command)) {
       return store(command);
+    }
     throw new GrpError({ code: 'RAFT_FULL', kind: 'failure', message: '', context });
   };
   const config = serverConfig.resolve({});
@@ -74,8 +75,9 @@ describe('a wrong clock', () => {
     await pass(minuteMs);
     expect((await chat.send(id(), 'general', 'two', ann)).message.atMs).toBe(clock.wallMs());
     await pass(2 * hourMs);
-    for (const { expiresAtMs } of view().sessions())
+    for (const { expiresAtMs } of view().sessions()) {
       expect(expiresAtMs).toBeLessThanOrEqual(clock.wallMs() + 30 * dayMs);
+    }
   });
 
   test.each([0, 30])(
@@ -140,8 +142,9 @@ describe('a wrong clock', () => {
       retention.noteMessage(index, 0);
     }
     expect(retention.floors).toHaveLength(floorsMax);
-    for (const [at, atMs] of times.entries())
+    for (const [at, atMs] of times.entries()) {
       expect(retention.floors.findLast(({ index }) => index <= at)?.atMs).toBeGreaterThanOrEqual(atMs);
+    }
   });
 
   test.each([1, 2, 3, 4, 5, 6])(
@@ -220,8 +223,9 @@ test.each([
     }
   };
   const count = await fill();
-  for (let at = first; at <= count; at++)
+  for (let at = first; at <= count; at++) {
     await chat.change(id(), { case: 'deleteMessage', value: { room: 'general', sequence: BigInt(at) } }, ann);
+  }
   expect(await fill()).toBeGreaterThanOrEqual(count * share);
 });
 
@@ -243,8 +247,9 @@ describe('a room', () => {
     await chat.deleteRoom(repeated, room, ann);
     await expect(chat.deleteRoom(id(), room, ann)).rejects.toMatchObject({ code: 'CHAT_ROOM_NOT_YOURS' });
     expect(await texts(room, ann)).toEqual(['new']);
-    for (const name of [room, 'plans:1'])
+    for (const name of [room, 'plans:1']) {
       expect(await chat.describeRoom(name, ann)).toMatchObject({ id: 'plans:1', members: ['bob'] });
+    }
     await chat.purgeRoom(room, signal);
     expect(await chat.rooms(ann)).toEqual([]);
   });

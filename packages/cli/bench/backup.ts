@@ -124,8 +124,9 @@ async function prepared(setup: Setup, { count, pieces, pieceBytes }: Content) {
   await cluster.grp('dfs', 'bucket', 'bench', '--owner', 'bench');
   let next = 0;
   const fill = async (): Promise<void> => {
-    for (let name = next++; name < count; name = next++)
+    for (let name = next++; name < count; name = next++) {
       await cluster.client.put(`bench/${name}`, pieces === 1 ? pieceOf(name) : piecesOf(name));
+    }
   };
   await Promise.all(Array.from({ length: putsAtOnce }, fill));
 

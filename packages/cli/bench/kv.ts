@@ -127,8 +127,9 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   await nats?.create('bucket');
   const openLoads = async (what: Cell['what'], clients: number): Promise<Loads> => {
     const own = prepareLoad(grp, what, clients);
-    if (what === 'connectKv')
+    if (what === 'connectKv') {
       return { grp: own, 'gRPC client': prepareLoad(grp, 'put', clients), NATS: await nats?.load('kv.put', clients) };
+    }
     const theirs = what === 'kv.watch' ? 'etcd3.watch' : what;
     return {
       grp: own,
@@ -143,8 +144,9 @@ await report({ name: 'kv', version: 3, isJson: values.json, dir: values.dir, pla
   const table: Figure[] = [];
   for (const { what, clients, name } of cells) {
     // These run other code on the server than a put over gRPC does.
-    if (what === 'connectKv' || what === 'kv.watch' || what === 'lock')
+    if (what === 'connectKv' || what === 'kv.watch' || what === 'lock') {
       await measureLoads({ turns: 0, seconds: 4 }, { grp: prepareLoad(grp, what, 1) });
+    }
     const turns = await measureLoads(plan, await openLoads(what, clients));
     rows.push(...writeRowsOf({ servers: 3, clients }, turns, {}).map((row) => ({ what, ...row })));
     const title = `Key-value store: ${name}`;

@@ -106,8 +106,9 @@ export async function layOut(megabits?: number): Promise<Layout> {
     if (delayer === 'wirefilter') await addRelay(host);
     else addCable(host, 'far');
     plugIn(host, 'far', addressOf(host));
-    if (megabits !== undefined)
+    if (megabits !== undefined) {
       run(`tc -n ${spaceOf(host)} qdisc add dev far${host} root tbf rate ${megabits}mbit burst 64k latency 50ms`);
+    }
   }
   reachHosts('near');
   return {
@@ -116,9 +117,11 @@ export async function layOut(megabits?: number): Promise<Layout> {
       for (const host of [...hosts, client]) await (delayer === 'netem' ? setNetem(host, link) : setRelay(host, link));
       // A relay takes time even without a delay.
       const by = isPlain(link) && megabits === undefined ? 'near' : 'far';
-      for (const host of hosts)
-        for (const other of hosts.filter((one) => one !== host))
+      for (const host of hosts) {
+        for (const other of hosts.filter((one) => one !== host)) {
           run(`ip -n ${spaceOf(host)} route replace ${addressOf(other)} dev ${by}${host} src ${addressOf(host)}`);
+        }
+      }
     },
   };
 }
@@ -178,8 +181,9 @@ async function setRelay(host: number, { roundTripMs, lossPercent }: Link): Promi
 async function addRelay(host: number): Promise<void> {
   const port = `far-port${host}`;
   const end = `far${host}`;
-  if (spawnSync('which', ['wirefilter']).status !== 0)
+  if (spawnSync('which', ['wirefilter']).status !== 0) {
     throw new Error('The kernel has no netem, and wirefilter is missing. Install the package vde2.');
+  }
   const filter = `wirefilter -M ${controlOf(host)}`;
   const relay = spawn('sh', ['-c', `vde_plug tap://${port} | ${filter} | vde_plug tap://${end}`], {
     stdio: ['pipe', 'pipe', 'ignore'],

@@ -227,11 +227,12 @@ export async function startSerf(folder: string): Promise<Members> {
 function logged(host: number, command: readonly string[], file: string, onLine?: (line: string) => void): number {
   const child: ChildProcess = startOn(host, command, ['ignore', 'pipe', 'pipe']);
   const log = createWriteStream(file);
-  for (const input of [child.stdout, child.stderr])
+  for (const input of [child.stdout, child.stderr]) {
     createInterface({ input: input as NodeJS.ReadableStream }).on('line', (line) => {
       log.write(`${line}\n`);
       onLine?.(line);
     });
+  }
   return child.pid as number;
 }
 

@@ -128,13 +128,14 @@ async function onSite<Part extends SitePlan['part']>(
   const output = await runSite(new URL('./network-site.ts', import.meta.url), plan, over.signal);
   if (output === undefined) throw new Error(`The part ${part} has failed with ${names}. --keep leaves its logs.`);
   const { delayer, results } = JSON.parse(output) as SiteResult<Part>;
-  for (const { link, roundTripMs } of results)
+  for (const { link, roundTripMs } of results) {
     networks.push({
       part,
       link: nameOf(link),
       delayer: isPlain(link) ? 'nothing' : delayer,
       roundTripMs: round(roundTripMs, 2),
     });
+  }
   return results;
 }
 
@@ -145,8 +146,9 @@ function nameOf({ roundTripMs, lossPercent }: Link): string {
 
 function parseLink(given: string): Link {
   const [, roundTrip, loss = '0'] = /^(\d+)(?:\/(\d{1,2}(?:\.\d+)?))?$/.exec(given) ?? [];
-  if (roundTrip === undefined)
+  if (roundTrip === undefined) {
     refuse(`--links has "${given}". Write a round trip in ms, such as 20, or 20/1 with 1 % loss.`);
+  }
   return { roundTripMs: Number(roundTrip), lossPercent: Number(loss) };
 }
 
@@ -179,8 +181,9 @@ const links = values.links.split(',').map(parseLink);
 const turns = positive('turns');
 const minutes = values.table ? 0 : positive('minutes');
 const megabits = positive('megabits');
-if (process.getuid?.() !== 0 || !['unshare', 'ip', 'tc'].every(isInstalled))
+if (process.getuid?.() !== 0 || !['unshare', 'ip', 'tc'].every(isInstalled)) {
   refuse('This benchmark creates network namespaces. Run it on Linux as root, with iproute2 installed.');
+}
 
 const folder = mkdtempSync(join(values.dir, 'grp-bench-network-'));
 const over = new AbortController();

@@ -77,8 +77,9 @@ async function measureAlone(
   turn: () => Promise<readonly number[]>,
 ): Promise<void> {
   const results = await inTurns(turns, { grp: turn });
-  for (const [index, quantity] of quantities.entries())
+  for (const [index, quantity] of quantities.entries()) {
     table.push(figureOf({ ...quantity, isLessBetter: true }, results, (result) => result[index] as number));
+  }
 }
 
 async function startFigure(command: string): Promise<Figure> {

@@ -31,8 +31,9 @@ const rates = values.megabits.split(',').map(Number);
 const snapshotBytes = Number(values['snapshot-mb']) * 1e6;
 const atOnce = Number(values['at-once']);
 if (!wanted.every((part) => allParts.includes(part))) throw new Error(`--parts takes ${allParts.join(', ')}.`);
-if (![...rates, snapshotBytes, atOnce].every((number) => Number.isInteger(number) && number > 0))
+if (![...rates, snapshotBytes, atOnce].every((number) => Number.isInteger(number) && number > 0)) {
   throw new Error('--megabits, --snapshot-mb and --at-once take whole numbers above 0.');
+}
 if (process.getuid?.() !== 0) throw new Error('This benchmark creates network namespaces. Run it on Linux as root.');
 
 const parts = wanted.filter((part) => part !== 'etcd' || (!values.alone && isInstalled('etcd')));

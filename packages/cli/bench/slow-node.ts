@@ -49,13 +49,14 @@ type Row = Pick<SlowNodePlan, 'part' | 'slow'> & Partial<SlowNodeResult>;
 
 async function measure(folder: string): Promise<readonly Row[]> {
   const rows: Row[] = [];
-  for (const part of parts)
+  for (const part of parts) {
     for (const slow of roles) {
       const plan: SlowNodePlan = { part, slow, direction, megabits, seconds, folder: mkdtempSync(join(folder, part)) };
       const output = await runSite(new URL('./slow-node-site.ts', import.meta.url), plan, over.signal);
       process.stderr.write(`${part}, slow ${slow}: ${output ?? 'the part has failed'}\n`);
       rows.push({ part, slow, ...(JSON.parse(output ?? '{}') as Partial<SlowNodeResult>) });
     }
+  }
   return rows;
 }
 

@@ -120,8 +120,9 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
   const owners = topics.includes(noun) ? [] : known.filter((one) => one.endsWith(`:${noun}`));
   const short = shortForms.get(`${noun} ${verb}`) ?? shortForms.get(noun);
   if (short !== undefined) return error(suggestion([short]));
-  if (owners.length > 0)
+  if (owners.length > 0) {
     return error(suggestion(owners) ?? `These topics have such a command: ${owners.map(topicOf).join(', ')}.`);
+  }
 
   // "swm" is as near to "sim" as to "swim", so the topics that have the verb come first.
   const fitting = topics.filter((topic) => known.includes(`${topic}:${verb}`));
@@ -131,8 +132,9 @@ export function unknownCommand(id: string, known: readonly string[]): GrpError {
 
   const verbs = known.filter((one) => one.startsWith(`${first}:`)).map((one) => one.slice(first.length + 1));
   const list = `The commands of "${grp} ${first}" are: ${verbs.toSorted().join(', ')}.`;
-  if (roleTopics.includes(first) && startVerbs.includes(verb))
+  if (roleTopics.includes(first) && startVerbs.includes(verb)) {
     return error(`A node runs this role: ${startCommandOf(first)}${noun === 's3' ? ' --s3 127.0.0.1:9000' : ''}`, list);
+  }
   if (first === 'cluster' && verb === 'start' && namesNode) return error(suggestion(['cluster:restart']), list);
   const meant = meantVerb(verb, verbs);
   return error(meant && suggestion([`${first}:${meant}`]), list);

@@ -109,8 +109,9 @@ function oclifExit(thrown: unknown): number | undefined {
 
 function printError(error: GrpError, json: boolean): void {
   if (process.env['GRP_DEBUG'] !== undefined) process.stderr.write(`${String(error.stack)}\n`);
-  if (process.env['GRP_DEBUG'] !== undefined && error.cause instanceof Error)
+  if (process.env['GRP_DEBUG'] !== undefined && error.cause instanceof Error) {
     process.stderr.write(`caused by ${String(error.cause.stack)}\n`);
+  }
   if (json) {
     process.stdout.write(`${jsonText({ error: error.toJSON() })}\n`);
     return;

@@ -17,8 +17,9 @@ export function resolve<Context extends ResolveContext, Result>(
   context: Context,
   next: (specifier: string, context: Context) => Result,
 ): Result {
-  if (specifier === '@grp/host' || specifier.startsWith('@grp/host/'))
+  if (specifier === '@grp/host' || specifier.startsWith('@grp/host/')) {
     return next(specifier, { ...context, parentURL: import.meta.url });
+  }
   if (!specifier.startsWith(fromFolder)) return next(specifier, context);
   const [name = '', parentURL] = JSON.parse(decodeURIComponent(specifier.slice(fromFolder.length))) as string[];
   return next(name, { ...context, parentURL });

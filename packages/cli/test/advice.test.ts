@@ -161,8 +161,9 @@ test('an unknown verb gets the list of its topic, and no suggestion', () => {
 test('no guess suggests a destructive command', () => {
   const destructive = /mean.* (?:kill|kick|ban|drop|rm|remove|delete|close|stop|leave|retire|forget|revoke|recover)\b/;
   const guesses = ids.flatMap((id) => [`${id}x`, id.split(':').at(-1) ?? '']);
-  for (const verb of ['send', 'start', 'leader', 'delete', 'stop'])
+  for (const verb of ['send', 'start', 'leader', 'delete', 'stop']) {
     for (const one of topics) guesses.push(`${one} ${verb}`);
+  }
   const hints = guesses.map((guess) => hintFor(guess));
   expect(hints.filter((hint) => hint.includes('Did you mean')).length).toBeGreaterThan(100);
   expect(hints.filter((hint) => destructive.test(hint))).toEqual([]);
@@ -191,8 +192,9 @@ test('a guess for one node gets no command for the whole cluster', () => {
   const ids = ['cluster:up', 'cluster:down', 'cluster:restart'];
   for (const guess of ['cluster:stop', 'cluster:dwn', 'clustr:down', 'down']) {
     expect(unknownCommand(guess, ids).hint).toContain('grp cluster down?');
-    for (const node of ['n2', 'N2', '2'])
+    for (const node of ['n2', 'N2', '2']) {
       expect(unknownCommand(`${guess}:${node}`, ids).hint).not.toContain('Did you mean');
+    }
   }
   expect(unknownCommand('cluster:start:n2', ids).hint).toContain('grp cluster restart?');
 });

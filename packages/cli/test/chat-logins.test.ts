@@ -74,8 +74,9 @@ test('a login that commit ea23c49 has stored works, also by its name', async () 
 test('a name that is none reads no other file', async () => {
   const dir = folder();
   writeFileSync(join(dir, 'other.json'), JSON.stringify(bob), { mode: 0o600 });
-  for (const name of ['../other', 'x/../../other', '', 'a b'])
+  for (const name of ['../other', 'x/../../other', '', 'a b']) {
     await expect(readLogin(dir, name)).rejects.toMatchObject({ code: 'CHAT_NOT_LOGGED_IN' });
+  }
 });
 
 test('learnt servers change only their own login, and do not bring back one that has ended', async () => {

@@ -258,8 +258,9 @@ describe('a chat of five processes', () => {
         ['remove', 'n2'],
         ['add', 'n2'],
         ['promote', id],
-      ])
+      ]) {
         expect(await runGrp('raft', ...words, ...here)).toMatchObject({ code: 0 });
+      }
       expect((await fetchStatus(await led())).voters).toContain(id);
       await untilEqual(room);
     },

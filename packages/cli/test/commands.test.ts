@@ -106,8 +106,9 @@ test('the root page fits a screen, and topics explain the rest', async () => {
     expect((await grp('help', topic)).code).toBe(0);
   }
   const all = (await grp('help', 'commands')).stdout;
-  for (const [id, { hidden }] of Object.entries(COMMANDS))
+  for (const [id, { hidden }] of Object.entries(COMMANDS)) {
     expect(hidden || all.includes(id.split(':').at(-1) ?? '')).toBe(true);
+  }
   expect((await grp('help', 'flags')).stdout).toContain('--tls-ca FILE');
   expect((await grp('help', 'exit-codes')).stdout).toMatch(/5 +unreachable/);
 });

@@ -47,8 +47,9 @@ test('lab open serves the page on this machine until it is told to end', async (
     '/etc/passwd',
     '/v1/cluster/nodes',
     '/index',
-  ])
+  ]) {
     expect([path, (await ask(url, path)).status]).toEqual([path, 404]);
+  }
   expect((await ask(url, '/', { host: 'evil.example' })).status).toBe(403);
   expect((await ask(url, '/', {}, 'POST')).status).toBe(405);
   opened.child.kill('SIGTERM');

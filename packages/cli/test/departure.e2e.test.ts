@@ -141,8 +141,9 @@ test('a node without the roles judges from the facts of the others, and has them
   await expect.poll(() => ask(bare, 'forget', 'n2')).toMatchObject({ code: 0 });
   const { servers } = JSON.parse((await grp('dfs', 'repair', '--status', '--json', '--node', first.http)).stdout);
   expect(servers.map(({ node }: { node: string }) => node).toSorted()).toEqual(['n0', 'n1']);
-  for (const node of [first, second, bare])
+  for (const node of [first, second, bare]) {
     await expect.poll(() => ask(node, 'check-stop', 'n2')).toMatchObject({ code: 3 });
+  }
 });
 
 test.runIf(isLong)('a role is added and removed by the rolling restarts of the manual', async () => {

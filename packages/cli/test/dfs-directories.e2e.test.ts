@@ -212,9 +212,11 @@ test('put -r --skip-unchanged stores a file again whose last replica is known to
   const dir = folderWith('rotting', { bad: 'r'.repeat(5_000_000), good: 'a' });
   const night = () => dfsHere('put', '-r', dir, '--skip-unchanged', '--replicas', '1', '--keep', '1');
   await night();
-  for (const path of readdirSync(cluster, { recursive: true, encoding: 'utf8' }))
-    if (path.endsWith('.blob') && readFileSync(join(cluster, path)).includes('rrrrrrrr'))
+  for (const path of readdirSync(cluster, { recursive: true, encoding: 'utf8' })) {
+    if (path.endsWith('.blob') && readFileSync(join(cluster, path)).includes('rrrrrrrr')) {
       writeFileSync(join(cluster, path), 'rot', { flag: 'r+' });
+    }
+  }
   expect(await dfsHere('repair')).toMatchObject({ lost: 1 });
 
   expect(await night()).toMatchObject({ files: 1, unchanged: 1 });

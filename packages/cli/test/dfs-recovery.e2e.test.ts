@@ -112,10 +112,11 @@ test('a survivor continues with all files that it has, and takes new ones', asyn
   await killNode(dir, 'n1');
   await restartNode(dir, 'n2', { empty: false, timeoutMs: 60_000 });
   const clients = await openClients(dir, ['n2']);
-  for (const [name, bytes] of files)
+  for (const [name, bytes] of files) {
     await expect
       .poll(async () => (await getBytes(clients, name).catch(() => undefined))?.content.equals(bytes))
       .toBe(true);
+  }
   // Until others have joined there is room for one copy.
   const put = await runGrp('dfs', 'put', join(dir, 'got'), 'new', '--replicas', '1', '--node', 'n2', ...here);
   expect(put).toMatchObject({ code: 0, documents: [{ replicas: ['n2'] }] });

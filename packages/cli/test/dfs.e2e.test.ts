@@ -102,8 +102,9 @@ test('a condition that does not hold, a file that is not there, and one that is 
 test('people see the order of versions, get several at once, and learn that only a version is missing', async () => {
   const clients = await openClients(cluster);
   const numbers: number[] = [];
-  for (const text of ['one', 'two', 'three'])
+  for (const text of ['one', 'two', 'three']) {
     numbers.push((await putBytes(clients, 'dir/v.txt', Buffer.from(text))).version);
+  }
   expect((await grp('dfs', 'delete', 'dir/v.txt', ...here)).code).toBe(0);
   writeFileSync(join(dir, 'four'), 'four');
   expect((await grp('dfs', 'put', join(dir, 'four'), 'dir/v.txt', ...here)).stdout).toContain('dir/v.txt: version');
@@ -318,8 +319,9 @@ test.runIf(isLong)(
     };
     const renewed = { voterCount: 5, ids: [expect.stringMatching(/^n\d\.[0-9a-f]{8}$/)] };
     await expect.poll(group).toEqual(renewed);
-    for (const { name, version, sha256: digest } of small)
+    for (const { name, version, sha256: digest } of small) {
       expect(await getBytes(before, name, version)).toMatchObject({ sha256: digest });
+    }
   },
 );
 

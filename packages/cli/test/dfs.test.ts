@@ -28,14 +28,16 @@ const folder = (): string => mkdtempSync(join(tmpdir(), 'grp-dfs-unit-'));
 
 test('ranges', () => {
   expect(['0-99', '100-', '-100'].map((text) => parseRange(text))).toEqual(['bytes=0-99', 'bytes=100-', 'bytes=-100']);
-  for (const text of ['', '-', '9-1', 'a-b', '1,2', '0-1-2'])
+  for (const text of ['', '-', '9-1', 'a-b', '1,2', '0-1-2']) {
     expect(() => parseRange(text)).toThrow(expect.objectContaining({ code: 'DFS_RANGE' }));
+  }
 });
 
 test('names that are none never reach a node', async () => {
   expect(filePath(await checkName('a/b c?.txt'), { version: 3 })).toBe('/v1/dfs/files/a%2Fb%20c%3F.txt?version=3');
-  for (const name of ['', '../x', 'a/../b', '/x', 'a\0b', 'x'.repeat(1_025), 'was\uFFFDlatin1'])
+  for (const name of ['', '../x', 'a/../b', '/x', 'a\0b', 'x'.repeat(1_025), 'was\uFFFDlatin1']) {
     await expect(checkName(name)).rejects.toMatchObject({ code: 'DFS_NAME_INVALID' });
+  }
 });
 
 test('a target appears whole, in the place of what was there, and nothing is left of one that was given up', async () => {
@@ -166,8 +168,9 @@ test.runIf(process.platform === 'linux')('a file that says that it is empty is s
     existsSync(path),
   )) {
     const source = await openSource(file);
-    for (let attempt = 0; attempt < 2; attempt++)
+    for (let attempt = 0; attempt < 2; attempt++) {
       expect((await buffer(source.read(() => {}).stream)).equals(readFileSync(file))).toBe(true);
+    }
     await source.close();
   }
 });

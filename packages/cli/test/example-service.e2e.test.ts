@@ -128,8 +128,9 @@ async function platform(hostCount: number, { env, probe, preStop = 'true', grace
       const line = `env -C ${app} ${parseCommand(/^CMD (.*)$/m)}`;
       const child = machines.run(host, line, { env: variables, stdio: ['ignore', 'pipe', 'pipe'] });
       running.set(host, child);
-      for (const stream of [child.stdout, child.stderr])
+      for (const stream of [child.stdout, child.stderr]) {
         stream?.on('data', (said: Buffer) => (output += said.toString().replaceAll(/^(?=.)/gm, `${host}: `)));
+      }
       await expect.poll(() => inside(host, probe), { interval: 1_000, timeout: 120_000 }).toBeDefined();
       ready.add(host);
     },
@@ -166,8 +167,9 @@ test('the name that the pods join is that of a service with all their addresses'
     { metadata: { name: 'grp' }, spec },
     { spec: { maxUnavailable: 1 } },
   ]);
-  for (const file of ['deployment.yaml', 'statefulset.yaml'])
+  for (const file of ['deployment.yaml', 'statefulset.yaml']) {
     expect(podOf(readManifests(file)[0] as Manifest).env['PEERS']).toBe('grp:7946');
+  }
 });
 
 test('Compose reads its file without the key, and the service does not start without it', () => {

@@ -23,8 +23,9 @@ test('names that would meet in one path get places of their own, and are listed'
 test('no name leaves the directory', async () => {
   const out = join(await temporaryFolder(), 'out');
   const places = exportPlaces(out);
-  for (const name of ['photos/../../x', 'photos/..', 'photos/./a', 'photos/a\0b', 'photos/..\\x'])
+  for (const name of ['photos/../../x', 'photos/..', 'photos/./a', 'photos/a\0b', 'photos/..\\x']) {
     expect(places.pathOf(name)).toMatch(/out.grp-renamed.\d$/);
+  }
 });
 
 test('a later export gives a name its old number, and other names new ones', async () => {
@@ -83,8 +84,9 @@ test.runIf(process.platform === 'linux')(
     expect([renamedOf(exportPlaces(out)), readdirSync(out)]).toEqual([[], []]);
 
     const strict = { foldsCase: true, foldsAccents: true, holdsBackslash: false };
-    for (const rules of [strict, undefined])
+    for (const rules of [strict, undefined]) {
       expect(renamedOf(exportPlaces(out, undefined, rules))).toEqual(['version/a', 'e\u0301', 'x\\y']);
+    }
   },
 );
 

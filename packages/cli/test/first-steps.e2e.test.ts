@@ -133,8 +133,9 @@ test.skipIf(python === undefined)(
     const slip = inTerminal(['chat', 'watch', 'genral', '--talk', ...where]);
     await slip.sees(/does not exist.*public[^]*genral> /);
     slip.type('/quit\r');
-    for (const words of ['send genral again', 'send tae hello --json', 'join plan', 'invite plns'])
+    for (const words of ['send genral again', 'send tae hello --json', 'join plan', 'invite plns']) {
       expect((await grp('chat', ...words.split(' '), ...where)).stderr).toContain('is new and public');
+    }
 
     const secret = String((await grp('chat', 'create-account', 'bob', '--json', ...where)).lines[0]?.['password']);
     await grp('chat', 'create-room', 'plans', ...where);

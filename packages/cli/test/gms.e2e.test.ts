@@ -98,8 +98,9 @@ describe('a group of five processes', () => {
     const views = await Promise.all(['n2', 'n3', 'n4', 'n5'].map(viewAt));
     expect(views[0]?.view?.members).toHaveLength(4);
     expect(views[0]?.view?.leader).toBe(heir);
-    for (const { delivered, view } of views)
+    for (const { delivered, view } of views) {
       expect({ delivered, view }).toEqual({ delivered: views[0]?.delivered, view: views[0]?.view });
+    }
   });
 
   test('and it comes back as a new life, with the whole state', async () => {

@@ -103,8 +103,9 @@ test.for(rows)('a $kind at $level stays in use through recover, fork, set-aside 
   expect(fs.statSync(kept).dev).toBe(fs.statSync(join(dataDir, 'dfs')).dev);
   await withNode({ ...withFiles, dataDir }, hasAll);
 
-  for (const flags of [[], ['--single-copy']])
+  for (const flags of [[], ['--single-copy']]) {
     expect(await succeeds(...fork, ...flags, ...inDir)).toMatchObject({ groups: ['dfs-meta', 'kv'] });
+  }
   await withNode({ ...withFiles, dataDir, label: 'staging' }, hasAll);
 
   const { folder } = await succeeds('node', 'set-aside', ...inDir);
@@ -132,8 +133,9 @@ test('a copy may not use the links of its original, and a moved directory may', 
   fs.cpSync(dataDir, copy, { recursive: true });
   const refusals = async (): Promise<unknown[]> => {
     const codes: unknown[] = [await withNode({ dataDir: copy }, hasKey).catch(({ code }: { code: string }) => code)];
-    for (const argv of [fork, [...recover, 'kv'], ['node', 'set-aside'], ['raft', 'restore', backup, '--name', 'a']])
+    for (const argv of [fork, [...recover, 'kv'], ['node', 'set-aside'], ['raft', 'restore', backup, '--name', 'a']]) {
       codes.push(await errorOf(...argv, '--data-dir', copy));
+    }
     return [...new Set(codes)];
   };
   expect(await refusals()).toEqual(['DISK_SHARED']);
@@ -201,8 +203,9 @@ test('set-aside refuses two links to the same directory', async () => {
   const { dataDir } = await linkedNode('raft/kv', 'dfs');
   fs.mkdirSync(join(dataDir, 'raft/dfs-meta'));
 
-  for (const flags of [['--group', 'kv'], []])
+  for (const flags of [['--group', 'kv'], []]) {
     expect(await errorOf('node', 'set-aside', ...flags, '--data-dir', dataDir)).toBe('RECOVERY_UNMOVABLE');
+  }
   await withNode({ dataDir }, hasKey);
 });
 
@@ -220,8 +223,9 @@ test('recover ignores a draft that an interrupted command has left in a linked l
   expect.hasAssertions();
   const { dataDir, disk } = await linkedNode('raft/kv/log');
   const other = await linkedNode();
-  for (const name of ['old', 'log'])
+  for (const name of ['old', 'log']) {
     fs.cpSync(join(other.dataDir, 'raft/kv/log'), join(disk, 'grp.draft', name), { recursive: true });
+  }
 
   await succeeds(...recover, 'kv', '--data-dir', dataDir);
   await withNode({ dataDir }, hasKey);

@@ -19,8 +19,9 @@ test('commands for the chat and the files of the local cluster report each rise'
   await killNode(dir, 'n1');
   for (const group of ['chat', 'dfs-meta']) asOlderGroup(nodeFiles(dir, 'n1').data, group);
   await restartNode(dir, 'n1', { empty: false, timeoutMs: 60_000 });
-  for (const verb of ['register', 'login'])
+  for (const verb of ['register', 'login']) {
     await grpWith('password of ann\n', 'chat', verb, 'ann', '--password-stdin', ...here);
+  }
   const runForNotes = async (...argv: string[]) => (await grp(...argv, ...here, '--json')).stderr;
 
   expect(await runForNotes('chat', 'create-room', 'plans')).toContain('chat has risen from 1 to 2');

@@ -115,8 +115,9 @@ test.each(findFiles('cluster'))('the servers in the cluster file of %s become re
   );
 
   const nodes = await Promise.all(names.map((name) => startNode(...anyPort, '--id', name, '--config-file', file)));
-  for (const http of nodes)
+  for (const http of nodes) {
     await expect.poll(() => runGrp('node', 'status', '--check', '--node', http)).toMatchObject({ code: 0 });
+  }
 });
 
 test.each(findFiles('tokens'))('a node accepts each token of %s, and no other', async (_, text) => {

@@ -149,8 +149,9 @@ describe.skipIf(!hasHosts).each(['fifo', 'total', 'isis'])('in the order %s', (o
       if (end === 'returns') await until(() => missing(ann, -30).length === 0, 'ann reads the new lines');
 
       for (const lines of [...[ann, bob, eve].map(readBy), namedBy(ann)]) expect(lines).toEqual([...new Set(lines)]);
-      for (const reader of readers)
+      for (const reader of readers) {
         expect([namedBy(reader), hasReported(reader, 'MESSENGER_GAP')]).toEqual([[], false]);
+      }
     },
     240_000,
   );

@@ -20,8 +20,9 @@ async function meet() {
   const shown: string[] = [];
   const show = (output: Output): void => {
     if (output.type === 'message') shown.push(`${output.group}: ${output.text}`);
-    else if (output.type === 'notice' && (output.line !== undefined || ['locked', 'bans'].includes(output.code)))
+    else if (output.type === 'notice' && (output.line !== undefined || ['locked', 'bans'].includes(output.code))) {
       shown.push(output.text);
+    }
   };
   const { messenger } = ann;
   const conversation = new Conversation({ messenger, screen: { show }, order: 'fifo', groups: ['board', 'lobby'] });

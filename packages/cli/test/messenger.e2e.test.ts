@@ -43,8 +43,9 @@ describe('five messengers in total order, each with many lines as fast as it can
 
   test('one is killed in the middle: the others have the same transcript, with all of the living in it', async () => {
     const kim = talkers[4] as Talker;
-    for (const talker of [...living, kim])
+    for (const talker of [...living, kim]) {
       talker.type(...Array.from({ length: linesEach }, (_, index) => `${talker.nick} line ${index}`));
+    }
     await until(() => living.some((talker) => talker.transcript().length > linesEach), 'they are in the middle of it');
     kim.child.kill('SIGKILL');
     const killedAt = performance.now();

@@ -102,8 +102,9 @@ test.runIf(isLong)(
     expect([bob.child.exitCode, bob.stdout()]).toEqual([null, '']);
     const all = [ann, bob, start('cid', 2, '1s')];
     await Promise.all(all.map((node) => node.line(/ is ready: gms on port/)));
-    for (const name of ['ann', 'bob', 'cid'])
+    for (const name of ['ann', 'bob', 'cid']) {
       expect(JSON.parse(readFileSync(join(folder, `group-${name}.json`), 'utf8'))).toMatchObject({ name });
+    }
     for (const node of all) node.child.kill('SIGTERM');
     expect(await Promise.all(all.map((node) => node.ended))).toEqual([0, 0, 0]);
   },

@@ -109,15 +109,17 @@ test('a node whose copies differ is quarantined, is reported, and is refilled by
   onTestFinished(() => client.close());
   expect(await client.get('right-1')).toMatchObject({ value: 'right-1' });
   expect((await followed.next()).value).toMatchObject({ text: 'right-2' });
-  for (const path of ['/v1/dfs/ls?local', '/v1/dfs/files/wrong-1?local'])
+  for (const path of ['/v1/dfs/ls?local', '/v1/dfs/files/wrong-1?local']) {
     expect(await ask(c, path)).toMatchObject({ error: { code: 'RAFT_REPLICAS_DIFFER' } });
+  }
   expect(await ask(c, '/v1/dfs/ls')).toMatchObject({ files: [{ name: 'right-1' }, { name: 'right-2' }] });
 
   // Without it, a would have no majority. It stores and votes, but does not lead.
   await b.stop({ leave: false });
   await write('right-3');
-  for (const group of groups)
+  for (const group of groups) {
     await expect.poll(() => statusOf(c, group)).toMatchObject({ role: 'follower', leader: 'a' });
+  }
   const newB = await start('b', [a]);
 
   const refill = (group: string, ...more: string[]) =>
@@ -134,7 +136,8 @@ test('a node whose copies differ is quarantined, is reported, and is refilled by
   const nodes = [a, newB, newC];
   await expect.poll(() => nodes.flatMap((node) => node.status().notReady)).toEqual([]);
   await expect.poll(() => Promise.all(nodes.map(alarms))).toEqual([undefined, undefined, undefined]);
-  for (const group of groups)
+  for (const group of groups) {
     await expect.poll(async () => (await verify(newC, group)).lines).toMatchObject([{ isEqual: true }]);
+  }
   expect(await newC.kv?.get('right-3', { local: true })).toMatchObject({ value: 'right-3' });
 });

@@ -84,8 +84,9 @@ test.for(rows)('with $name, two nodes serve their data after $signal', { timeout
   await ask(0, ['kv', 'put', 'colour', 'blue']);
   await ask(0, ['dfs', 'put', path('file'), 'file']);
   const account = ['ann', '--password-stdin', '--servers', address(0, 5), '--timeout', '60s'];
-  for (const verb of ['register', 'login'])
+  for (const verb of ['register', 'login']) {
     execFileSync(process.execPath, [...grpArgs, 'chat', verb, ...account, ...login], { input: 'a long password\n' });
+  }
   await ask(0, ['chat', 'send', 'general', 'hello', ...login]);
   for (const at of all) await ask(at, ['node', 'check-stop']);
   await stop(all.toReversed(), row.signal);

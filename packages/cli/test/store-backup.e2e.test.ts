@@ -203,11 +203,12 @@ test('a restore says which part it takes, and fails if a new store gets none of 
   });
   const [empty, staging] = await Promise.all([openStore(1), openStore(1)]);
   await staging.withBucket('docs');
-  for (const store of [empty, staging])
+  for (const store of [empty, staging]) {
     expect(await store.dfs('restore', path, '--no-s3-keys', '--json')).toMatchObject({
       code: 0,
       lines: [{ skippedKeys: [key.id], lacksKeys: false }],
     });
+  }
   expect(await fresh.dfs('restore', path, '--s3-keys', '--json')).toMatchObject({ code: 0, lines: [{ put: 1 }] });
 });
 
@@ -281,8 +282,9 @@ test('a backup names lost content, and has all other files, also one whose facts
   const store = await openStore(1, { dataDir });
   const headers = { ...objectHeaders, 'content-type': 'text/plain', 'grp-attributes': 'x'.repeat(15_000) };
   await store.put('lost', ballast);
-  for (let count = 0; count < 75; count++)
+  for (let count = 0; count < 75; count++) {
     await store.client.upload(filePath('long', { keep: 100 }), Readable.from(['same']), { headers });
+  }
   const before = (await store.inventory()).filter((line) => !line.includes('"lost"'));
   for (const file of readdirSync(join(dataDir, 'dfs/large'))) rmSync(join(dataDir, 'dfs/large', file));
 
@@ -375,8 +377,16 @@ test('a node stores no version whose description is wrong', async () => {
       ),
     );
 
-  for (const wrong of [{ bytes: 2 }, { bytes: 4 }, { version: 0 }, { at: 'never' }, { replicas: 99 }, { partBytes: 1 }])
+  for (const wrong of [
+    { bytes: 2 },
+    { bytes: 4 },
+    { version: 0 },
+    { at: 'never' },
+    { replicas: 99 },
+    { partBytes: 1 },
+  ]) {
     await expect(sendWith(wrong)).rejects.toMatchObject({ code: 'DFS_REQUEST_INVALID' });
+  }
   await expect(sendWith({ sha256: '0'.repeat(64) })).rejects.toMatchObject({ code: 'DFS_SOURCE_CHANGED' });
   await expect(send(ballast)).rejects.toMatchObject({ code: 'STORAGE_NO_BACKUP' });
   expect(await sendWith({ version: 9e9 })).toMatchObject({ stored: 0, refused: ['a'] });
@@ -388,8 +398,9 @@ function corruptContent(dataDir: string, text: string): void {
   for (const file of readdirSync(join(dataDir, 'dfs'), { recursive: true, withFileTypes: true })) {
     const path = join(file.parentPath, file.name);
     const bytes = file.isFile() ? readFileSync(path) : Buffer.alloc(0);
-    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text))
+    for (let at = bytes.indexOf(text); at >= 0; at = bytes.indexOf(text)) {
       writeFileSync(path, bytes.fill(0, at, at + 1).subarray(0, at + 1), { flag: 'r+' });
+    }
   }
 }
 
@@ -413,10 +424,11 @@ test('a restore repairs corrupt and lost versions that nobody has noticed, and c
   corruptContent(dataDir, 'THE SPOT');
 
   const repaired = [{ name: 'lost' }, { name: 'changed', version }, { name: 'docs/parts' }];
-  for (const flags of [['--dry-run'], []])
+  for (const flags of [['--dry-run'], []]) {
     expect((await store.dfs('restore', path, '--json', ...flags)).lines).toMatchObject([
       { put: 0, present: 3, repaired, unreadable: [], conflicts: ['changed'] },
     ]);
+  }
   expect(await store.inventory()).toEqual(before);
   for (const name of ['lost', 'docs/parts']) expect((await store.get(name)).equals(large)).toBe(true);
   expect((await getBytes([store.client], 'changed', version)).content.equals(small)).toBe(true);

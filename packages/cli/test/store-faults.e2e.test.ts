@@ -11,7 +11,7 @@ const parts: readonly { size: number; faults: readonly (readonly [string, Fault]
   { size: 3, faults: [1, 2, 3].map((round) => [`20 locks outlast a frozen leader (${round})`, frozenLeader] as const) },
 ];
 
-for (const [name, start] of Object.entries(starts))
+for (const [name, start] of Object.entries(starts)) {
   describe.skipIf(name === 'etcd' && !hasEtcd).concurrent(`with ${name}`, () => {
     describe.each(parts)('on $size servers', { concurrent: false }, ({ size, faults }) => {
       let store: Store;
@@ -23,3 +23,4 @@ for (const [name, start] of Object.entries(starts))
       });
     });
   });
+}

@@ -31,8 +31,9 @@ function start(machines: Machines, host: number, line: string, hasInput: boolean
     env,
   });
   const running = { child, said: '' };
-  for (const stream of [child.stdout, child.stderr])
+  for (const stream of [child.stdout, child.stderr]) {
     stream?.on('data', (bytes: Buffer) => (running.said += String(bytes)));
+  }
   return running;
 }
 

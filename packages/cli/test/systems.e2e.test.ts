@@ -28,8 +28,9 @@ async function grp(line: string, node?: string): Promise<Record<string, any>> {
   for (const deadline = performance.now() + 60_000; ; await sleep(200)) {
     const { code, documents, stderr } = await runGrp(...argv);
     if (code === 0) return documents.at(-1) ?? {};
-    if (code === 2 || performance.now() > deadline)
+    if (code === 2 || performance.now() > deadline) {
       throw new Error(`grp ${line} ended with ${code}: ${JSON.stringify(documents)} ${stderr}`);
+    }
   }
 }
 
@@ -130,8 +131,9 @@ describe('three nodes with all roles, of which the leader of the chat crashes', 
       .toMatch(/^n/);
     survivors = names.filter((node) => node !== crashed) as [string, string];
     await grp(`cluster kill ${crashed}`);
-    for (const node of survivors)
+    for (const node of survivors) {
       await expect.poll(() => seenBy(node)).toEqual({ n1: 'alive', n2: 'alive', n3: 'alive', [crashed]: 'down' });
+    }
   });
 
   test('gms: the others continue in a view of two', async () =>

@@ -52,8 +52,9 @@ describe('the first screen', () => {
     );
     const names = [...security.map(([name]) => name), 'dfs-reads', 'kv-clock-revisions'];
     expect(names).toContain('tls-ca');
-    for (const name of names)
+    for (const name of names) {
       expect(commandsOf(statusOf('10.0.0.5:7946'), { [name]: 'x' })[0]).toContain(`--${name} x`);
+    }
   });
 
   test.each(['tls-client-ca', 'tls-ca'])('with --%s, the command to try has a certificate', (name) => {
@@ -178,8 +179,9 @@ describe('the view', () => {
   test('shows that a member is back after it was down, but not after a suspicion', () => {
     const { follow, publish, news } = openView();
     follow();
-    for (const type of ['suspect', 'update', 'alive', 'suspect', 'down', 'alive', 'leave'])
+    for (const type of ['suspect', 'update', 'alive', 'suspect', 'down', 'alive', 'leave']) {
       publish('swim', type, { member: { name: 'b' } });
+    }
     expect(news()).toEqual(['a is ready.', 'b is down.', 'b is back.', 'b has left.']);
   });
 
@@ -204,8 +206,9 @@ describe('the view', () => {
 
   test('remembers a limited number of former members', () => {
     const known = noMembers();
-    for (let count = 0; count < formerMax + 5; count++)
+    for (let count = 0; count < formerMax + 5; count++) {
       groupNews(known, 'a', [{ id: `${count}`, name: `${count}`, address: '' }]);
+    }
     expect([known.former.size, known.former.has('0')]).toEqual([formerMax, false]);
   });
 
@@ -219,8 +222,9 @@ describe('the view', () => {
     const metrics = { sent: 2, received: 4, exchanged: 6, throughputPerSecond: 3, latencyMs: 5 };
     view.log('info', 'tracker.metrics', { nick: 'ann', group: 'tea', ...metrics });
     view.log('info', 'tracker.ended', { nick: 'ann', reason: 'quit' });
-    for (const event of ['raft.server-silent', 'raft.server-back'])
+    for (const event of ['raft.server-silent', 'raft.server-back']) {
       view.log('info', event, { group: 'chat', node: 'b' });
+    }
     expect(news().slice(1)).toEqual([
       'ann has joined the tracker from 10.0.0.6.',
       'ann does not respond to the tracker.',
@@ -285,8 +289,9 @@ describe('the view', () => {
     });
     const node = openView(statusOf('127.0.0.1:7946', { ready: false, roles, notReady, disk: { folder: '/data' } }));
     node.follow();
-    for (const { role, reason } of notReady)
+    for (const { role, reason } of notReady) {
       node.view.log('error', 'raft.other-group', { group: role, node: 'b', hint: reason });
+    }
     node.clock.advanceSync(10_000);
     expect(node.texts.join('\n').match(/grp node set-aside.*/g)).toEqual(endings.map((end) => setAside + end));
   });
@@ -294,8 +299,9 @@ describe('the view', () => {
   test('gives the advice for a refused node once for all its groups', () => {
     const { view, follow, texts } = openView();
     follow();
-    for (const node of ['b', 'c'])
+    for (const node of ['b', 'c']) {
       for (const group of ['chat', 'kv']) view.log('warn', 'raft.other-group', { group, node, hint: 'Stop it.' });
+    }
     expect(texts.slice(1).map((text) => text.endsWith('Stop it.'))).toEqual([true, false, true, false]);
   });
 

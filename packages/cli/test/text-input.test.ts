@@ -7,9 +7,10 @@ import { pipedLines, readStdin, readTextFile } from '../src/frame/input.ts';
 import { refuseTypographicFlags, parseName, parseTags } from '../src/frame/values.ts';
 
 async function* pieces(...texts: readonly (string | Buffer | number)[]): AsyncGenerator<Buffer> {
-  for (const piece of texts)
+  for (const piece of texts) {
     if (typeof piece === 'number') await sleep(piece);
     else yield Buffer.from(piece as string);
+  }
 }
 
 async function collectLines(input: AsyncIterable<Uint8Array>, lineBytesMax = 100): Promise<readonly string[]> {
@@ -83,8 +84,9 @@ describe('names, tags and flags', () => {
 
   test('a flag whose dashes an editor has changed is refused, text is not', () => {
     const known = { json: {}, 'base-port': {} };
-    for (const flag of ['–json', '—json', '‑‑json', '−−base-port=1'])
+    for (const flag of ['–json', '—json', '‑‑json', '−−base-port=1']) {
       expect(() => refuseTypographicFlags([flag], known)).toThrow(`There is no flag ${flag}`);
+    }
     refuseTypographicFlags(['--json', '–', '– json', '–hello', '--', '–json'], known);
   });
 });

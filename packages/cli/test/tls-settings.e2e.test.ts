@@ -48,8 +48,9 @@ test('a certificate needs its key, which nobody else may read', async () => {
 
 test('a wrong setting is told from a node that is dead', async () => {
   const port = await serve();
-  for (const scheme of ['https', 'http'])
+  for (const scheme of ['https', 'http']) {
     expect(await ask(`${scheme}://localhost:${port}`, { 'tls-ca': certFile })).toEqual({ ok: true });
+  }
   await expect(ask(`https://localhost:${port}`)).rejects.toThrow(/is running, .* its certificate is not trusted/);
   await expect(ask(`http://localhost:${port}`)).rejects.toThrow(/is running, .* it speaks TLS only/);
 });

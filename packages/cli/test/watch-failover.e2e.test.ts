@@ -34,8 +34,9 @@ async function startServers(first: Release) {
   onTestFinished(() => killAll(processes));
 
   const ready = async (): Promise<void> => {
-    for (const address of addresses)
+    for (const address of addresses) {
       await expect.poll(async () => (await fetch(`http://${address}/readyz`)).status, soon).toBe(200);
+    }
   };
   await ready();
   return {
@@ -70,8 +71,9 @@ async function behindNginx(addresses: readonly string[], buffering: 'on' | 'off'
     .replaceAll('/etc/grp', folder);
   const paths = ['client_body', 'proxy', 'fastcgi', 'uwsgi', 'scgi'].map((name) => `${name}_temp_path ${name};`);
   const config = `daemon off; master_process off; pid pid; events {} http { access_log off; ${paths.join('')} ${site} }`;
-  for (const [name, content] of Object.entries({ 'cert.pem': cert, 'key.pem': key, config }))
+  for (const [name, content] of Object.entries({ 'cert.pem': cert, 'key.pem': key, config })) {
     await writeFile(join(folder, name), content);
+  }
 
   const proxy = spawn(nginx as string, ['-p', folder, '-e', 'log', '-c', 'config'], { stdio: 'inherit' });
   onTestFinished(() => killAll([proxy]));
@@ -86,8 +88,9 @@ async function underWrites(writer: Kv) {
   const over = new AbortController();
   let count = 0;
   const writing = (async () => {
-    for (; !over.signal.aborted; await sleep(20), count++)
+    for (; !over.signal.aborted; await sleep(20), count++) {
       written[count % 10]?.push(await writer.put(`${count % 10}`, ''));
+    }
   })();
   writing.catch(() => {}); // `check` reports it
 
@@ -97,8 +100,9 @@ async function underWrites(writer: Kv) {
         const seen: unknown[] = [];
         watches.push({ seen, wanted: written[at % 10] as number[] });
         (async () => {
-          for await (const { changes } of kv.watch(`${at % 10}`, { fromRevision }))
+          for await (const { changes } of kv.watch(`${at % 10}`, { fromRevision })) {
             for (const change of changes) seen.push(change.type === 'put' && change.entry.revision);
+          }
         })().catch((cause: unknown) => seen.push(cause));
       }
     },

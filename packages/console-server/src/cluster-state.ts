@@ -196,8 +196,9 @@ export class LastResponses {
   take(document: unknown, now: number): ClusterModel {
     const nodes = records(record(document)['nodes']).slice(0, rememberedMax);
     const names = new Set(nodes.map((node) => node['name']));
-    for (const known of [this.#last, this.#awaited])
+    for (const known of [this.#last, this.#awaited]) {
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
+    }
     return clusterModel({ nodes: nodes.map((node) => this.#judged(node, now)) }, now);
   }
 
@@ -607,8 +608,9 @@ function portsOf(address: string, tag: string): Readonly<Record<string, string>>
 
 function faultTexts(faults: Json): readonly string[] {
   return Object.entries(faults).flatMap(([name, value]) => {
-    if (typeof value === 'number' && value > 0)
+    if (typeof value === 'number' && value > 0) {
       return [name.endsWith('Ms') ? `${name.slice(0, -2)} ${value} ms` : `${name} ${Math.round(value * 1_000) / 10} %`];
+    }
     return Array.isArray(value) && value.length > 0 ? [`${value.length} blocked`] : [];
   });
 }

@@ -85,8 +85,9 @@ export class ClusterView {
   ): Promise<readonly ClusterNode[]> {
     const peers = this.#parts.peers();
     const names = new Set(peers.map(({ name }) => name));
-    for (const known of [this.#ways, this.#replaced])
+    for (const known of [this.#ways, this.#replaced]) {
       for (const name of known.keys()) if (!names.has(name)) known.delete(name);
+    }
     const asked = peers.map((peer, index) => {
       const path = index < askedMax ? pathOf(peer.name) : undefined;
       return this.#one(peer, path, { token, timeoutMs });
@@ -120,8 +121,9 @@ export class ClusterView {
     const response = await (channel === undefined
       ? overHttp()
       : this.#eitherWay(peer, overHttp, async () => ({ ...(await channel.ask(peer, path, timeoutMs)), http: null })));
-    if (response.reach !== 'ok')
+    if (response.reach !== 'ok') {
       return { ...node, http: response.http, reach: response.reach, reason: response.reason };
+    }
     const { documents = {} } = response.document;
     return { ...node, http: response.http, reach: 'ok', documents: documents as ClusterNode['documents'] };
   }
@@ -263,8 +265,9 @@ export class ClusterEvents {
     const { hub, self } = this.#parts;
     const sink: EventSink = {
       write: (text) => {
-        for (const line of text.split('\n'))
+        for (const line of text.split('\n')) {
           if (line.startsWith('data: ')) this.#publish(self().name, line.slice(6), true);
+        }
         return true;
       },
       // The node stops.

@@ -80,8 +80,9 @@ export function byTime<Item>(
   timeOf: (item: Item) => number | undefined,
 ): readonly { readonly since: number | undefined; readonly same: readonly [Item, ...Item[]] }[] {
   const starts: number[] = [];
-  for (const time of items.flatMap((item) => timeOf(item) ?? []).toSorted((a, b) => a - b))
+  for (const time of items.flatMap((item) => timeOf(item) ?? []).toSorted((a, b) => a - b)) {
     if (time - (starts.at(-1) ?? -Infinity) >= togetherMs) starts.push(time);
+  }
   const startOf = (item: Item): number | undefined => starts.findLast((start) => start <= (timeOf(item) ?? -Infinity));
   return [...starts, undefined].flatMap((since) => {
     const [first, ...others] = items.filter((item) => startOf(item) === since);

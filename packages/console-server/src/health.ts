@@ -146,7 +146,7 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
   ];
   const isServed = found.every(({ loses }) => loses === undefined) && servesAllRoles(model);
   // The groups above are in the order of their urgency.
-  if (found.length > 0)
+  if (found.length > 0) {
     return found
       .toSorted((a, b) => Number(b.level === 'trouble') - Number(a.level === 'trouble'))
       .map((one) => ({
@@ -154,6 +154,7 @@ export function healthOf(model: ClusterModel): readonly Traced[] {
         ...(one.level === 'trouble' && { loses: isServed ? ('redundancy' as const) : ('service' as const) }),
         ...(one.commands && { commands: one.commands.map((text) => completed(text, model)) }),
       }));
+  }
   const spare = spareOf(model);
   const count = rows.filter(isThere).length;
   const unasked = rows.filter((row) => isThere(row) && row.reach === 'skipped').length;
@@ -258,8 +259,9 @@ function ownFindings({ rows, raft }: ClusterModel): readonly Finding[] {
   const self = rows.find(({ isSelf }) => isSelf);
   if (self === undefined) return [];
   const { name, roles, notReady, isMute } = self;
-  if (isMute === true)
+  if (isMute === true) {
     return [{ level: 'notice', what: `It is not known whether ${name} can write`, why: 'it is too busy to tell' }];
+  }
   const waiting = builtInGroups.flatMap((group) => {
     const role = roleOfGroup(group);
     const reason = notReady.find((one) => one.role === role || (one.code === 'starting' && one.role === 'node'));
@@ -319,11 +321,12 @@ function majorityAdvice(rows: Rows, group: RaftGroup, missing: readonly Weakness
   if (full !== undefined) return reasonAdvice(full, 'disk');
   if (absent.length > 0) return { todo: `Start ${listText(absent)} with the role ${roleOfGroup(group.name)} again.` };
   // A recovery can lose writes, so it is advised only if too few disks are left.
-  if (withCause('silent', 'starting').length < needed)
+  if (withCause('silent', 'starting').length < needed) {
     return {
       todo: 'Too many servers have lost their data. On a remaining one, see what it has:',
       commands: ['grp raft recover --help'],
     };
+  }
   if (away.length > 0) return startAdvice(rows, away);
   return { todo: `Wait until ${listText(namesOf(withCause('starting')))} can serve.` };
 }
@@ -545,7 +548,7 @@ function lengthText(ms: number): string {
 
 function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
   return jobs.flatMap(({ name, failingSince: since, result, error, last, problem }): readonly Finding[] => {
-    if (problem !== undefined)
+    if (problem !== undefined) {
       return [
         {
           level: 'notice',
@@ -556,6 +559,7 @@ function jobFindings({ jobs }: ClusterModel): readonly Finding[] {
           commands: ['grp job ls'],
         },
       ];
+    }
     const why = `${error === '' ? result : error} on ${last?.host ?? '?'}`;
     const advice = { todo: 'See its output:', commands: [`grp job runs ${name}`] };
     return since === undefined ? [] : [{ level: 'notice', what: `The job ${name} fails`, since, why, ...advice }];

@@ -185,8 +185,9 @@ export class IncidentLog {
       const [oldest] = this.#known.keys();
       if (this.#known.size > this.#factsMax && oldest !== undefined) this.#known.delete(oldest);
     }
-    if (fact.kind === 'role' && fact.term >= (this.#leaders.get(fact.group)?.term ?? 0))
+    if (fact.kind === 'role' && fact.term >= (this.#leaders.get(fact.group)?.term ?? 0)) {
       this.#leaders.set(fact.group, fact);
+    }
     if (fact.kind === 'blocked') this.#waiting.set(fact.by, now);
     if (fact.kind === 'unblocked') this.#waiting.delete(fact.by);
     this.#facts.push(fact);
@@ -388,8 +389,9 @@ function factOf(by: string, event: Json, at: number): Fact | undefined {
       const leader = text(record(event['view'])['leader']).replace(/#\d+$/, '');
       if (type === 'view') return { kind: type, at, by, leader };
       // A sender that is too fast waits, too, and that is no failure.
-      if (type === 'blocked' && event['reason'] !== 'flow')
+      if (type === 'blocked' && event['reason'] !== 'flow') {
         return { kind: type, at, by, isMinority: event['reason'] === 'minority' };
+      }
       return type === 'unblocked' ? { kind: type, at, by } : undefined;
     }
     case 'raft': {
@@ -422,9 +424,10 @@ function problemsIn(facts: readonly Fact[]): readonly Incident[] {
     const last = open.get(by);
     if (last !== undefined && reasons.length > 0) continue;
     open.delete(by);
-    if (last !== undefined && at - last.startedAt >= togetherMs)
+    if (last !== undefined && at - last.startedAt >= togetherMs) {
       found.push({ ...last, title: `${by} was not ready`, backAt: at });
-    if (reasons.length > 0)
+    }
+    if (reasons.length > 0) {
       open.set(by, {
         title: `${by} is not ready`,
         nodes: [by],
@@ -433,6 +436,7 @@ function problemsIn(facts: readonly Fact[]): readonly Incident[] {
         backAt: undefined,
         effects: [`${reasons.join('; ')}.`],
       });
+    }
   }
   return [...found, ...open.values()];
 }
@@ -463,9 +467,9 @@ function failuresIn(facts: readonly Fact[]): readonly Failure[] {
     const absence: Absence = { node, startedAt, declaredBy, isStop: fact.isStop === true, downAt, backAt: undefined };
     latest.set(node, absence);
     const last = failures.at(-1);
-    if (last !== undefined && isUnderWay(last, startedAt) && !last.some((absent) => absent.node === node))
+    if (last !== undefined && isUnderWay(last, startedAt) && !last.some((absent) => absent.node === node)) {
       last.push(absence);
-    else failures.push([absence]);
+    } else failures.push([absence]);
   }
   return failures;
 }
@@ -492,9 +496,11 @@ function sidesOf(failure: Failure): Sides {
   if (witness === undefined) return { failed: nodes, others: [] };
   // Nodes that miss each other are on different sides. The map grows while it is read.
   const isFar = new Map([[witness, false]]);
-  for (const [one, side] of isFar)
-    for (const other of nodes)
+  for (const [one, side] of isFar) {
+    for (const other of nodes) {
       if (!isFar.has(other) && (misses(one, other) || misses(other, one))) isFar.set(other, !side);
+    }
+  }
   const far = nodes.filter((node) => isFar.get(node) === true);
   const near = nodes.filter((node) => isFar.get(node) === false);
   return near.length < far.length ? { failed: near, others: far } : { failed: far, others: near };
@@ -502,10 +508,11 @@ function sidesOf(failure: Failure): Sides {
 
 /** The time without any member, or else the longest time for which a surviving member took no messages. */
 function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): readonly string[] {
-  if (stop !== undefined)
+  if (stop !== undefined) {
     return [
       `The multicast group had no member${stop.to === undefined ? ' from then on' : ` for ${spanText(stop.to - stop.from)}`}.`,
     ];
+  }
   const waiting = waits.flatMap(({ by, to }) => (to === undefined ? by : []));
   if (waiting.length > 0) return [`Multicast messages still wait at ${listText(waiting.toSorted(byName))}.`];
   const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);

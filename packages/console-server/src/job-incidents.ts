@@ -39,8 +39,9 @@ export class JobIncidents {
     const due = jobs.filter((job) => now - readAt(job) >= freshMs).toSorted((a, b) => readAt(a) - readAt(b));
     const reads = due.slice(0, readMax).map(async ({ name, failingSince }) => {
       const runs = await this.#runsOf(name);
-      if (runs !== undefined)
+      if (runs !== undefined) {
         this.#known.set(name, { readAt: now, failingSince, incidents: streaksIn(name, records(runs)) });
+      }
     });
     await Promise.all(reads);
     return [...this.#known.values()]

@@ -25,8 +25,9 @@ export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | '
     const what = `Requests through ${listText(namesOf(cut))} do not reach ${whom}`;
     const common = { level: 'trouble', what, since: first.since, why: first.words } as const;
     // Of the chat, only the followers that clients ask can tell it.
-    if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length)
+    if (role !== 'chat' && leader !== undefined && 2 * cut.length <= followers.length) {
       return [{ ...common, ...networkAdvice(rows, namesOf([leader, ...cut])) }];
+    }
     const todo = `Open this port on ${leader?.name ?? 'its host'}, or choose another leader:`;
     const commands = [`grp raft transfer --group ${group}`];
     if (role !== 'chat') return [{ ...common, loses: 'service', todo, commands }];

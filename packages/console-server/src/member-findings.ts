@@ -35,21 +35,24 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
   report('trouble', silent, '?not respond', (same) => ({ ...verdict(same), ...networkAdvice(rows, namesOf(same)) }));
   report('notice', suspect, 'slow to respond', verdict);
   const [asked, unknown] = [namesOf(awaited), namesOf(unseen)];
-  if (asked.length > 0)
+  if (asked.length > 0) {
     found.push({
       level: 'notice',
       what: `${listText(asked)} ${asked.length === 1 ? 'has' : 'have'} not responded yet`,
     });
-  if (unknown.length > 0)
+  }
+  if (unknown.length > 0) {
     found.push({
       level: 'notice',
       what: `${listText(unknown)} ${is(unknown)} in an unknown state`,
       why: 'only nodes of this release and with the same cluster key tell their status',
       todo: 'Older releases tell it if all nodes have --http ADDRESS:PORT and the same --token-file.',
     });
+  }
   const split = disagreements(rows);
-  if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0)
+  if (split !== undefined && [...ended, ...away, ...suspect, ...silent].length === 0) {
     found.push({ level: 'notice', what: split, ...networkAdvice(rows, namesOf(rows)) });
+  }
   return found;
 }
 
@@ -81,11 +84,13 @@ function awayFinding(rows: Rows, away: Rows, awayCount: number): Finding {
 
 /** Two living members whose lists differ. */
 function disagreements(rows: Rows): string | undefined {
-  for (const row of rows)
+  for (const row of rows) {
     for (const [name, state] of row.sees) {
       const other = rows.find((one) => one.sees.has(name) && one.sees.get(name) !== state);
-      if (other !== undefined)
+      if (other !== undefined) {
         return `The nodes disagree: for ${row.name}, ${name} is ${state}, and for ${other.name}, it is ${other.sees.get(name)}`;
+      }
     }
+  }
   return undefined;
 }

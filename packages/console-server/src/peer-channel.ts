@@ -171,11 +171,12 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
     if (typeof path !== 'string' || !readable.test(path)) return finish(404);
     const refusal = refusalOf(path, request, parts);
     if (refusal !== undefined) return finish(refusal);
-    if (path !== eventsPath)
+    if (path !== eventsPath) {
       return void get(path).then(
         ({ statusCode, body }) => finish(statusCode, body),
         () => finish(503), // the node is stopping
       );
+    }
     events = hub.subscribe({ write, end: () => stream.end(), destroy: () => stream.abort() }, undefined);
     if (events === undefined) return finish(429);
     cancelLimit();
@@ -187,8 +188,9 @@ function serveRequest(stream: ByteStream, parts: ChannelParts): StreamHandlers {
   return {
     onData(bytes) {
       asked = Buffer.concat([asked, bytes]);
-      if (isAsked || asked.length > requestBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1)))
+      if (isAsked || asked.length > requestBytesMax || !'{'.startsWith(asked.toString('latin1', 0, 1))) {
         return stream.abort();
+      }
       isAsked = asked.includes('\n');
       if (isAsked) respond(parseRecord(asked));
     },

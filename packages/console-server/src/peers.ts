@@ -241,8 +241,9 @@ export function decodeResponse(status: number, text: string): PeerResponse {
 function failure(cause: Error, isLate: boolean): PeerResponse {
   if (isLate) return { reach: 'silent', reason: 'no response in time' };
   const { code } = cause as NodeJS.ErrnoException;
-  if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE')
+  if (code === 'ECONNREFUSED' || code === 'ECONNRESET' || code === 'EPIPE') {
     return { reach: 'refused', reason: 'its port is closed' };
+  }
   return { reach: 'failed', reason: code ?? cause.message };
 }
 

@@ -24,8 +24,9 @@ export function seatsOfLog(rows: Rows, group: RaftGroup, missing: readonly strin
     const own = servers.find((server) => server.id === id);
     const part = !voters.includes(id) ? 'learner' : node === leader && !missing.includes(id) ? 'leader' : 'voter';
     // A node with a new disk runs another server.
-    if (own === undefined && missing.includes(id) && row !== undefined && isThere(row))
+    if (own === undefined && missing.includes(id) && row !== undefined && isThere(row)) {
       return { node, part, state: 'down' };
+    }
     const state = stateOf(row, leader, own && own.leader === leader);
     return { node, part, state: state === 'cut' && hasJustLostLeader(row, group.name) ? 'waits' : state };
   });

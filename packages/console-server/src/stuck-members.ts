@@ -19,8 +19,9 @@ export function stuckMemberFindings({ rows }: Pick<ClusterModel, 'rows'>): reado
     const others = members.filter((row) => row !== member && mayShareGroup(row, member));
     const blaming = others.filter((row) => [named(row, 'isDeafTo'), named(row, 'isIgnoredBy')].includes(member.name));
     const isFollower = named(member, 'isDeafTo') !== undefined;
-    if (!isFollower && isMost(blaming, others))
+    if (!isFollower && isMost(blaming, others)) {
       return stopAdvice(member, blaming, 'it leads the group, and its followers do not get through');
+    }
 
     const leader = others.find((row) => named(row, 'waitsFor') === member.name);
     if (leader === undefined || named(member, 'isDeafTo') !== leader.name) return [];

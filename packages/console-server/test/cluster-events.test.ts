@@ -35,8 +35,9 @@ function reader(events: ClusterEvents, token?: string) {
   const subscription = events.subscribe(
     {
       write(text) {
-        for (const line of text.split('\n'))
+        for (const line of text.split('\n')) {
           if (line.startsWith('data: ')) received.push(JSON.parse(line.slice(6)) as Record<string, unknown>);
+        }
         return true;
       },
       end: () => void (isEnded = true),

@@ -135,12 +135,13 @@ test('cross-origin requests for the page and its data are refused', async () => 
     '/v1/cluster/self',
     '/v1/cluster/events',
     '/v1/events',
-  ])
+  ]) {
     for (const headers of [{ origin: 'https://evil.example' }, { 'sec-fetch-site': 'cross-site' }]) {
       const response = await api.get(url, headers);
       expect([url, response.statusCode, response.json().error.code]).toEqual([url, 403, 'NODE_ORIGIN_REFUSED']);
       expect(response.headers['access-control-allow-origin']).toBeUndefined();
     }
+  }
 });
 
 test('the page may ask other nodes whether they respond; a member whose address is no origin changes nothing', () => {
@@ -180,8 +181,9 @@ test('missing token: the page opens, since it holds no data, and all data is ref
   const api = await consoleApi({ token });
   expect((await api.get('/')).statusCode).toBe(200);
   expect((await api.get('/assets/app-1.js')).statusCode).toBe(200);
-  for (const url of ['/v1/cluster/nodes', '/v1/cluster/self', '/v1/cluster/events', '/v1/events', '/v1/swim/members'])
+  for (const url of ['/v1/cluster/nodes', '/v1/cluster/self', '/v1/cluster/events', '/v1/events', '/v1/swim/members']) {
     expect([url, (await api.get(url)).statusCode]).toEqual([url, 401]);
+  }
   const response = await api.get('/v1/cluster/self?members=true', { authorization: `Bearer ${token}` });
   expect(response.json()).toMatchObject({ documents: { 'swim.members': { self: 'ann#1000' } } });
 });

@@ -104,8 +104,9 @@ test('the advice for a node teaches the doctor', () => {
   const warned = {
     status: { warnings: [{ role: 'kv', code: 'memory-limit', reason: 'almost full', since: iso(90) }] },
   };
-  for (const b of [deaf, warned])
+  for (const b of [deaf, warned]) {
     expect(healthOf(modelOf({ nodes: { b } })).flatMap(({ commands = [] }) => commands)).toEqual(['grp doctor']);
+  }
 });
 
 test('no stop and no tolerance relies on a replica that stays behind', () => {

@@ -359,8 +359,9 @@ test('a job that has failed for a while has a card after it works again', async 
 
 test('events that are no events change nothing, and old ones are forgotten', () => {
   const log = new IncidentLog(10);
-  for (const event of [{}, { noun: 'swim', type: 'down' }, { noun: 'swim', type: 'down', member: 1 }])
+  for (const event of [{}, { noun: 'swim', type: 'down' }, { noun: 'swim', type: 'down', member: 1 }]) {
     log.take('n1', event, { at: start, now: start });
+  }
   expect(log.incidents()).toEqual([]);
   for (let count = 0; count < 100; count++) {
     const at = start + count * 10_000;

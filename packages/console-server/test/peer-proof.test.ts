@@ -32,6 +32,7 @@ test('anything else is no proof', () => {
     `${proof}x`,
     proof.slice(0, -1),
     'grp-peer 1.é',
-  ])
+  ]) {
     expect(isProvenPeer(header, 'the token', request, now)).toBe(false);
+  }
 });

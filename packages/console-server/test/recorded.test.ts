@@ -50,6 +50,7 @@ test('a stretch without events, and one before the recording, have a head and an
   for (const [from, to] of [
     [1_000, 2_000],
     [-2_000, -1_000],
-  ] as const)
+  ] as const) {
     expect(read(await readRecorded(file, { from: wallMs + from, to: wallMs + to }))).toHaveLength(2);
+  }
 });

@@ -52,18 +52,20 @@ export function Crown({ label }: SignProps): JSX.Element {
 
 /** Holds, broken, or a question: by shape and colour. */
 export function Verdict({ kind }: { readonly kind: 'well' | 'broken' | 'ahead' }): JSX.Element {
-  if (kind === 'well')
+  if (kind === 'well') {
     return (
       <Sign class="tone-good" label="holds">
         <path d="M2.5 8.5 6.4 12.4 13.5 4" {...stroke} />
       </Sign>
     );
-  if (kind === 'broken')
+  }
+  if (kind === 'broken') {
     return (
       <Sign class="tone-bad" label="broken">
         <path d="M3.5 3.5 12.5 12.5M12.5 3.5 3.5 12.5" {...stroke} />
       </Sign>
     );
+  }
   return (
     <Sign class="tone-warn" label="will be broken">
       <path d="M8 2.5V9M8 13V13.2" {...stroke} />

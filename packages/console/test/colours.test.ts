@@ -37,9 +37,11 @@ test.each(Object.entries(themes))('%s theme: any two inks differ clearly for all
 });
 
 test.each(Object.entries(themes))('%s theme: each ink can be read on each ground', (_, colours) => {
-  for (const ink of inks)
-    for (const ground of ['ground', 'panel', 'raised'])
+  for (const ink of inks) {
+    for (const ground of ['ground', 'panel', 'raised']) {
       expect(contrast(colours.get(ink) ?? '', colours.get(ground) ?? ''), `${ink} on ${ground}`).toBeGreaterThan(4.5);
+    }
+  }
 });
 
 test.each([

@@ -48,8 +48,9 @@ test.each(course.map((step, index) => [step.title, index] as const))(
 
 test('a URL with an unknown step opens a lesson', () => {
   const catalogue = makeCatalogue();
-  for (const scenario of ['course-0', `course-${course.length + 1}`, 'course-x'])
+  for (const scenario of ['course-0', `course-${course.length + 1}`, 'course-x']) {
     expect(requestOf(catalogue, { scenario }).scenario).toBe(lessonOf(catalogue, '').name);
+  }
 });
 
 test('Election: the timer of n3 ends first, all vote for n3, and it leads in term 1', async () => {

@@ -68,8 +68,9 @@ test.each(all.filter(([, , kind]) => kind === 'group'))(
     const report = await runLevel(plan, level, seed);
     expect(diagram.messages.length).toBe(report.figures.transmitted);
     const { workers } = momentAt(timeline, Infinity);
-    for (const { node, colour, count, view } of report.workers)
+    for (const { node, colour, count, view } of report.workers) {
       expect(workers.find((worker) => worker.node === node)).toMatchObject({ colour, count, view: view?.id });
+    }
     expect(orders.length).toBeGreaterThanOrEqual(Math.max(...report.workers.map(({ count }) => count)));
     expect(report.divergence !== undefined || orders.divergesAt === undefined).toBe(true);
   },
@@ -102,10 +103,11 @@ test('gms4-takeover: what is sent again is told from what is sent', async () => 
   const { diagram } = await shown('gms4-takeover', 'gms4');
   const repeats = diagram.messages.filter(({ isRepeat }) => isRepeat);
   expect(repeats.length).toBeGreaterThan(0);
-  for (const { label, kind, to } of repeats)
+  for (const { label, kind, to } of repeats) {
     expect(
       diagram.messages.filter((one) => one.label === label && one.kind === kind && one.to === to).length,
     ).toBeGreaterThan(1);
+  }
 });
 
 test('bands follow views without overlap, and the first member leads', async () => {
@@ -275,11 +277,13 @@ test('compared: one cut more, where the runs part, and what came of both', async
 test('a second run goes into the URL and comes out of it', () => {
   const request = groupRequest('gms2-crash', 'gms3', 7);
   const plan = { ...request.plan, steps: [] };
-  for (const one of [request, { ...request, plan }])
+  for (const one of [request, { ...request, plan }]) {
     expect(parseBeside(catalogue, 'gms2-crash', besideText(catalogue, one))).toEqual(one);
+  }
   expect(besideText(catalogue, request)).not.toContain('plan');
-  for (const nonsense of ['', 'x', '7', 'null', '[]'])
+  for (const nonsense of ['', 'x', '7', 'null', '[]']) {
     expect(parseBeside(catalogue, 'suspicion', nonsense)?.plan).toBeUndefined();
+  }
   expect(parseBeside(catalogue, 'gms2-crash', '{"level":"<b>","seed":-1,"plan":{}}')).toMatchObject({
     seed: 1,
     level: 'gms2',
@@ -314,8 +318,9 @@ test.each([1, 2, 3, 4, 5, 6])('no question stands above its own answer, seed %i'
     ['suspicion', 'suspicion'],
     ['suspicion', 'none'],
     ['partition', 'swim'],
-  ] as const)
+  ] as const) {
     expect(await seen(scenario, level)).not.toMatch(/n\d (?:suspect|down)/);
+  }
   // What does ben read, and what does cat see first?
   expect(await seen('quorum', 'w1r1')).not.toMatch(/^ben (?:old|new)/m);
   expect(await seen('order', 'fifo')).not.toMatch(/^cat (?:ann|bob)/m);
@@ -372,6 +377,7 @@ test('the stretch in sight stays within the run, and zooming keeps the time unde
   expect(panned(view, -1e9, 1_000).from).toBeGreaterThan(-10);
   expect(panned(view, 1e9, 1_000).from).toBeLessThan(1_000);
   expect(xAt(showing(view, 900, 1_000), 900)).toBeLessThan(1_000);
-  for (let count = 0; count < 50; count++)
+  for (let count = 0; count < 50; count++) {
     expect(zoomed(view, 1_000 ** (count % 2 ? 1 : -1), 10, 1_000).pxPerMs).toBeGreaterThan(0);
+  }
 });

@@ -29,8 +29,9 @@ test('the first page has each lesson once, and each has its questions', () => {
 test('a printed question names the level for which it is asked', () => {
   const topics = chapters.flatMap((chapter) => chapter.topics);
   const printed = questionsOf(topics, makeCatalogue());
-  for (const { name, variant } of labLessons)
+  for (const { name, variant } of labLessons) {
     expect(printed.find((question) => question.name === name)?.text).toContain(` ${variant}. `);
+  }
 });
 
 test('the first choice stays, and words and a run are added to it', () => {
@@ -47,8 +48,9 @@ test('a sheet comes back from a link and from a file', async () => {
 });
 
 test('what is no sheet is refused, and a run leads only into the lab', async () => {
-  for (const text of ['', '{}', 'null', '[1]', 'https://example.org/?sheet=AAAA', '{"schema":"grp.lab.answers/1"}'])
+  for (const text of ['', '{}', 'null', '[1]', 'https://example.org/?sheet=AAAA', '{"schema":"grp.lab.answers/1"}']) {
     expect(await sheetFrom(text)).toBeUndefined();
+  }
   const answers = [{ question: 'raft', run: 'javascript:alert(1)', chosen: -1, right: 0 }, 7];
   expect(parseSheet(JSON.stringify({ schema: 'grp.lab.answers/1', answers }))).toEqual({
     student: '',

@@ -47,8 +47,9 @@ test.runIf(isLong && noBrowser === undefined)(
     for (const text of ['new 1', 'new 2']) await say(text);
 
     const shown = ['saved', 'new 1', 'new 2'].map((text) => expect.stringContaining(text));
-    for (const page of [writer, reader])
+    for (const page of [writer, reader]) {
       await expect.poll(() => page.getByRole('article').allTextContents()).toEqual(shown);
+    }
   },
   300_000,
 );

@@ -95,8 +95,9 @@ test('a picture has its size, and other files have none', () => {
 });
 
 test.runIf(isLong)('a text of the greatest length takes no noticeable time', () => {
-  for (const piece of ['`', '```', '@a', 'https://(', '.rooms/general/ 1x', '``` `\n'])
+  for (const piece of ['`', '```', '@a', 'https://(', '.rooms/general/ 1x', '``` `\n']) {
     partsOf(piece.repeat(4_096 / piece.length), options);
+  }
   const before = process.cpuUsage(); // other programs on the machine do not count
   for (const piece of ['```a', '`a\n', 'https://a.b)))']) partsOf(piece.repeat(4_096 / piece.length), options);
   expect(process.cpuUsage(before).user / 1_000).toBeLessThan(500);

@@ -302,8 +302,9 @@ describe.skipIf(noBrowser !== undefined)(`the web page for people${why}`, () => 
     await writeFile(file, 'not a page');
     const client = await page.context().newCDPSession(page);
     const data = { items: [], files: [file], dragOperationsMask: 1 };
-    for (const type of ['dragEnter', 'dragOver', 'drop'] as const)
+    for (const type of ['dragEnter', 'dragOver', 'drop'] as const) {
       await client.send('Input.dispatchDragEvent', { type, x: 500, y: 300, data });
+    }
     await page.getByRole('button', { name: 'Remove' }).waitFor();
     await page.getByLabel('Message to general').press('Enter');
     // The message keeps the version that was sent.

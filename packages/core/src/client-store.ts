@@ -124,8 +124,9 @@ export class ClientStore extends StoreIdentity {
     if (next !== undefined) this.record(next.server, next.name, true);
 
     const other = this.otherGiven(found);
-    if (other !== undefined)
+    if (other !== undefined) {
       this.#warn('client-stores-differ', storeWarning('STORES_DIFFER', { context: { ...other, own: this.id ?? '' } }));
+    }
   }
 
   /** Empty: the server has named no store in time. */

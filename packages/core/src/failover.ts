@@ -145,9 +145,11 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   abandon(now: Millis): void {
     const { servers, hedgeMs } = this.#options;
     this.#isOver = true;
-    for (const [server, askedAt] of this.#silent)
-      if (this.#movesUntil(server, askedAt) <= now && now - servers.silentSince(server, askedAt) >= hedgeMs)
+    for (const [server, askedAt] of this.#silent) {
+      if (this.#movesUntil(server, askedAt) <= now && now - servers.silentSince(server, askedAt) >= hedgeMs) {
         servers.failed(server);
+      }
+    }
   }
 
   #watch(): void {
@@ -606,7 +608,8 @@ export class FailoverServers {
   }
 
   #toEnd(server: string): void {
-    if (this.#order.at(-1) !== server && this.#order.includes(server))
+    if (this.#order.at(-1) !== server && this.#order.includes(server)) {
       this.#order = [...this.#order.filter((other) => other !== server), server];
+    }
   }
 }

@@ -231,10 +231,11 @@ function doubtOf(
     advice: [{ action: 'ask', node } as const],
   });
   const wait = [{ action: 'wait', node: null } as const];
-  if (informed === undefined)
+  if (informed === undefined) {
     return leading === undefined
       ? { reason: 'no server that knows its voters responds', advice: wait }
       : ask('its voters are not known here', leading.node);
+  }
   const leader = fresh.find(({ id }) => id === informed.leader);
   const isDenied = leader !== undefined && (leader.state !== 'member' || leader.leader !== leader.id);
   if (informed.leader === undefined || isDenied || tolerance < 0) {
@@ -243,8 +244,9 @@ function doubtOf(
     return { reason: `${what}: ${listText(missing.map(textOf))}`, advice: missing.map(adviceOn) };
   }
   const knownIndex = Math.max(informed.serversIndex ?? Infinity, informed.commitIndex ?? 0);
-  if (leader !== undefined && (leader.serversIndex ?? 0) > knownIndex)
+  if (leader !== undefined && (leader.serversIndex ?? 0) > knownIndex) {
     return ask(`${informed.node} does not know its newest voters`, leader.node);
+  }
   return undefined;
 }
 
@@ -252,8 +254,9 @@ function obstacleTo(situation: Situation, node: string): StopObstacle | undefine
   const { name: of, reports, fresh, servers, doubt } = situation;
   const said = fresh.find((report) => report.node === node);
   const unknown = { of, waitMs: null, isUnknown: true, advice: [{ action: 'ask', node }] } as const;
-  if (said?.state === 'foreign')
+  if (said?.state === 'foreign') {
     return { ...unknown, against: 'stop', reason: `${node} has another group with this name; ask ${node}` };
+  }
   // Even if the node is silent now, its disk still has that data.
   const last = said ?? reports.find((report) => report.node === node);
   if (last?.state === 'apart' || last?.state === 'foreign') {
@@ -270,8 +273,9 @@ function obstacleTo(situation: Situation, node: string): StopObstacle | undefine
     (id) => id === said?.id || situation.nodeOf(id) === node,
   );
   const meant = own.find((id) => id === said?.id);
-  if (meant === undefined && said?.state === 'starting')
+  if (meant === undefined && said?.state === 'starting') {
     return { ...unknown, against: 'discard-disk', reason: `${node} has not said what its disk has; ask ${node}` };
+  }
   return (meant === undefined ? own : [meant]).flatMap((id) => obstacleToServer(situation, id) ?? [])[0];
 }
 
@@ -282,8 +286,9 @@ function obstacleToServer(situation: Situation, id: string): StopObstacle | unde
   const weaknessOf = (one: string): Weakness | undefined => weaknesses.find((weakness) => weakness.id === one);
   // A server that does not run is stopped already, but the group may need it back.
   const against = fresh.some((report) => report.id === id) ? 'stop' : 'discard-disk';
-  if (outgoing.length > 0)
+  if (outgoing.length > 0) {
     return { of, against, reason: 'the voters are changing', waitMs: 1_000, advice: [{ action: 'wait', node: null }] };
+  }
   const neededCount = majorityOf(voters.length);
   const fitCount = voters.filter((one) => one !== id && weaknessOf(one) === undefined).length;
   if (fitCount >= neededCount) return undefined;

@@ -64,9 +64,11 @@ function checkSamples(values: unknown): readonly Sample[] {
   const samples = (Array.isArray(values) ? values : [[{}, values]]) as readonly (readonly [Sample[0], unknown])[];
   return samples.map(([labels, value]) => {
     if (typeof value !== 'number' && Number.isNaN(Number(value))) throw new TypeError('its value is no number');
-    for (const [name, text] of Object.entries(labels))
-      if (!/^[a-zA-Z_]\w*$/.test(name) || typeof text !== 'string')
+    for (const [name, text] of Object.entries(labels)) {
+      if (!/^[a-zA-Z_]\w*$/.test(name) || typeof text !== 'string') {
         throw new TypeError(`its label ${name} needs a valid name and a string`);
+      }
+    }
     return [labels, Number(value)];
   });
 }
@@ -151,8 +153,9 @@ export class Registry {
   /** The counts of a histogram for all labels together, up to the last bucket that is not empty. */
   counts(name: string): readonly number[] {
     const total: number[] = [];
-    for (const [, { counts }] of this.#histograms.get(name)?.read() ?? [])
+    for (const [, { counts }] of this.#histograms.get(name)?.read() ?? []) {
       for (const [index, count] of counts.entries()) total[index] = (total[index] ?? 0) + count;
+    }
     return total.slice(0, total.findLastIndex((count) => count > 0) + 1);
   }
 

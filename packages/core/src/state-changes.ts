@@ -27,8 +27,9 @@ export class StateChanges {
 
   /** For an object whose content is written. */
   inObject(value: object): string | undefined {
-    if (this.#wanted.has('shared') && this.#isRepeated(value))
+    if (this.#wanted.has('shared') && this.#isRepeated(value)) {
       return this.#stop('shared', 'an object that is also in another place');
+    }
     if (!this.#wanted.has('prototype') || keepsPrototype(value)) return undefined;
     return this.#stop('prototype', describe(value));
   }
@@ -60,8 +61,9 @@ export class StateChanges {
 
   /** Call it only for an accepted state: a cycle also looks like an object in two places. */
   warn(): void {
-    for (const { kind, value } of this.#found)
+    for (const { kind, value } of this.#found) {
       if (isFirstWarning(advice[kind])) warn(edgeError('VALUE_CHANGED', { context: { value } }), advice[kind]);
+    }
   }
 
   #stop(kind: Kind, description: string): string {

@@ -138,8 +138,9 @@ export class StoreIdentity {
     const serving = found.filter(isServing);
     const atGiven = serving.filter(({ server }) => this.given.includes(server));
     const isAtGiven = ({ name }: Found): boolean => atGiven.some((one) => one.name === name);
-    if (id === undefined)
+    if (id === undefined) {
       return serving.find(({ name }) => storeName(name, false) === this.#provisional) ?? serving.find(isAtGiven);
+    }
     if (serving.some(({ name }) => name === id)) return undefined;
 
     const atLearnt = serving.filter((one) => !atGiven.includes(one));

@@ -133,8 +133,9 @@ export class TextLines {
       const problem = `line ${number} ${text === undefined ? problemOf(bytes, this.#encoding) : 'has a NUL character'}`;
       throw textError('TEXT_ENCODING', { context: { source: this.#source, line: number, problem } });
     }
-    if (text.length * 3 > this.#lineBytesMax && new TextEncoder().encode(text).length > this.#lineBytesMax)
+    if (text.length * 3 > this.#lineBytesMax && new TextEncoder().encode(text).length > this.#lineBytesMax) {
       throw this.#tooLong(number);
+    }
     return { text, number };
   }
 

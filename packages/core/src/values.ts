@@ -295,8 +295,9 @@ function hiddenContent(value: object, keys: readonly string[], walk: Walk): stri
   const prototype = Object.getPrototypeOf(value) as object;
   const hasMore = tag !== 'Object' || Reflect.ownKeys(value).length > 0 || isIterable(value);
   if (hasMore || isHiding(prototype)) return `an object of the class ${name}`;
-  if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype))
+  if (walk.level >= typedArrayLevel && declaresPrivateFields(prototype)) {
     return `an object of the class ${name} with only private fields`;
+  }
   warnOfEmpty(name);
   return undefined;
 }

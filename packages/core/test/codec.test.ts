@@ -10,8 +10,9 @@ test.each([undefined, null, 0, '', 'Grüße 👋', [1, { a: null }], { '': false
 test('a value that JSON cannot hold is refused, with the reason', () => {
   const ring: { self?: object } = {};
   ring.self = ring;
-  for (const value of [1n, Number.NaN, ring, () => 1, Symbol('a')])
+  for (const value of [1n, Number.NaN, ring, () => 1, Symbol('a')]) {
     expect(() => jsonCodec.encode(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
+  }
 });
 
 class Hidden {
@@ -92,8 +93,9 @@ test('an instance without fields is taken, with one warning that names its class
 });
 
 test('bytes that are no JSON are refused', () => {
-  for (const bytes of [Uint8Array.of(0xff), Uint8Array.of(0x7b)])
+  for (const bytes of [Uint8Array.of(0xff), Uint8Array.of(0x7b)]) {
     expect(() => jsonCodec.decode(bytes)).toThrow(/not valid|JSON/);
+  }
 });
 
 test('the serializer of Node is a codec, for maps and dates', () => {

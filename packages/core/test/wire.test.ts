@@ -81,8 +81,9 @@ describe('ByteWriter and ByteReader', () => {
         const writer = new ByteWriter(8);
         for (const [number, text] of pairs) writer.varint(number).text(text).u53Le(number);
         const reader = new ByteReader(writer.finish());
-        for (const [number, text] of pairs)
+        for (const [number, text] of pairs) {
           expect([reader.varint(), reader.text(), reader.u53Le()]).toEqual([number, text, number]);
+        }
         expect(reader.remaining).toBe(0);
         expect(reader.isBroken).toBe(false);
       }),
@@ -152,8 +153,9 @@ test('a message has at most one case of a oneof, also an empty one', () => {
   const sample = { id: 2n ** 64n - 1n, change: { case: 'add', value: -5n }, last: 1 } as const;
   expect(hex(encodeShape(shape, sample))).toBe('08ffffffffffffffffff0110fbffffffffffffffff012001');
   expect(decodeShape(shape, encodeShape(shape, sample))).toEqual(sample);
-  for (const change of [{ case: 'name', value: '' }, { case: undefined }] as const)
+  for (const change of [{ case: 'name', value: '' }, { case: undefined }] as const) {
     expect(decodeShape(shape, encodeShape(shape, create(shape, { change })))).toEqual({ id: 0n, change, last: 0 });
+  }
 });
 
 test('at most a hundred messages are read inside each other', () => {

@@ -33,14 +33,16 @@ export class CorruptReplicas {
     } catch {
       // Usually there is no file. Without it, the next scrub finds the replicas.
     }
-    for (const [, blob = '', epoch] of [...this.#saved.matchAll(/^([0-9a-f]{32}) (\d+)$/gm)].slice(0, replicasMax))
+    for (const [, blob = '', epoch] of [...this.#saved.matchAll(/^([0-9a-f]{32}) (\d+)$/gm)].slice(0, replicasMax)) {
       this.#found.set(blob, { epoch: Number(epoch), scrub: -1 });
+    }
   }
 
   add(blob: string): void {
     const epoch = this.#options.store.find(blob)?.epoch;
-    if (epoch !== undefined && (this.#found.size < replicasMax || this.#found.has(blob)))
+    if (epoch !== undefined && (this.#found.size < replicasMax || this.#found.has(blob))) {
       this.#found.set(blob, { epoch, scrub: this.#scrubCount });
+    }
   }
 
   /** False after the replica was deleted or written again. */
@@ -57,8 +59,9 @@ export class CorruptReplicas {
 
   /** Forgets the replicas that were deleted or replaced, saves the others, and returns their blobs. */
   refresh(): readonly string[] {
-    for (const [blob, { epoch }] of this.#found)
+    for (const [blob, { epoch }] of this.#found) {
       if (this.#options.store.find(blob)?.epoch !== epoch) this.#found.delete(blob);
+    }
 
     const text = Array.from(this.#found, ([blob, { epoch }]) => `${blob} ${epoch}\n`).join('');
     if (text !== this.#saved) this.saving ??= this.#save(text);

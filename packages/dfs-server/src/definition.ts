@@ -33,8 +33,9 @@ export const dfs = defineRole<DfsRoleOptions, DfsClient>({
   },
   needs: [swim],
   check(_host, { s3 }) {
-    if (s3 !== undefined && tryParseAddress(s3) === undefined)
+    if (s3 !== undefined && tryParseAddress(s3) === undefined) {
       throw invalidOption('s3', `${JSON.stringify(s3)} is not host:port`);
+    }
   },
   module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openDfsRole(context, options),

@@ -235,8 +235,9 @@ export class DfsPart {
   notReady(): Unready | undefined {
     const found = this.group.notReady();
     if (found !== undefined) return { ...found, reason: `metadata: ${found.reason}` };
-    if (this.registration.incarnation === 0)
+    if (this.registration.incarnation === 0) {
       return { code: 'no-store', reason: 'its file server has not joined the store yet' };
+    }
     if (this.#openS3 === undefined) return this.limits.notReady() ?? this.#newDisk.notReady();
     return { code: 'starting', reason: 'its port for S3 clients is not open yet' };
   }

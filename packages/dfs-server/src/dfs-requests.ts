@@ -121,11 +121,12 @@ export class DfsRequests {
     // this node's own replica of the metadata counts them.
     let order = versions.filter(({ blob }) => blob !== undefined).length;
     let next: number | undefined;
-    if (versions.length === limit)
+    if (versions.length === limit) {
       for (const { blob } of this.#part.meta.state.files.history(name, versions.at(-1)?.version)) {
         next = versions.at(-1)?.version;
         if (blob !== undefined) order++;
       }
+    }
     return asDocument('dfs.versions', {
       name,
       versions: versions.map(({ version, bytes, sha256, at, blob, author }) => {
@@ -236,8 +237,9 @@ export class DfsRequests {
 
   /** Starts the check on one file server, or polls it if the id `check` is known there. */
   async #checkAt(node: string, check: string | undefined): Promise<CheckProgress> {
-    if (node === this.#node)
+    if (node === this.#node) {
       return check === undefined ? { state: 'running' } : checkProgressOf(await this.#part.check(check));
+    }
     const address = this.#part.peers.address(node, 'dfs');
     if (address === undefined) return { state: 'not-started', problem: 'down' };
     try {

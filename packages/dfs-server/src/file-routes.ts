@@ -56,10 +56,11 @@ export class Transfers {
    * @throws GrpError DFS_BUSY
    */
   begin({ raw }: FastifyRequest, reply: FastifyReply, clock: Clock): void {
-    if (this.#count >= this.#max)
+    if (this.#count >= this.#max) {
       throw dfsError('DFS_BUSY', {
         hint: `This node carries ${this.#max} files already: ask another one, or try again.`,
       });
+    }
     this.#count++;
     const releases = [cutWhenStalled(raw.socket, this.#stallMs), cutWhenSlow(raw, clock, this.#stallMs)];
     reply.raw.once('close', () => {
@@ -489,20 +490,23 @@ function conditionalOf({ method, headers }: FastifyRequest, clock: Clock): Condi
 function unsupportedIn(headers: IncomingHttpHeaders): GrpError | undefined {
   const refusal = (problem: string, hint: string): GrpError =>
     dfsError('DFS_REQUEST_INVALID', { context: { problem }, hint });
-  if (headers['content-range'] !== undefined)
+  if (headers['content-range'] !== undefined) {
     return refusal(
       'a part of a file cannot be replaced (Content-Range)',
       'Send the whole file; with curl, without -C.',
     );
+  }
   const codings = [headers['content-encoding'], headers['transfer-encoding']].join().toLowerCase().split(',');
   const coding = codings.map((text) => text.trim()).find((text) => !['', 'identity', 'chunked'].includes(text));
-  if (coding !== undefined)
+  if (coding !== undefined) {
     return refusal(
       `content with the encoding ${coding.slice(0, 40)} is not decoded`,
       'Send the content itself, or leave out this header to store the encoded bytes.',
     );
-  if (/^\s*multipart\/form-data\b/i.test(headers['content-type'] ?? ''))
+  }
+  if (/^\s*multipart\/form-data\b/i.test(headers['content-type'] ?? '')) {
     return refusal('the body is a form, not the content of a file', 'Send only the content; with curl: -T FILE');
+  }
   return undefined;
 }
 

@@ -118,8 +118,10 @@ function asObjects({ meta }: Store, versions: readonly GoneVersion[]): readonly 
 
 function withoutCopy({ meta: { state } }: Store): readonly string[] {
   const found: string[] = [];
-  for (const group of state.blobs.groups().filter(({ holders }) => holders.length === 0))
-    for (const { blob } of state.blobs.blobsOf(group))
+  for (const group of state.blobs.groups().filter(({ holders }) => holders.length === 0)) {
+    for (const { blob } of state.blobs.blobsOf(group)) {
       if (state.inline.get(blob) === undefined && found.push(blob) === goneListedMax) return found;
+    }
+  }
   return found;
 }

@@ -22,8 +22,9 @@ export function parseRange(header: string | undefined, bytes: number): ByteRange
   const parts = list.split(',').map((text) => text.trim());
   const wanted = parts.filter((text) => text !== '').map((text) => parseByteRange(text, bytes));
   const inside = wanted.filter((part) => part !== 'outside');
-  if (inside.length === 0 || inside.includes('invalid'))
+  if (inside.length === 0 || inside.includes('invalid')) {
     throw httpError('NODE_RANGE_INVALID', { context: { range: header.slice(0, 80), bytes } });
+  }
   return wanted.length === 1 ? (inside[0] as ByteRange) : undefined;
 }
 

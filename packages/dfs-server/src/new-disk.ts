@@ -77,8 +77,9 @@ export class NewDisk {
     if (clock.now() >= this.#pollAt) {
       this.#pollAt = clock.now() + pollMs;
       void status?.().then((found) => {
-        if (found?.unrepairable !== undefined && found.underReplicated === found.lost)
+        if (found?.unrepairable !== undefined && found.underReplicated === found.lost) {
           this.#corruptCount = missing.versions;
+        }
       });
     }
     return missing;

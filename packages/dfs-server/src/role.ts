@@ -151,11 +151,12 @@ function dfsMetrics(part: DfsPart, registry: Registry): void {
     grp_dfs_scrub_bytes_total: ['Bytes that the scrub has read.', ({ bytes }) => bytes],
     grp_dfs_scrub_passes_total: ['Passes of the scrub over all blobs.', ({ passes }) => passes],
   });
-  if (part.s3 !== undefined)
+  if (part.s3 !== undefined) {
     registry.add(() => part.s3?.status(), {
       grp_s3_running: ['Requests of S3 clients that are being handled.', ({ running }) => running],
       grp_s3_requests_total: ['Requests of S3 clients.', ({ requests }) => requests],
     });
+  }
   // Only the master counts these. The other servers report 0, so that every node has the same series.
   const idle = { copying: 0, underReplicated: 0, lost: 0, copiesDone: 0, copyBytesDone: 0, rotReported: 0 };
   const repair = async (): Promise<Pick<RepairStatus, keyof typeof idle | 'corrupt' | 'misplaced'>> => {
@@ -229,8 +230,9 @@ function followRights(app: FastifyInstance, access: Access, accountOf: (request:
     const [file, user, { version }] = [fileIn(request), userOf(request), request.query as { version?: number }];
     const right = request.method === 'GET' || request.method === 'HEAD' ? 'read' : 'write';
     checkUserParameters(request);
-    if (!isList(request) && !(await access.allows(user, file, right, version)))
+    if (!isList(request) && !(await access.allows(user, file, right, version))) {
       throw httpError('NODE_BUCKET_DENIED', { context: { bucket: file.slice(0, file.indexOf('/')), user, right } });
+    }
   });
   // The next page begins after a bucket that is left out.
   app.addHook('preSerialization', async (request, _reply, payload) => {

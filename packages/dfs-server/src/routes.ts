@@ -57,8 +57,9 @@ export const dfsApi = {
     },
     answer: (dfs: DfsRequests, input, { signal }) => dfs.list({ ...input, signal }),
     text: ({ files, next, unmatchedPrefix }, { table }) => {
-      if (files.length === 0 && next === undefined)
+      if (files.length === 0 && next === undefined) {
         return unmatchedPrefix === undefined ? 'No files.' : unmatchedText(unmatchedPrefix);
+      }
       const drawn = table(files, [
         { title: 'NAME', text: (file) => file.name },
         { title: 'VERSION', text: ({ version }) => String(version), align: 'right' },
@@ -191,8 +192,9 @@ const notAskedTexts = {
 };
 
 function resultLine({ node, copies, damaged, lostFiles, problem }: NonNullable<CheckReach['checked']>[number]): string {
-  if (problem !== undefined)
+  if (problem !== undefined) {
     return `NOT checked: ${sanitizeText(node)}, because of this error: ${sanitizeText(problem)}`;
+  }
   const lost = lostFiles === 0 ? '' : `; ${plural(lostFiles, 'removed or replaced file')} written again`;
   return `Checked ${sanitizeText(node)}: ${plural(copies, 'replica')}, ${damaged} corrupt${lost}.`;
 }
@@ -244,8 +246,9 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
     ...checked.flatMap(({ unrepairable = [] }) => unrepairable),
   ];
   const work = idle ? idleText(status) : 'At work.';
-  if (gone.length + corrupt.length === 0)
+  if (gone.length + corrupt.length === 0) {
     return [blocked > 0 && copying === 0 ? 'Blocked.' : work, ...pendingLines(status)];
+  }
 
   const goneLines = [
     'All file servers run, and none has the content of these versions:',

@@ -24,13 +24,14 @@ function limitsDocument({ readOnly = false, createsBuckets = true }: KeyLimits) 
 function parseSize(size: string): number | undefined {
   if (size === 'none') return undefined;
   const [, digits, unit = ' ', binary] = /^(\d{1,15}(?:\.\d{1,3})?) ?(?:([KMGTP])(i)?)?B?$/i.exec(size) ?? [];
-  if (digits === undefined)
+  if (digits === undefined) {
     throw new GrpError({
       code: 'NODE_REQUEST_INVALID',
       kind: 'usage',
       message: `The quota ${JSON.stringify(size)} is not a size.`,
       hint: 'Write a number and a unit, such as 500MB or 2GiB, or none.',
     });
+  }
   const factor = (binary === undefined ? 1_000 : 1_024) ** ' KMGTP'.indexOf(unit.toUpperCase());
   return Math.min(Number.MAX_SAFE_INTEGER, Math.round(Number(digits) * factor));
 }
@@ -166,8 +167,9 @@ UNFINISHED are uploads that were not completed. They are deleted after 7 days.`,
     examples: { 'All of them': 'grp dfs buckets', 'For a script': 'grp dfs buckets --json' },
     answer: async (access: Access) => {
       const buckets: (BucketDocument & BucketSpace)[] = [];
-      for (const bucket of await access.buckets())
+      for (const bucket of await access.buckets()) {
         buckets.push({ ...bucketDocument(bucket), ...(await access.space(bucket.name)) });
+      }
       return asDocument('dfs.buckets', { buckets });
     },
     text: ({ buckets }, terminal) =>

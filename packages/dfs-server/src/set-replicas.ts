@@ -41,11 +41,12 @@ export async function setReplicas(ask: Ask, change: ReplicasChange): Promise<Cha
   const { replicas } = change;
   const serverCount = (await ask({ kind: 'servers' }, 'servers-listed')).view.servers.filter(({ up }) => up).length;
   // With files that can never have their replicas, no server may stop or retire.
-  if (replicas > Math.max(usualReplicas, serverCount))
+  if (replicas > Math.max(usualReplicas, serverCount)) {
     throw dfsError('DFS_REQUEST_INVALID', {
       context: { problem: `${replicas} replicas need as many file servers, and the store has ${serverCount}` },
       hint: 'Start more nodes with the role dfs, or choose a lower number.',
     });
+  }
   return changePage(ask, change);
 }
 

@@ -26,9 +26,11 @@ export function checkedMeta(meta: DfsMeta): Required<Pick<CheckedState, 'isStric
   return {
     isStrict: true,
     *digests() {
-      for (const { name, versions } of meta.state.files.capture(versionsAtOnce))
-        for (const { version, blob, bytes, sha256, holders } of versions)
+      for (const { name, versions } of meta.state.files.capture(versionsAtOnce)) {
+        for (const { version, blob, bytes, sha256, holders } of versions) {
           yield digestOf([name, version, blob, bytes, sha256, new Set(holders)], true);
+        }
+      }
     },
   };
 }

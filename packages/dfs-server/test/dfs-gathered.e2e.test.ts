@@ -24,8 +24,9 @@ test('a small file is taken in whole, and goes to another server where one has j
   await vanish();
   const small = await Promise.all(names.map((name) => put(url, name, true)));
   const sha256 = createHash('sha256').update(content).digest('hex');
-  for (const response of small)
+  for (const response of small) {
     expect(response).toMatchObject({ status: 201, body: { bytes: content.length, sha256 } });
+  }
   const got = await fetch(`${url}/v1/dfs/files/f0`);
   expect(Buffer.from(await got.arrayBuffer()).equals(content)).toBe(true);
 });

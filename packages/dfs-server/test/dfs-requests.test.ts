@@ -20,10 +20,11 @@ test.each(['', '%2Fa', '..%2Fa', 'a%00', '%FF', '%ED%A0%80', 'x'.repeat(1_025)])
 test('values of a query are checked, and so are its names: a mistyped condition is no condition', () => {
   expect(parseWhole({ keep: '7' }, 'keep', 1, 10)).toBe(7);
   expect(parseWhole({}, 'keep', 1, 10)).toBeUndefined();
-  for (const keep of ['0', '11', '-1', '1.5', 'x', ''])
+  for (const keep of ['0', '11', '-1', '1.5', 'x', '']) {
     expect(() => parseWhole({ keep }, 'keep', 1, 10)).toThrow(
       expect.objectContaining({ code: 'NODE_REQUEST_INVALID' }),
     );
+  }
   expect([parseSwitch({ on: 'true' }, 'on'), parseSwitch({ on: '' }, 'on'), parseSwitch({}, 'on')]).toEqual([
     true,
     true,

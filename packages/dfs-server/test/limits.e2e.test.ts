@@ -42,8 +42,9 @@ test('larger puts that exceed a limit do not end a running upload', async () => 
 
   async function* slowly() {
     yield Buffer.alloc(8_000_000);
-    for (let count = 0; count < 30; count++)
+    for (let count = 0; count < 30; count++) {
       await expect(files.put('b', larger)).rejects.toMatchObject({ code: 'DFS_FULL' });
+    }
     yield content;
   }
   expect(await files.put('a', slowly())).toMatchObject({ bytes: 8_000_001 });

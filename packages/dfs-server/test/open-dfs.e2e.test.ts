@@ -42,11 +42,12 @@ test('puts succeed as soon as three new nodes have started', async () => {
 
 test('openDfs says what it has waited for, and frees its directory', async () => {
   const options = { bind: '127.0.0.1:0', dataDir: await temporaryFolder(), expect: 3, timeoutMs: 100 };
-  for (let attempt = 0; attempt < 2; attempt++)
+  for (let attempt = 0; attempt < 2; attempt++) {
     await expect(openDfs(options)).rejects.toMatchObject({
       code: 'NODE_NOT_READY',
       message: expect.stringContaining('dfs: metadata'),
     });
+  }
 });
 
 test('a loop that repeats a failing call does not starve close', async () => {

@@ -45,8 +45,9 @@ const server = new S3Server({ store, clock, logger: silentLogger });
 let ann: TestClient;
 
 beforeAll(async () => {
-  for (const node of ['n1', 'n2', 'n3'])
+  for (const node of ['n1', 'n2', 'n3']) {
     apply({ kind: 'join', node, life: `${node}-1`, address: `${node}:7952`, zone: '' });
+  }
   ann = new TestClient(await server.listen('127.0.0.1', 0), await server.access.createKey('ann'));
   await ann.send('PUT', '/large');
 });

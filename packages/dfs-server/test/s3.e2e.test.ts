@@ -82,8 +82,9 @@ test('an object is a file, whichever node stores and reads it', async () => {
   for (const bytes of [16_384, 3_000_000]) {
     const body = randomBytes(bytes).toString('hex').slice(0, bytes);
     await one.send('PUT', '/photos/again', { body });
-    for (const client of [one, one, two, two])
+    for (const client of [one, one, two, two]) {
       expect((await client.send('GET', '/photos/again')).text === body).toBe(true);
+    }
   }
   // The store reads long content while it arrives.
   const wrong = { headers: { 'x-amz-checksum-crc32': 'AAAAAA==' }, body: randomBytes(3_000_000) };
@@ -178,8 +179,9 @@ test('an object of one short part has its content', async () => {
   const [client] = clients as [TestClient];
   await client.send('PUT', '/short');
   await upload(client, '/short/a', [Buffer.from('content')]);
-  for (const { text } of await Promise.all(clients.map((one) => one.send('GET', '/short/a'))))
+  for (const { text } of await Promise.all(clients.map((one) => one.send('GET', '/short/a')))) {
     expect(text).toBe('content');
+  }
 });
 
 test('a large object has the parts of its upload, and goes with them', async () => {
@@ -210,8 +212,9 @@ test.runIf(isLong)(
     await put('a');
     await post('bucket', { name: 'space', versions: 'on' });
     await put('a');
-    for (let from = 0; from < 1_000; from += 50)
+    for (let from = 0; from < 1_000; from += 50) {
       await Promise.all(Array.from({ length: 50 }, (_, at) => put(`${from + at}`)));
+    }
     await client.send('DELETE', '/space/0');
     const uploadId = (await client.send('POST', '/space/b', { query: { uploads: '' } })).all('UploadId')[0] ?? '';
     await client.send('PUT', '/space/b', { query: { uploadId, partNumber: '1' }, body: 'part of b' });

@@ -27,8 +27,9 @@ function threadMs(): number {
 
 const meta = new DfsMeta();
 const nodes = ['n1', 'n2', 'n3'];
-for (const [index, node] of nodes.entries())
+for (const [index, node] of nodes.entries()) {
   meta.apply(encodeCommands([{ kind: 'join', node, life: node, address: '127.0.0.1:1', zone: '' }]), index + 1);
+}
 const acks = nodes.map((node, index) => ({ node, incarnation: index + 1, epoch: nodes.length }));
 const common = { kind: 'put', epoch: nodes.length, bytes: 100, acks, replicas: 3, keep: undefined, at: 0 } as const;
 /** What the process needs, in and outside of the heap of JavaScript. */
@@ -94,10 +95,11 @@ const table = [
   row(`Files: longest pause while a node writes a snapshot of ${files}`, 'writeMs'),
   row(`Files: longest pause while a node reads a snapshot of ${files}`, 'readMs'),
 ];
-if (!values.table)
+if (!values.table) {
   table.push(
     row(`Files: pause when a server with ${files} is lost`, 'serverDownMs'),
     row(`Files: CPU for a page of 1,000 of ${files}`, 'pageMs'),
   );
+}
 if (values.json) console.log(JSON.stringify({ schema: 'grp.bench.metadata/2', heapBytes, otherBytes, table }));
 else console.log(`${tableText(table)}\n\nBytes for a file: ${heapBytes} in the heap, ${otherBytes} outside.`);

@@ -94,8 +94,9 @@ const partsMax = 100_000;
 
 /** The records before the content of a version. @param index its place in the record of its file */
 export function* recordsBefore(index: number, parts: readonly PartFacts[]): Generator<StoreRecord> {
-  for (let from = 0; from < parts.length; from += partsPerRecord)
+  for (let from = 0; from < parts.length; from += partsPerRecord) {
     yield { type: 'parts', parts: parts.slice(from, from + partsPerRecord) };
+  }
   yield { type: 'version', index };
 }
 

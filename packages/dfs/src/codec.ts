@@ -129,16 +129,18 @@ function wrongDetails({
   const { name = '', parts, partsOf = ownPrefix } = put;
   // Parts are deleted with their file, so they must not contain it.
   const isPart = parts !== undefined && name.startsWith(partsPrefix);
-  if (isPart || !/^\/s3\/part\/[^/]+\/$/.test(parts?.prefix ?? `${partsPrefix}x/`) || !partsOf.startsWith(ownPrefix))
+  if (isPart || !/^\/s3\/part\/[^/]+\/$/.test(parts?.prefix ?? `${partsPrefix}x/`) || !partsOf.startsWith(ownPrefix)) {
     return `the names of parts begin with ${partsPrefix}ID/`;
+  }
   return inRange('keep', keep, keepsAll);
 }
 
 function wrongCommit({ sha256, acks, bytes, content, author }: RequestOf<'commit-put'>): string | undefined {
   if (author !== undefined && author.length > authorMax) return `an author has at most ${authorMax} characters`;
   if (!/^[0-9a-f]{64}$/.test(sha256)) return 'sha256 is not 64 hex digits';
-  if (content !== undefined && (content.length !== bytes || bytes > inlineBytesMax))
+  if (content !== undefined && (content.length !== bytes || bytes > inlineBytesMax)) {
     return `the content has ${content.length} bytes, and not ${bytes}, or more than ${inlineBytesMax}`;
+  }
   return tooMany(acks.length, 2 * replicasMax);
 }
 

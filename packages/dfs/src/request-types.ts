@@ -145,8 +145,9 @@ export function typeProblem(given: unknown): string | undefined {
   for (const name of names) if (request[name] === undefined) return `${name} is missing`;
   for (const name in request) {
     const value = request[name];
-    if (value !== undefined && holdsByField.get(name)?.(value) === false)
+    if (value !== undefined && holdsByField.get(name)?.(value) === false) {
       return `${name} has a wrong type, size or range`;
+    }
   }
   return undefined;
 }

@@ -19,9 +19,11 @@ function counted({ files }: MetaState, bucket: string) {
       space.bytes += lengths.pop() ?? 0;
       for (const length of lengths) space.olderBytes += length;
     }
-    if (name.startsWith(`/s3/upload/${bucket}/`))
-      for (const part of all.filter((one) => one.name.startsWith(newest?.parts?.prefix ?? '-')))
+    if (name.startsWith(`/s3/upload/${bucket}/`)) {
+      for (const part of all.filter((one) => one.name.startsWith(newest?.parts?.prefix ?? '-'))) {
         for (const { bytes } of part.versions) space.uploadBytes += bytes;
+      }
+    }
   }
   return space;
 }

@@ -7,9 +7,10 @@ function put() {
   const allowed = new Map<number, number>();
   const routes: ChainEffect[] = [];
   const step = (now: number, ...inputs: readonly ChainInput[]): void => {
-    for (const effect of machine.step(inputs, now))
+    for (const effect of machine.step(inputs, now)) {
       if (effect.type === 'allow') allowed.set(effect.stream, effect.bytes);
       else routes.push(effect);
+    }
   };
   const take = (now: number, bytes: number, streams: readonly number[], windowBytes = 4): void =>
     step(now, ...streams.map((stream) => ({ type: 'taken', stream, bytes, windowBytes }) as const));

@@ -16,9 +16,11 @@ function backupOf(files: Readonly<Record<string, readonly Buffer[]>>, missing?: 
     for (const [index, content] of contents.entries()) {
       pieces.push(encoder.facts({ type: 'version', index }));
       if (content === missing) pieces.push(encoder.facts({ type: 'discard' }));
-      else
-        for (let at = 0; at < content.length; at += mebibyte)
+      else {
+        for (let at = 0; at < content.length; at += mebibyte) {
           pieces.push(encoder.headOf(content.subarray(at, at + mebibyte)), content.subarray(at, at + mebibyte));
+        }
+      }
     }
     ends.push(Buffer.concat(pieces).length);
   }
@@ -53,7 +55,7 @@ test.each([1, 200])(
     for (let from = ends[0] as number; from < bytes.length; from += count === 1 ? 3 : 7) {
       const altered = bytes.map((byte, at) => (at >= from && at < from + count ? byte ^ 1 : byte));
       const { found, versions, gaps } = await read(altered as Buffer);
-      for (const [index, name] of names.entries())
+      for (const [index, name] of names.entries()) {
         for (const version of [0, 1]) {
           const content = found.get(`${name}${version}`);
           const isHit = from < (ends[index + 1] as number) && from + count > (ends[index] as number);
@@ -64,6 +66,7 @@ test.each([1, 200])(
             : isHit && (isNamed || isInGap);
           if (!isRight) faults.push(`${name}${version} at ${from}`);
         }
+      }
     }
     expect(faults).toEqual([]);
   },
@@ -97,8 +100,9 @@ test.each([10, 400_000])('a backup inside a backup stays content, with files of 
 
 test('a backup that is cut off, or whose start is corrupt, is an error', async () => {
   const { bytes } = backupOf({ a: [Buffer.alloc(40)] });
-  for (const length of [0, 5, 12, 20, bytes.length - 28, bytes.length - 1])
+  for (const length of [0, 5, 12, 20, bytes.length - 28, bytes.length - 1]) {
     await expect(read(bytes.subarray(0, length))).rejects.toMatchObject({ code: 'STORAGE_BACKUP_INCOMPLETE' });
+  }
   await expect(read(Buffer.concat([bytes, bytes]))).rejects.toMatchObject({ code: 'STORAGE_BACKUP_DAMAGED' });
   await expect(read(bytes.fill(0, 30, 31))).rejects.toMatchObject({ code: 'STORAGE_BACKUP_DAMAGED' });
   await expect(read(bytes.fill(0))).rejects.toMatchObject({ code: 'STORAGE_NO_BACKUP' });

@@ -126,8 +126,9 @@ describe('a get', () => {
     const get = new Get();
     get.find();
     get.give({ type: 'data', read: get.last('read').read, bytes: 10 });
-    for (let holder = 0; holder < 3; holder++)
+    for (let holder = 0; holder < 3; holder++) {
       get.give({ type: 'read-failed', read: get.last('read').read, problem: 'unreachable' });
+    }
     get.wait(config.retryMs);
     expect(get.last('request').request).toEqual({ kind: 'lookup', name: 'a', version: 7 });
     expect(get.find({ kind: 'not-found' }).at(-2)).toMatchObject({ failure: { code: 'DFS_UNREADABLE' } });

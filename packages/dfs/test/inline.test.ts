@@ -133,9 +133,9 @@ class Service {
   reply(request: MetaRequest): MetaReply | undefined {
     for (let effects = this.ask(request); ;) {
       const [effect] = effects;
-      if (effect?.type === 'barrier')
+      if (effect?.type === 'barrier') {
         effects = this.machine.step([{ type: 'barrier', barrier: effect.barrier, failure: undefined }], 0);
-      else if (effect?.type === 'propose') {
+      } else if (effect?.type === 'propose') {
         const answer = this.log.meta.apply(effect.bytes, ++this.log.index);
         effects = this.machine.step([{ type: 'proposed', entry: effect.entry, answer }], 0);
       } else return effect?.type === 'reply' ? effect.reply : undefined;
@@ -195,8 +195,9 @@ describe('the leader', () => {
   test('spends no tombstone on a refused put, so a long upload outlasts any number of them', () => {
     const service = new Service();
     service.reply(put(1));
-    for (const [number, condition] of [{ ifAbsent: true }, { ifVersion: 3 }].entries())
+    for (const [number, condition] of [{ ifAbsent: true }, { ifVersion: 3 }].entries()) {
       expect(service.reply(put(2 + number, { name: 'f1', ...condition }))).toMatchObject({ kind: 'conflict' });
+    }
     expect(service.log.meta.state.tombstones.size).toBe(0);
     expect(service.log.meta.state.newest('f1')?.blob).toBe(blobId(1));
   });
@@ -230,8 +231,9 @@ describe('the leader', () => {
       const open = { kind: 'open-put', name: 'f2', requestId: 'r2', bytesHint: 3, avoid: [] } as const;
       expect(execute(service, service.ask(open))).toMatchObject([{ reply: { code: 'DFS_FULL' } }]);
 
-      for (const other of [{ avoid: ['n1'] }, { requestId: 'r1' }, { name: 'f1', bytesHint: 2 }])
+      for (const other of [{ avoid: ['n1'] }, { requestId: 'r1' }, { name: 'f1', bytesHint: 2 }]) {
         expect(service.ask({ ...open, ...other })).toMatchObject([{ reply: { kind: 'placement' } }]);
+      }
 
       const reading = service.ask(open);
       makeRoom(service);

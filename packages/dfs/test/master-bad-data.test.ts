@@ -228,8 +228,9 @@ describe('the balancer', () => {
 
 test('the balancer passes over thousands of files that are not worth a move', () => {
   const master = new Master(2, { rebalanceIntervalMs: 1_000 });
-  for (let blob = 1; blob <= 2_540; blob++)
+  for (let blob = 1; blob <= 2_540; blob++) {
     master.log.put(`f${blob}`, blob, ['n1'], { replicas: 1, bytes: blob > 2_500 ? 100 : 0 });
+  }
   master.serve(10_000);
   expect([...master.log.meta.state.servers.values()].map(({ heldBytes }) => heldBytes)).toEqual([2_100, 1_900]);
 });

@@ -88,8 +88,9 @@ export class Master {
 
   /** Lets time pass while the servers execute the orders. @param hanging no copy from this server ends */
   serve(ms: number, hanging?: string): void {
-    for (const until = this.now + ms; this.now < until; this.wait(50))
+    for (const until = this.now + ms; this.now < until; this.wait(50)) {
       while (this.#served < this.effects.length) this.#execute(this.effects[this.#served++] as MasterEffect, hanging);
+    }
   }
 
   #execute(effect: MasterEffect, hanging: string | undefined): void {

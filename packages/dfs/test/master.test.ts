@@ -45,8 +45,9 @@ describe('a server that is away', () => {
 /** 400 large blobs in zone a need a second replica, and zone b has one server. */
 function raisedInZoneA(): Master {
   const master = inZones('aaab');
-  for (let blob = 1; blob <= 400; blob++)
+  for (let blob = 1; blob <= 400; blob++) {
     master.log.put(`f${blob}`, blob, [`n${1 + (blob % 2)}`], { replicas: 1, bytes: 1e5 });
+  }
   master.log.do({ kind: 'set-replicas', replicas: 2, blobs: Array.from({ length: 400 }, (_, at) => blobId(at + 1)) });
   master.give({ type: 'applied' });
   return master;
@@ -102,8 +103,9 @@ describe('a copy', () => {
       for (const copy of master.of('copy').slice(next)) {
         next++;
         if (copy.order.to.id !== 'n4') master.copied(copy);
-        else if (how === 'fails')
+        else if (how === 'fails') {
           master.give({ type: 'not-copied', copy: copy.order.copy, problem: 'target-unreachable' });
+        }
       }
     }
     // Only the attempts that n4 has at the moment are left.

@@ -274,8 +274,9 @@ describe('servers', () => {
     const log = new Log();
     const incarnations = log.join(2);
     log.put('a', 1, ['n1', 'n2']);
-    for (const [node, incarnation] of incarnations)
+    for (const [node, incarnation] of incarnations) {
       log.do({ kind: 'drop-holder', blob: blobId(1), node, incarnation, onlyExcess: false, asOf: 0 });
+    }
     expect(manifestOf(log, 'a')?.holders).toEqual(['n2']);
   });
 });
@@ -284,8 +285,9 @@ describe('a snapshot', () => {
   function busyLog(): Log {
     const log = new Log({ requestsMax: 16 });
     log.join(4);
-    for (let blob = 1; blob <= 40; blob++)
+    for (let blob = 1; blob <= 40; blob++) {
       log.put(`f${blob % 6}`, blob, ['n1', 'n2', 'n3'].slice(blob % 2), { author: 'Ann' });
+    }
     log.do(
       { kind: 'remove', name: 'f1', requestId: 'x', at: 5 },
       { kind: 'remove', name: 'f1', requestId: 'z', at: 5 },
@@ -355,8 +357,9 @@ describe('a snapshot', () => {
     // The last record of this file has one version.
     for (let blob = 1; blob <= 1_001; blob++) log.put('long', 10_000 + blob, ['n1', 'n2'], { keep: 2_000 });
     const copy = new Log();
-    for (const [index, piece] of [...log.meta.snapshotPieces(), new Uint8Array(0)].entries())
+    for (const [index, piece] of [...log.meta.snapshotPieces(), new Uint8Array(0)].entries()) {
       copy.meta.restorePiece(piece, { isFirst: index === 0, isLast: piece.length === 0 });
+    }
     copy.index = log.index;
     const seen = ({ meta: { state } }: Log) => ({
       names: [...state.namesWith('', '')],

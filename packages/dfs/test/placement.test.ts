@@ -17,9 +17,11 @@ function blob(number: number): string {
 
 function shares(of: readonly FileServer[]): Map<string, number> {
   const counts = new Map<string, number>();
-  for (let number = 1; number <= 3_000; number++)
-    for (const { id } of placeReplicas({ blob: blob(number), servers: of, count: 3 }))
+  for (let number = 1; number <= 3_000; number++) {
+    for (const { id } of placeReplicas({ blob: blob(number), servers: of, count: 3 })) {
       counts.set(id, (counts.get(id) ?? 0) + 1);
+    }
+  }
   return counts;
 }
 

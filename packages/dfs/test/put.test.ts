@@ -298,8 +298,9 @@ describe('a put', () => {
 
     const late = new Put({ view: { epoch: 0, servers: [] } });
     let { call } = request(late.effects);
-    while (!typesOf(late.give({ type: 'reply', call, reply: nobody })).includes('failed'))
+    while (!typesOf(late.give({ type: 'reply', call, reply: nobody })).includes('failed')) {
       call = request(late.wait(config.putTimeoutMs / 4)).call;
+    }
     expect(late.effects.find(({ type }) => type === 'failed')).toMatchObject({ failure: { code: 'DFS_NO_SERVERS' } });
   });
 

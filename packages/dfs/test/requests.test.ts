@@ -157,9 +157,9 @@ describe('a write into a bucket', () => {
 
   test.each(['an earlier leader', 'a lost response'])('waits for an entry of %s', (cause) => {
     const { service, state, put, send, drain } = withBucket();
-    if (cause === 'an earlier leader')
+    if (cause === 'an earlier leader') {
       for (const leading of [false, true]) service.give({ type: 'leadership', leading, serving: true, leader: 'h:1' });
-    else {
+    } else {
       const [{ entry }] = send(put(enabled)) as [RequestEffect & { type: 'propose' }];
       service.give({ type: 'not-proposed', entry, failure: 'unknown' });
     }

@@ -63,8 +63,9 @@ function dropProblem(servers: readonly Server[], factor: number, verdict: Extrac
   // One retained replica is verified before a drop. That is enough for a corrupt replica, but a surplus one relies on all.
   const mayKeep = (one: Server): boolean => (verdict.need === 'corrupt' ? one.condition !== 'away' : isHeard(one));
   const left = idsOf(after.filter(isGood).filter(mayKeep));
-  if (verdict.retained.length === 0 || verdict.retained.some((id) => !left.includes(id)))
+  if (verdict.retained.length === 0 || verdict.retained.some((id) => !left.includes(id))) {
     return 'no good replica is retained';
+  }
   if (scoreOf(after, factor) <= scoreOf(servers, factor)) return 'the drop costs a replica or a zone';
   if (servers.some((one) => one.id === verdict.node && isCorrupt(one))) return undefined;
 

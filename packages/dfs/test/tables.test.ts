@@ -72,8 +72,9 @@ describe('the table of blobs', () => {
         table.removeServer(server, step);
         for (const record of map.values()) {
           const others = record.holders.filter((holder) => holder !== server);
-          if (others.length < record.holders.length)
+          if (others.length < record.holders.length) {
             map.set(record.blob, { ...record, holders: others, changedAt: step });
+          }
         }
       }
       expect(table.get(blob)).toEqual(map.get(blob));
@@ -111,9 +112,10 @@ describe('the table of blobs', () => {
     const slots = records.map(({ blob }) => table.slotOf(blob) ?? -1);
     const captured = table.capture();
     table.removeServer('n2', 8);
-    for (const [index, { blob }] of records.entries())
+    for (const [index, { blob }] of records.entries()) {
       if (index % 2 === 0) table.delete(blob);
       else table.setHolders(blob, ['n9'], 9);
+    }
     for (let count = 0; count < 1_000; count++) table.set(recordOf(blobIdFrom(random)));
     expect(slots.map((slot) => captured(slot))).toEqual(records);
   });
@@ -185,6 +187,7 @@ test('the index of a store has what a map would have, and lists it in the order 
   expect(index.count).toBe(map.size);
   expect(new Map(index.entries())).toEqual(map);
   expect(index.page('', 10)).toEqual(ids.slice(0, 10));
-  for (const after of [ids[17] ?? '', '8'.repeat(32)])
+  for (const after of [ids[17] ?? '', '8'.repeat(32)]) {
     expect(index.page(after, 50)).toEqual(ids.filter((id) => id > after).slice(0, 50));
+  }
 });

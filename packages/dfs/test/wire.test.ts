@@ -225,13 +225,15 @@ describe('bytes from a peer', () => {
 
   test('cut off or changed anywhere give a message or nothing, never an exception', () => {
     const random = seededRandom('wire');
-    for (const sample of samples)
+    for (const sample of samples) {
       for (let trial = 0; trial < 60; trial++) {
         const bytes = sample.slice(0, trial % 2 === 0 ? random.nextU32() % (sample.length + 1) : undefined);
-        for (let flips = trial % 5; flips > 0 && bytes.length > 0; flips--)
+        for (let flips = trial % 5; flips > 0 && bytes.length > 0; flips--) {
           bytes[random.nextU32() % bytes.length] = random.nextU32() & 0xff;
+        }
         for (const decode of decoders) expect(() => decode(bytes)).not.toThrow();
       }
+    }
   });
 
   test('with lying lengths, numbers above 2⁵³ and texts that are no UTF-8 are nothing', () => {

@@ -56,8 +56,9 @@ export class GroupJoiner {
     const joining = this.#join();
     joining.catch(fail);
     void this.#check();
-    if (!(await settlesWithin(clock, joining, { ms: options.config.joinTimeoutMs, signal }).catch(() => true)))
+    if (!(await settlesWithin(clock, joining, { ms: options.config.joinTimeoutMs, signal }).catch(() => true))) {
       logger.log('info', 'gms.waiting', { why: this.#group.trouble ?? '' });
+    }
   }
 
   /** Stops joining and looking for members. Further calls do nothing. */

@@ -38,9 +38,9 @@ export function tapLinks(links: Links, recorder: Recorder): Links {
 
 /** Records deliveries, views and failures. */
 export function noteGroupEvent(recorder: Recorder, { type, sequence, sender, view, reason }: NodeEventBody): void {
-  if (type === 'message')
+  if (type === 'message') {
     recorder.mark('gms', 'deliver', `${String(sequence)} of ${String(sender).split('#')[0] ?? ''}`);
-  else if (type === 'view') recorder.mark('gms', 'view', `view ${(view as { readonly id: number }).id}`);
+  } else if (type === 'view') recorder.mark('gms', 'view', `view ${(view as { readonly id: number }).id}`);
   // A group is also blocked for a moment in each view change.
   else if (type === 'excluded' || (type === 'blocked' && reason === 'minority')) recorder.mark('gms', 'trouble', type);
 }

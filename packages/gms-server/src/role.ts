@@ -91,8 +91,9 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
         .slice(0, silentNamedMax);
       const reason = silent.length === 0 ? trouble : `${trouble}; no response over UDP from ${silent.join(', ')}`;
       if (lacksGroup()) return { code: 'group', reason: `${reason}; ${joinOnlyAdvice}` };
-      if (expect > 1 && !joiner.isJoined && remembered.members.length > 0)
+      if (expect > 1 && !joiner.isJoined && remembered.members.length > 0) {
         return { code: 'group', reason: `${reason}; ${expectAdvice}` };
+      }
       return { code: status === 'joined' ? 'lagging' : 'group', reason };
     },
     joined: () => member.hasHeardOthers(),

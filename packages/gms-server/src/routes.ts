@@ -54,8 +54,9 @@ function workerDocument({ group, worker }: GroupFacts) {
 export const tailLines: HubStyle = {
   format: jsonLines,
   encode({ type, count, sequence, view, sender, payload, payloadBase64 }) {
-    if (type === 'excluded')
+    if (type === 'excluded') {
       return JSON.stringify(asDocument('gms.tail', { type: 'dropped', count: null, reason: type }));
+    }
     if (type === 'dropped') return JSON.stringify(asDocument('gms.tail', { type, count }));
     return JSON.stringify(asDocument('gms.tail', { sequence, view, sender, payload, payloadBase64 }));
   },

@@ -54,8 +54,9 @@ async function measureSize(members: number, folder: string): Promise<void> {
     safe: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'safe' })),
     key: turnOf(await openMembers(members, plan, { kind: 'group', delivery: 'agreed', hasKey: true })),
   };
-  if (peers.includes('corosync') && whyNoCorosync === undefined)
+  if (peers.includes('corosync') && whyNoCorosync === undefined) {
     systems['corosync'] = turnOf(openCorosync(members, plan));
+  }
   if (peers.includes('nats') && hasNats()) {
     const nats = stack.adopt(await startNats(3, folder), (servers) => servers.stop());
     await nats.create('group');

@@ -184,11 +184,11 @@ export class Captures {
     };
     try {
       const next = this.#open.get(donation)?.next();
-      if (isThenable(next))
+      if (isThenable(next)) {
         void Promise.resolve(next)
           .then((result) => this.#take(donation, result))
           .catch(failed);
-      else if (next !== undefined) this.#take(donation, next);
+      } else if (next !== undefined) this.#take(donation, next);
     } catch (cause) {
       failed(cause);
     }
@@ -209,8 +209,9 @@ export class Captures {
   }
 
   #begin(donation: number): void {
-    if (this.#ports.state !== undefined && this.#ports.listeners.isStateIncomplete)
+    if (this.#ports.state !== undefined && this.#ports.listeners.isStateIncomplete) {
       return this.#fail(donation, incompleteState('lost'));
+    }
     try {
       this.#open.set(donation, capturedChunks(this.#ports.state));
     } catch (cause) {
@@ -224,8 +225,9 @@ export class Captures {
     else checkValue('state', 'a chunk of capture', value, chunkCheck);
     const receiver = this.#receivers.get(donation);
     const bytes = done === true ? nothing : receiver === undefined ? value : chunkFor(receiver, value);
-    if (receiver !== undefined && levelOfState(bytes) > receiver.level)
+    if (receiver !== undefined && levelOfState(bytes) > receiver.level) {
       return this.#fail(donation, gmsError('GMS_STATE_TOO_NEW', { context: { address: receiver.to } }));
+    }
     this.#ports.push({ type: 'chunk', donation, bytes, isLast: done === true });
   }
 

@@ -69,16 +69,18 @@ export function proposeIfDue(group: GroupState): void {
   const gone = table.view.members.find(({ id }) => isOut(group, id));
   if (gone !== undefined) return propose(group, `${gone.name} is gone`);
   expireApplicants(group);
-  if (admissible(group).length === 0 && ![...group.membership.leavers].some((id) => table.rankOf(id) !== undefined))
+  if (admissible(group).length === 0 && ![...group.membership.leavers].some((id) => table.rankOf(id) !== undefined)) {
     return;
+  }
   if (isLeaveOverdue(group)) return onGathered(group);
   if (deadlines.get('gather') === undefined) deadlines.set('gather', now + gatherMs(group));
 }
 
 export function onGathered(group: GroupState): void {
   const { table, blockedAt, flush } = group;
-  if (table === undefined || blockedAt !== undefined || flush.proposing !== undefined || !isCoordinator(group, table))
+  if (table === undefined || blockedAt !== undefined || flush.proposing !== undefined || !isCoordinator(group, table)) {
     return;
+  }
   const leaving = [...group.membership.leavers].filter((id) => table.rankOf(id) !== undefined).length;
   const joining = admissible(group).length;
   if (leaving + joining > 0) propose(group, `${joining} join, ${leaving} leave`);
@@ -129,8 +131,9 @@ export function onPropose(
 ): void {
   const { flush } = group;
   if (ballot.rank !== rank) return drop(group, 'ballot of another');
-  if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0)
+  if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0) {
     return send(group, from, { kind: 'reject', promised: flush.promised });
+  }
   const proposer = group.table?.view.members[rank];
   if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
   follow(group, ballot);
@@ -155,8 +158,9 @@ export function onPromise(group: GroupState, rank: number, from: Address, messag
   const own = ownProposal(group, message.ballot);
   if (own === undefined) return;
   own.promises.set(rank, message);
-  if (own.proposal !== undefined && !own.accepts.has(rank))
+  if (own.proposal !== undefined && !own.accepts.has(rank)) {
     sendSync(group, own.ballot, own.proposal, from, message.received);
+  }
 }
 
 /** The first running member that has promised more messages than the proposer has. */
@@ -183,13 +187,15 @@ export function onReject(group: GroupState, { promised }: Message<'reject'>): vo
 
 export function onSync(group: GroupState, from: Address, { ballot, proposal }: Message<'sync'>): void {
   const { flush } = group;
-  if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0)
+  if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0) {
     return send(group, from, { kind: 'reject', promised: flush.promised });
+  }
   follow(group, ballot);
   const continues = proposal.members.some(({ id }) => id === group.self.id);
   // A member of the next view must have all messages before the cut, so that all members deliver the same ones.
-  if (continues && group.log.received < proposal.cut)
+  if (continues && group.log.received < proposal.cut) {
     return send(group, from, { kind: 'need', received: group.log.received });
+  }
   flush.accepted = { ballot, proposal };
   send(group, from, { kind: 'accepted', ballot });
 }
@@ -265,8 +271,9 @@ export function onRetry(group: GroupState): void {
     return;
   }
   const mayGiveUp = own.proposal === undefined || isQuorum(group, table, own.accepts.size);
-  if (mayGiveUp && now - flush.silentSince >= config.silentExcludeMs)
+  if (mayGiveUp && now - flush.silentSince >= config.silentExcludeMs) {
     for (const { id } of missing(group, table, own)) markFailed(group, id);
+  }
   askAgain(group, table, own, true);
 }
 
@@ -332,8 +339,9 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
     const response = own.promises.get(rank);
     // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
     // A member that is asked again says whether it has the state by now, and does not take the flush over.
-    if (response !== undefined && proposal !== undefined && !own.accepts.has(rank))
-      send(group, address, { kind: 'sync', ballot, proposal }, isRetry); // it asks for messages that it still lacks
+    if (response !== undefined && proposal !== undefined && !own.accepts.has(rank)) {
+      send(group, address, { kind: 'sync', ballot, proposal }, isRetry);
+    } // it asks for messages that it still lacks
     else if (response === undefined || own.awaitsTransfer || isAdvancing) {
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
@@ -372,8 +380,9 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   if (own.awaitsTransfer) return; // no member here has the state
   const { deadlines, now } = group;
   expireApplicants(group);
-  if (now < own.since + applicantsMs && silentApplicants(group).length > 0)
+  if (now < own.since + applicantsMs && silentApplicants(group).length > 0) {
     return deadlines.set('retry', own.since + applicantsMs);
+  }
   const continuing = survivors.map((rank) => table.proposal.members[rank] as ProposedMember);
   const adopted = highestAccepted(responses)?.proposal;
   if (adopted !== undefined && adopted.cut > log.received) return; // only a leaver has accepted it

@@ -104,8 +104,9 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
     ...defined({ label: options.label }),
   } as const;
   const { lineage, epoch } = view ?? { lineage: 0, epoch: 0 };
-  if (founding === undefined)
+  if (founding === undefined) {
     return emit(group, { type: 'send', to, message: { ...join, namesViews: true, lineage, epoch } });
+  }
   noteSending(group, to);
   const message = {
     ...join,
@@ -194,8 +195,9 @@ function listersOf({ self, search }: GroupState): number[] {
 }
 
 function forgetSilentCandidates({ now, config, search }: GroupState): void {
-  for (const [address, { heardAt }] of search.candidates)
+  for (const [address, { heardAt }] of search.candidates) {
     if (now - heardAt > silentRetriesMax * config.joinRetryMs) search.candidates.delete(address);
+  }
 }
 
 function startSearch(group: GroupState, since: Millis): void {
@@ -271,8 +273,9 @@ export function announceDead(group: GroupState, id: NodeId): void {
 /** A view is installed. */
 export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
   const { founding, deadlines, now, meeting } = group;
-  for (const [rank, { id }] of before?.view.members.entries() ?? [])
+  for (const [rank, { id }] of before?.view.members.entries() ?? []) {
     if (table.proposal.leavers?.ranks.includes(rank)) forgetMember(group, id, 'left');
+  }
   for (const member of table.view.members) {
     if (member.id === group.self.id) continue;
     meeting.departed.delete(member.id);
@@ -280,8 +283,9 @@ export function rememberMembers(group: GroupState, table: ViewTable, before: Vie
     meeting.met.set(member.address, member);
     noteHeard(group, member.address);
   }
-  while (meeting.met.size > table.others.length + lostMax)
+  while (meeting.met.size > table.others.length + lostMax) {
     meeting.met.delete(meeting.met.keys().next().value as Address);
+  }
   meeting.offer = undefined;
   meeting.tiedSince = undefined;
   meeting.committedUntil = -Infinity;
@@ -296,8 +300,9 @@ export function noteSending(group: GroupState, to: Address): void {
   group.sentSinceHeard.delete(to);
   group.sentSinceHeard.set(to, count > sendsMax ? 1 : count);
   if (count > sendsMax) emit(group, { type: 'forget', peer: to });
-  if (group.sentSinceHeard.size > peersMax)
+  if (group.sentSinceHeard.size > peersMax) {
     group.sentSinceHeard.delete(group.sentSinceHeard.keys().next().value as Address);
+  }
 }
 
 export function noteHeard(group: GroupState, from: Address): void {
@@ -306,9 +311,11 @@ export function noteHeard(group: GroupState, from: Address): void {
 
 /** Called at the end of each step. Links keep a message to a node that has ended for ever, and have room for few such nodes. */
 export function watchOutsiders({ effects, table, deadlines, now }: GroupState): void {
-  for (const effect of effects)
-    if (effect.type === 'send' && table?.rankAt(effect.to) === undefined)
+  for (const effect of effects) {
+    if (effect.type === 'send' && table?.rankAt(effect.to) === undefined) {
       deadlines.set(`unused ${effect.to}`, now + unusedMs);
+    }
+  }
 }
 
 // Whether the group accepts messages. With `expect`, it accepts none until it has that many members. It stops again

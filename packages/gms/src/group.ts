@@ -323,8 +323,9 @@ class GroupNode implements LocalGroup<unknown> {
     return namingCaller(given, () => {
       const options = given === undefined ? undefined : checkOptions('group.multicast', given, waitChecks);
       options?.signal?.throwIfAborted();
-      if (this.#receipts.count >= this.#config.pendingMax)
+      if (this.#receipts.count >= this.#config.pendingMax) {
         throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
+      }
       const number = this.#append(message);
       const receipt = number === undefined ? undefined : this.#receipts.wait(number, options);
       this.#askForFlush(); // only now, because without `defer` the leader delivers at once
@@ -526,10 +527,11 @@ class GroupNode implements LocalGroup<unknown> {
   #performRare(effect: Effect): void {
     switch (effect.type) {
       case 'blocked':
-        if (effect.reason === 'minority')
+        if (effect.reason === 'minority') {
           this.#receipts.rejectAll(
             gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it has lost the majority of its group' } }),
           );
+        }
         return this.#listeners.emit({ type: 'blocked', reason: effect.reason });
       case 'unblocked':
         this.#stalls.progress();
@@ -563,8 +565,9 @@ class GroupNode implements LocalGroup<unknown> {
       case 'leave-unconfirmed':
         return this.#report(gmsError('GMS_LEAVE_UNCONFIRMED'));
       case 'left':
-        if (effect.isDropped || this.#lastPosted >= effect.firstUnsent)
+        if (effect.isDropped || this.#lastPosted >= effect.firstUnsent) {
           this.#report(gmsError('GMS_UNSENT', { context: { count: effect.unsentCount } }));
+        }
         // Ends after the other effects of this step, which may still send messages to the other members.
         void Promise.resolve()
           .then(() => this.#end('this member has left'))
@@ -591,8 +594,9 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#comparisons.onResponse(effect.member, effect.response);
       case 'restore':
         // The state waits for the readers, and one of them may wait for its multicast.
-        if (!this.#listeners.areReadersDone)
+        if (!this.#listeners.areReadersDone) {
           this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#whyOut } }));
+        }
         if ((effect.missedCount ?? 0) > 0) this.#warn(incompleteState('no-donor'));
         this.#received.bytes = 0;
         return this.#restores.begin(effect.transfer, effect.missedCount !== undefined);

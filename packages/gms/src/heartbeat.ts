@@ -70,8 +70,7 @@ export interface HeartbeatDetector extends FailureDetector {
 export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDetector {
   const { links, clock = systemClock(), config } = checkOptions('createHeartbeatDetector', options, heartbeatChecks);
   const id = options.id as NodeId;
-  const suspects = new Events<NodeId>();
-  const trusts = new Events<NodeId>();
+  const events = { suspect: new Events<NodeId>(), trust: new Events<NodeId>() };
   const plain = encodeBeat(id, false);
   const asking = encodeBeat(id, true);
   const advances = new Advances(links, 'incoming');
@@ -82,10 +81,11 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     perform(effect) {
       // If the queue to a peer is full, the heartbeat is dropped, because other messages are on their way.
       if (effect.type === 'send') links.send(effect.to, effect.isAsking ? asking : plain);
-      else if (effect.type === 'sample')
-        for (const from of advances.sample(effect.peers, clock.now()))
+      else if (effect.type === 'sample') {
+        for (const from of advances.sample(effect.peers, clock.now())) {
           driver.push({ type: 'advance', from, at: effect.since });
-      else (effect.type === 'suspect' ? suspects : trusts).emit(effect.member);
+        }
+      } else events[effect.type].emit(effect.member);
     },
     onFatal: (cause) => warn(gmsError('GMS_BUG', { context: { reason: causeText(cause) }, cause })),
   });
@@ -93,8 +93,9 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     if (message[0] !== tag) {
       driver.push({ type: 'heard', from, id: undefined, isAsking: false });
       receive?.(from, message);
-    } else if (message.length > 2 && message.length <= beatBytesMax)
+    } else if (message.length > 2 && message.length <= beatBytesMax) {
       driver.push({ type: 'heard', from, id: text.decode(message.subarray(2)) as NodeId, isAsking: message[1] === 1 });
+    }
   });
   links.onReset((peer) => driver.push({ type: 'reset', peer }));
   return {
@@ -129,8 +130,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
       checkValue('detector.watch', 'members', members, membersCheck);
       driver.push({ type: 'watch', members });
     },
-    onSuspect: (listener) => suspects.on(listener),
-    onTrust: (listener) => trusts.on(listener),
+    onSuspect: (listener) => events.suspect.on(listener),
+    onTrust: (listener) => events.trust.on(listener),
     hint(member, reason) {
       checkValue('detector.hint', 'the member', member, is.string);
       // Heartbeats measure silence already, and only `suspectMs` says how much of it is too much.
@@ -315,8 +316,9 @@ class HeartbeatMachine implements Machine<Input, Effect> {
 
   #speak(now: Millis): void {
     this.#effects.push({ type: 'sample', peers: [...this.#byAddress.keys()], since: now - this.#config.intervalMs });
-    for (const { member } of this.#watched.values())
+    for (const { member } of this.#watched.values()) {
       this.#effects.push({ type: 'send', to: member.address, isAsking: false });
+    }
     this.#deadlines.set('speak', now + this.#config.intervalMs);
   }
 }

@@ -97,8 +97,9 @@ export class Listeners {
   /** @throws GrpError GMS_EVENT_UNKNOWN, ARGUMENT_INVALID */
   on(first: unknown, second: unknown): Cancel {
     if (typeof first === 'function') return this.#all.on(first as (event: Event) => void);
-    if (!names.includes(first as keyof GroupEvents))
+    if (!names.includes(first as keyof GroupEvents)) {
       throw gmsError('GMS_EVENT_UNKNOWN', { context: { event: typeof first === 'string' ? first : typeof first } });
+    }
     checkValue('on', 'the listener', second, is.function);
     return this.#byName[first as keyof GroupEvents].on(second as (event: Event) => void);
   }
@@ -107,9 +108,9 @@ export class Listeners {
     const named = this.#byName[event.type];
     if (event.type === 'message') {
       this.#position++;
-      if (named.listenerCount + this.#all.listenerCount + this.batches.listenerCount > 0)
+      if (named.listenerCount + this.#all.listenerCount + this.batches.listenerCount > 0) {
         this.#heardPosition = this.#position;
-      else if (!this.#hasLoop()) this.#unheardPosition = this.#position;
+      } else if (!this.#hasLoop()) this.#unheardPosition = this.#position;
       if (this.#messageReaders.listenerCount > 0) this.#messageReaders.emit(event);
     }
     if (this.#eventReaders.listenerCount > 0) this.#eventReaders.emit(event);
@@ -207,8 +208,9 @@ export class Listeners {
       for await (const event of source) {
         if (reader.behind > 0) throw gmsError('GMS_READER_BEHIND', { context: { count: reader.behind } });
         const isMessage = event.type === 'message';
-        for (const { position, releases } of this.#stops)
+        for (const { position, releases } of this.#stops) {
           if (isMessage && position === reader.position) await new Promise<void>((release) => releases.push(release));
+        }
         if (isMessage) reader.given++;
         if (!reader.isLoop) reader.idleSince = this.#ports.clock.now();
         yield event;

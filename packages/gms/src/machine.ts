@@ -612,8 +612,9 @@ function respondToLaggard(group: GroupState, from: Address, message: GroupMessag
   if (kind === 'dead') return forgetMember(group, message.id, 'dead');
   if (kind === 'ordered' || kind === 'request' || kind === 'accepted') return;
   const isBehind = kind === 'need' || kind === 'propose' || kind === 'promise';
-  if (isBehind && tryRepeat(group, `help ${from}`))
+  if (isBehind && tryRepeat(group, `help ${from}`)) {
     onNeed(group, from, message.epoch, 'received' in message ? message.received : Infinity);
+  }
 }
 
 /** A proposer also sends the current view, for members that have not installed it yet. */
@@ -646,8 +647,9 @@ function onDecided(group: GroupState, from: Address, message: Extract<ControlMes
 function onJoin(group: GroupState, from: Address, message: Extract<ControlMessage, { kind: 'join' }>): void {
   if (message.member.id === group.self.id) return;
   if (group.phase === 'joining') onCandidate(group, from, message);
-  else if (message.isCandidate === true && message.group === group.options.group)
+  else if (message.isCandidate === true && message.group === group.options.group) {
     notifyOutsider(group, message.member.address);
+  }
   onApplication(group, from, message);
 }
 

@@ -33,8 +33,9 @@ export function onMeetDeadline(group: GroupState): void {
   deadlines.set('meet', now + config.meetMs);
   noteMinority(group);
   const outside = outsiders(group, table);
-  for (let notified = 0; notified < Math.min(outside.length, noticesMax); notified++)
+  for (let notified = 0; notified < Math.min(outside.length, noticesMax); notified++) {
     sendPresence(group, table, outside[group.meeting.turn++ % outside.length] as Address, 'tell');
+  }
 }
 
 // Includes addresses of lost members, because their nodes may have restarted.
@@ -48,8 +49,9 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
 /** Tells a node that looks for the group that it exists, even if the node cannot join yet. */
 export function notifyOutsider(group: GroupState, to: Address): void {
   const { table, founding } = group;
-  if (table !== undefined && founding !== undefined && tryRepeat(group, `presence ${to}`))
+  if (table !== undefined && founding !== undefined && tryRepeat(group, `presence ${to}`)) {
     sendPresence(group, table, to, 'tell');
+  }
 }
 
 /**

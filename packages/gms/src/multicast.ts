@@ -40,8 +40,9 @@ export function onRequest(group: GroupState, rank: number, from: Address, messag
 
   // All requests that are under way show the same gap, and each `resend` costs a whole window.
   const nextRequest = multicast.sequencer.expected(rank);
-  if (tryRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs))
+  if (tryRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs)) {
     send(group, from, { kind: 'resend', nextRequest });
+  }
 }
 
 /** From the leader, or from another member that fills a gap. The frames are the same. */
@@ -123,8 +124,9 @@ export function deliver(group: GroupState, upTo = Infinity): void {
     const install = multicast.installs[0];
     const open = options.delivery === 'agreed' ? (group.blockedAt ?? log.received) : log.stable;
     const limit = install?.table.proposal.cut ?? Math.min(open, upTo);
-    for (let batch = log.deliverNext(limit); batch !== undefined; batch = log.deliverNext(limit))
+    for (let batch = log.deliverNext(limit); batch !== undefined; batch = log.deliverNext(limit)) {
       emit(group, { type: 'deliver', batch });
+    }
     if (install === undefined) break;
     multicast.installs.shift();
     log.counts.install(install.table.proposal.members, group.config.goneMax);
@@ -339,8 +341,9 @@ function watchStall(group: GroupState, isWaiting: boolean): void {
 
   const isFlowing = hasOrdered && log.bytes < config.unstableBytesMax;
   if (stall === undefined) deadlines.set('slow', now + config.slowHintMs);
-  if (stall === undefined || isFlowing || log.stable >= stall.last)
+  if (stall === undefined || isFlowing || log.stable >= stall.last) {
     multicast.stall = { since: now, last: log.received };
+  }
 }
 
 /** Data to or from this peer advances. While the log has room, the leader waits for its majority, and not for one member. */

@@ -33,10 +33,11 @@ export class Receipts {
       this.#pending.push({ number, resolve, reject, cleanUp });
       this.count++;
       signal?.addEventListener('abort', onAbort, { once: true });
-      if (timeoutMs !== undefined)
+      if (timeoutMs !== undefined) {
         cancelTimer = this.#clock.wakeAt(this.#clock.now() + timeoutMs, () =>
           giveUp(gmsError('GMS_TIMEOUT', { context: { timeoutMs } })),
         );
+      }
     });
   }
 

@@ -90,8 +90,9 @@ export class SendQueue {
   append(payload: Uint8Array): number | undefined {
     if (this.isFull) return undefined;
     const needed = lengthBytes(payload.length) + payload.length;
-    if (this.#openCount > 0 && (this.#used - this.#start - headerBytes + needed > this.#capacity || this.#isCrowded))
+    if (this.#openCount > 0 && (this.#used - this.#start - headerBytes + needed > this.#capacity || this.#isCrowded)) {
       this.#closeBatch();
+    }
     if (this.#openCount === 0) this.#openBatch(needed);
     const at = writeLength(this.#slab, this.#used, payload.length);
     this.#slab.set(payload, at);

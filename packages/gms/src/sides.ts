@@ -28,8 +28,9 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   const rank = table.rankAt(from);
   const isLater = message.epoch > table.view.id;
   if (options.quorum === 'majority' && (rank === undefined || !isLater)) return;
-  if (message.survivor !== undefined && founding !== undefined && isLater)
+  if (message.survivor !== undefined && founding !== undefined && isLater) {
     return switchGroup(group, table, message.survivor);
+  }
   if (message.leader === self.id) return;
 
   const verdict = judgeRival(group, table, from, message);
@@ -37,8 +38,9 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   if (verdict === 'overtake') {
     if (rank !== undefined) markFailedAt(group, rank);
     if (meeting.rivals.size < config.membersMax) meeting.rivals.set(from, message);
-  } else if (rank === undefined && message.strength !== undefined && tryRepeat(group, `excluded ${from}`))
-    sendExcluded(group, table, from); // the side with the older view has to act
+  } else if (rank === undefined && message.strength !== undefined && tryRepeat(group, `excluded ${from}`)) {
+    sendExcluded(group, table, from);
+  } // the side with the older view has to act
 }
 
 /**
@@ -52,8 +54,9 @@ export function recheckRivals(group: GroupState): void {
   const { rivals } = group.meeting;
   if (rivals.size === 0 || table === undefined) return;
 
-  for (const [address, rival] of rivals)
+  for (const [address, rival] of rivals) {
     if (judgeRival(group, table, address, rival) === 'yield') return yieldToSide(group, table, address, rival.epoch);
+  }
 }
 
 /** Called after all inputs of a step. Tells the rivals that are overtaken, and plans a further view for the others. */
@@ -69,8 +72,9 @@ export function overtakeRivals(group: GroupState): void {
   }
 
   if (group.blockedAt !== undefined) deadlines.delete('overtake');
-  else if (deadlines.get('overtake') === undefined)
+  else if (deadlines.get('overtake') === undefined) {
     deadlines.set('overtake', now + config.gatherMs + staggerMs * table.selfRank);
+  }
 }
 
 export function onOvertakeDeadline(group: GroupState): void {
@@ -99,8 +103,9 @@ function remainingSize(group: GroupState, table: ViewTable, other: Side): number
 
 function yieldToSide(group: GroupState, table: ViewTable, from: Address, epoch: number): void {
   // Other members on this side must not wait for this one. They ask the other side themselves.
-  for (const peer of table.others)
+  for (const peer of table.others) {
     if (peer !== from) send(group, peer, { kind: 'leave', id: group.self.id, isGone: true }, true);
+  }
 
   if (table.rankAt(from) === undefined) switchGroup(group, table, from, epoch);
   else acceptExclusion(group, epoch, from);

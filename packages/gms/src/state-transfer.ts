@@ -238,8 +238,9 @@ function retrySoon(group: GroupState): void {
 function abortTransfer(group: GroupState): void {
   const { incoming } = group;
   const donor = incoming.isComplete ? undefined : donorAddress(group);
-  if (donor !== undefined)
+  if (donor !== undefined) {
     send(group, donor, { kind: 'state-credit', transfer: incoming.transfer, bytes: 0, isAbandoned: true });
+  }
   if (incoming.head !== undefined) emit(group, { type: 'restore-abort', transfer: incoming.transfer });
   resetIncoming(group);
 }
@@ -279,9 +280,9 @@ export function onStateRequest(group: GroupState, from: Address, asked: Request)
     giveWayToKept(group, from, asked);
     return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
   }
-  if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from))
+  if (group.isSettled && donor.requests.length < group.config.membersMax && !turnAway(group, from)) {
     donor.requests.push({ from, transfer, level });
-  else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
+  } else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
 
 // A member whose state may lack messages refuses each new member once. That one returns only if no other member has helped it.
@@ -339,8 +340,9 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
   for (const asker of donor.turnedAway ?? []) if (table?.rankAt(asker) === undefined) donor.turnedAway?.delete(asker);
-  for (const { id, to } of Array.from(donor.donations.values()))
+  for (const { id, to } of Array.from(donor.donations.values())) {
     if (!table?.isOldMember(table.rankAt(to))) endDonation(group, id);
+  }
 }
 
 function donate(group: GroupState, to: Address, transfer: number, level: number): void {

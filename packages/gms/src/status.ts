@@ -37,8 +37,9 @@ export function problemOf(group: GroupState): string | undefined {
   if (!isSettled) return 'it receives the state of the group';
   if (flush.isMinority) return lostMajority(group);
   const shortage = shortageOf(group);
-  if (shortage !== undefined)
+  if (shortage !== undefined) {
     return `the group has ${shortage.members} of the ${shortage.needed} members that it needs`;
+  }
   return opening.isOpen
     ? 'the members of the group are changing'
     : 'all members are there, the group begins in a moment';
@@ -65,8 +66,9 @@ export function lagOf(group: GroupState, now: Millis): string | undefined {
   const { heardAt = now, unorderedSince = now, undelivered } = group.progress;
   if (table === undefined) return undefined;
   const leader = `the leader ${table.leader.name}`;
-  if (!table.isLeader && now - heardAt >= Math.max(lagMs, missedHeartbeats * config.heartbeatMs))
+  if (!table.isLeader && now - heardAt >= Math.max(lagMs, missedHeartbeats * config.heartbeatMs)) {
     return `it receives no messages from ${leader}`;
+  }
   if (now - Math.min(unorderedSince, undelivered?.since ?? now) < lagMs) return undefined;
   if (table.isLeader) return `it waits for ${table.view.members[slowest(group)]?.name} to acknowledge messages`;
   return now - unorderedSince >= lagMs
@@ -95,8 +97,9 @@ function lostMembers(group: GroupState): string {
 
 /** How a group without a majority can continue. */
 function remedyOf(group: GroupState): string {
-  if (!mayRecover(group))
+  if (!mayRecover(group)) {
     return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
+  }
   const { options, founding, self } = group;
   const restart = 'repair the network, or start them again';
   if (options.hasUniqueNames) return `${restart} with the same names, on any host`;
@@ -160,19 +163,21 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   const { flush, incoming } = group;
   const others = members.filter((_, rank) => rank !== table.selfRank);
   const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
-  if (flush.isMinority)
+  if (flush.isMinority) {
     return {
       waitsFor: `a majority: ${lostMembers(group)}`,
       hint: `To continue, ${remedyOf(group)}. ${downAdvice(group)}.`,
     };
+  }
   if (!group.isSettled) {
     const hint = 'Check that restore returns, and look for errors of capture in the other members.';
     return { waitsFor: `the state from ${names(others.filter(({ id }) => id === incoming.donor))}`, hint };
   }
-  if (!group.opening.isOpen)
+  if (!group.opening.isOpen) {
     return missingMembers(group) === 0
       ? undefined
       : { waitsFor: `more members: ${problemOf(group)}`, hint: 'Start the other nodes.' };
+  }
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
     const silent = others.filter(({ id }) =>

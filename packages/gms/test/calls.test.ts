@@ -19,8 +19,9 @@ test.each<[string, (payload: Uint8Array) => unknown]>([
   const { world } = service;
   await service.form();
   const seen: string[] = [];
-  for (const name of ['b', 'c'])
+  for (const name of ['b', 'c']) {
     world.node(name).on('message', ({ payload }) => seen.push(payload.join()) && harm(payload));
+  }
 
   world.node('a').crashAfterSends(1, () => {});
   for (const message of [tea, tea]) world.node('a').post(message);

@@ -86,8 +86,9 @@ test('any bytes are a message or undefined, never an exception', () => {
     if (bytes.length > 1) bytes.set([tag, 1]);
     const message = decode(bytes);
     let ends = 0;
-    if (message?.kind === 'ordered')
+    if (message?.kind === 'ordered') {
       for (const segment of segmentsOf(message)) eachPayload(bytes, segment, (_, end) => (ends = Math.max(ends, end)));
+    }
     return ends;
   };
   check(
@@ -136,8 +137,9 @@ test('requests become an ordered frame with the same payloads, however long they
     const read = decode(encode(message)) as OrderedMessage;
     expect(read.first).toBe(sequence);
     expect(read.count === 1 || read.frame.length <= 500).toBe(true);
-    for (const segment of segmentsOf(read))
+    for (const segment of segmentsOf(read)) {
       eachPayload(read.frame, segment, (start, end) => found.push(read.frame.slice(start, end)));
+    }
     sequence += read.count;
   }
   expect(found).toEqual(payloads);

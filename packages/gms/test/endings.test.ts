@@ -16,8 +16,9 @@ function openSums(names: readonly string[]) {
     valueState({ capture: () => sums.get(name) ?? 0, restore: (sum) => sums.set(name, sum) });
   const service = new Service(names, { member: (name) => ({ state: stateOf(name) }) });
   service.world.network.set({ delay: stepMs });
-  for (const name of names)
+  for (const name of names) {
     service.world.node(name).on('message', ({ payload }) => sums.set(name, (sums.get(name) ?? 0) + (payload[0] ?? 0)));
+  }
   return { service, sums };
 }
 
@@ -57,11 +58,12 @@ async function harmOf({ way, phase, size, who, step }: Ending): Promise<string[]
     await world.run(3_000);
   }
 
-  for (const one of others)
+  for (const one of others) {
     world
       .node(one)
       .multicast(Uint8Array.of(1))
       .catch(() => {});
+  }
   await world.run(200);
   const harmed = others.filter((one) => sums.get(one) !== 7 + others.length);
   const problems = [

@@ -25,9 +25,11 @@ test('in a partition the majority continues, and the minority is blocked until t
     ['n3', 'n4', 'n5'],
   ] as const;
   ring.cut(...sides);
-  for (const [side, other] of [sides, [...sides].toReversed()] as const)
-    for (const name of side ?? [])
+  for (const [side, other] of [sides, [...sides].toReversed()] as const) {
+    for (const name of side ?? []) {
       for (const peer of other ?? []) ring.send(name, { type: 'suspect', member: ids.get(peer) as never });
+    }
+  }
   expect(ring.runUntil(() => ring.peer('n3').machine.view?.members.length === 3, 5_000)).toBe(true);
   for (const name of sides[0]) {
     expect(ring.peer(name).machine.status).toBe('blocked');

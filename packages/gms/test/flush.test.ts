@@ -74,9 +74,11 @@ test('neither half of a group continues alone', () => {
     ['n3', 'n4'],
   ] as const;
   ring.cut(...sides);
-  for (const [at, side] of sides.entries())
-    for (const name of side)
+  for (const [at, side] of sides.entries()) {
+    for (const name of side) {
       for (const other of sides[1 - at] ?? []) ring.send(name, { type: 'suspect', member: ring.idOf(other) });
+    }
+  }
   ring.runFor(3_000);
   expect([...ring.peers.values()].map(({ machine }) => machine.status)).toEqual(Array(4).fill('blocked'));
 });

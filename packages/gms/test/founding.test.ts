@@ -87,8 +87,9 @@ describe('founding a group', () => {
       const world = startListing(lists, seed);
       const names = Object.keys(lists);
       const foundings = new Set<string | undefined>();
-      for (const group of names.map((name) => world.node(name)))
+      for (const group of names.map((name) => world.node(name))) {
         group.on('view', () => foundings.add(group.foundingId));
+      }
       await world.runUntil(() => isOneGroup(world, names), { withinMs: 10_000 });
       expect(foundings.size).toBe(1);
     }
@@ -190,11 +191,12 @@ describe('two groups of one name', () => {
     const ring = new Ring({ seed: 1 });
     const weaker = ['a:1', 'b:1', 'c:1'];
     const stronger = ['w:1', 'x:1', 'y:1', 'z:1'] as Address[];
-    for (const side of [weaker, stronger])
+    for (const side of [weaker, stronger]) {
       for (const name of side) {
         ring.start(name, name === side[0] ? [] : side.slice(0, 1), { expect: 1, nodes: 7 });
         ring.runFor(1_000);
       }
+    }
     ring.loses = (to, { kind }) => kind === 'excluded' && missing.includes(to.charAt(0));
     ring.send('a:1', { type: 'contacts', addresses: stronger });
     expect(ring.runUntil(() => ring.peer('a:1').machine.status === 'excluded', 5_000)).toBe(true);
@@ -302,8 +304,10 @@ describe('the rules', () => {
   });
 
   test('a group that continues and one that is founded always have a node in common', () => {
-    for (let nodes = 1; nodes <= 12; nodes++)
-      for (let expected = Math.floor(nodes / 2) + 1; expected <= nodes; expected++)
+    for (let nodes = 1; nodes <= 12; nodes++) {
+      for (let expected = Math.floor(nodes / 2) + 1; expected <= nodes; expected++) {
         expect(membersNeeded(expected, nodes) + expected).toBeGreaterThan(nodes);
+      }
+    }
   });
 });

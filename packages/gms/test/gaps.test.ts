@@ -17,6 +17,7 @@ test('all members free the messages that everybody has', () => {
   const ring = wholeRing(4, { seed: 7 });
   for (let round = 0; round < 200; round++) for (const name of ring.peers.keys()) ring.post(name);
   ring.runFor(3_000);
-  for (const { machine } of ring.peers.values())
+  for (const { machine } of ring.peers.values()) {
     expect(machine.queues).toEqual({ rowBytes: 0, ownBytes: 0, earlyBytes: 0 });
+  }
 });

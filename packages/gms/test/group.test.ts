@@ -53,8 +53,9 @@ test('a group of another name, or level, refuses', async () => {
     delivery: name === 'c' ? 'safe' : 'agreed',
   }));
   await outcome(world, world.node('a').join());
-  for (const name of ['b', 'c'])
+  for (const name of ['b', 'c']) {
     expect(code(await outcome(world, world.node(name).join([addressOf(world, 'a')])))).toBe('GMS_JOIN_REFUSED');
+  }
   expect(await outcome(world, world.node('a').multicast(bytes('alone')))).toEqual({ sequence: 1, view: 1 });
 });
 
@@ -74,10 +75,11 @@ test('the state goes to who joins, in slices, and what came after it follows', a
       },
     },
   }));
-  for (const name of world.names)
+  for (const name of world.names) {
     world.node(name).on('message', ({ payload }) => {
       states.set(name, (states.get(name) ?? '') + new TextDecoder().decode(payload));
     });
+  }
   await outcome(world, world.node('a').join());
   for (let count = 0; count < 200; count++) world.node('a').post(bytes(`${count}:${'x'.repeat(100)};`));
   const joining = world.node('b').join([addressOf(world, 'a')]);

@@ -45,8 +45,9 @@ test('a paused member makes the others keep a limited number of bytes, which are
   ring.pause('n3', false);
   expect(ring.runUntil(() => ring.isWhole(), 10_000)).toBe(true);
   ring.runFor(3_000);
-  for (const { machine } of ring.peers.values())
+  for (const { machine } of ring.peers.values()) {
     expect(machine.queues).toEqual({ rowBytes: 0, ownBytes: 0, earlyBytes: 0 });
+  }
   expect(judge(ring)).toEqual([]);
 });
 

@@ -6,8 +6,9 @@ test.each([1, 2, 3])('members that were all cut off from each other for long con
   const peers = [...ring.peers.values()].map(({ name, member }) => ({ name, id: member.id }));
   const names = peers.map(({ name }) => name);
   for (const [index, name] of names.entries()) ring.cut([name], names.slice(index + 1));
-  for (const { name } of peers)
+  for (const { name } of peers) {
     for (const { id } of peers) if (id !== ring.idOf(name)) ring.send(name, { type: 'suspect', member: id });
+  }
   ring.runFor(45_000);
   // The failure detector reaches the others before the group's own messages do.
   for (const { id } of peers) ring.trustEverywhere(id);

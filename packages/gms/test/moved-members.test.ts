@@ -9,7 +9,7 @@ async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<n
   let last = world.now;
   let longest = 0;
   const writeFor = async (ms: number): Promise<void> => {
-    for (const end = world.now + ms; world.now < end; await world.run(50))
+    for (const end = world.now + ms; world.now < end; await world.run(50)) {
       for (const name of names) {
         if (world.state(name) !== 'running' || world.node(name).status !== 'joined') continue;
         world
@@ -23,6 +23,7 @@ async function longestPauseMs(seed: number, kind: 'process' | 'host'): Promise<n
             () => {},
           );
       }
+    }
   };
   for (const name of names) {
     const others = names.filter((other) => other !== name);

@@ -135,8 +135,9 @@ describe('a reader', () => {
     await outcome(world, Promise.all([once.next(), node('a').multicast('milk')]));
     await outcome(world, join('b', 8_000));
     expect(group.lists['b']).toEqual(['milk']);
-    for (const reader of [once, never])
+    for (const reader of [once, never]) {
       await expect(reader.next()).rejects.toMatchObject({ code: 'GMS_READER_DROPPED' });
+    }
   });
 
   test('in a slow loop is waited for, although the member also has a listener', async () => {

@@ -153,9 +153,11 @@ test.each(['none', 'majority'] as const)(
       const sent: { readonly sender: string; readonly marks: number[] }[] = [];
       const talk = async (rounds: number): Promise<void> => {
         for (let round = 0; round < rounds; round++) {
-          for (const { name, emit } of servers)
-            if (world.state(name) === 'running')
+          for (const { name, emit } of servers) {
+            if (world.state(name) === 'running') {
               emit(sent.push({ sender: name, marks: servers.map(({ heard }) => heard.length) }) - 1);
+            }
+          }
           await world.run(below(random, 200));
         }
       };

@@ -114,13 +114,14 @@ test('a member of 0.1.0 is not compared, and as the leader it prevents the compa
 
 test('the comparison waits for readers that are behind, and reports one that never gets there', async () => {
   const { world, node, count, errors, verify } = open(['a', 'b']);
-  for (const name of world.names)
+  for (const name of world.names) {
     void (async () => {
       for await (const { payload } of node(name).messages()) {
         await new Promise<void>((resolve) => world.at(world.now + (name === 'a' ? 1 : 50), resolve));
         count(name, payload);
       }
     })();
+  }
   await joinAll(world);
   for (let sent = 0; sent < 9; sent++) node('a').post('tea');
   await world.run(20);

@@ -30,8 +30,9 @@ async function compare(): Promise<void> {
     await measure(child, client); // a warm-up
     sides.push({ name, child, client, micros: [] as number[] });
   }
-  for (let turn = 0; turn < turns; turn++)
+  for (let turn = 0; turn < turns; turn++) {
     for (const { child, client, micros } of sides) micros.push(await measure(child, client));
+  }
 
   for (const { name, child, client, micros } of sides) {
     console.log(`${name}: ${micros.toSorted((a, b) => a - b).join(', ')} µs for each call`);
@@ -43,8 +44,9 @@ async function compare(): Promise<void> {
 async function measure(child: ChildProcess, client: Http2Client): Promise<number> {
   const call = client.repeated(path, Buffer.alloc(256));
   const caller = async (): Promise<void> => {
-    for (let count = 0; count < callsEach; count++)
+    for (let count = 0; count < callsEach; count++) {
       if (!(await new Promise(call))) throw new Error('a call has failed');
+    }
   };
   child.send('cpu');
   const before = await nextNumber(child);

@@ -124,8 +124,9 @@ export class GrpcCall implements StreamHandlers {
   }
 
   fail(cause: unknown): void {
-    if (!this.isOver)
+    if (!this.isOver) {
       this.end(cause instanceof StatusError ? cause.status : this.#options.errorOf(cause, this.path, this.peer));
+    }
   }
 
   /** Makes the response in the client's turn, and sends it. */
@@ -309,16 +310,18 @@ class MessageReader {
   #lengthAt(bytes: Buffer, at: number): number {
     const { requestBytesMax: bytesMax } = this.#options;
     const length = bytes.readUInt32BE(at + 1);
-    if (length > bytesMax)
+    if (length > bytesMax) {
       throw refusal(status.RESOURCE_EXHAUSTED, `a request of ${length} bytes; at most ${bytesMax} are taken`);
+    }
     return messageHeadBytes + length;
   }
 }
 
 /** @throws StatusError */
 async function decompressed(message: Buffer, encoding: string | undefined, maxOutputLength: number): Promise<Buffer> {
-  if (encoding === undefined || encoding === 'identity')
+  if (encoding === undefined || encoding === 'identity') {
     throw refusal(status.INTERNAL, 'a request is compressed, but its headers do not say how');
+  }
   const decompress = decompressors.get(encoding);
   if (decompress === undefined) {
     const details = `this server reads gzip and deflate, but not ${encoding}`;

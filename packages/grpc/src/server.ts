@@ -300,8 +300,9 @@ export class Turns {
       if (this.#usedMs >= allMs) break;
       turn.usedMs = 0;
       // At least one of each, however many others there are, and however long one of them takes.
-      for (const queue of [turn.waiting, turn.unfinished])
+      for (const queue of [turn.waiting, turn.unfinished]) {
         if (queue.first !== undefined) this.#serve(turn, queue, queue.first);
+      }
       this.#serveAll(turn);
       this.#turns.delete(address);
       if (nextOf(turn) !== undefined) this.#turns.set(address, turn); // now it is the last

@@ -45,8 +45,9 @@ export class Health {
 
   #check(bytes: Uint8Array): Uint8Array {
     const state = this.#lookUpState(bytes);
-    if (state === states.unknown)
+    if (state === states.unknown) {
       throw new StatusError({ code: status.NOT_FOUND, details: 'there is no such service' });
+    }
     return encodeShape(response, { status: state });
   }
 
@@ -105,11 +106,13 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
   const respond = (bytes: Uint8Array): Uint8Array => {
     const asked = decodeShape(reflectionRequest, bytes);
     if (asked === undefined) throw new StatusError({ code: status.INTERNAL, details: 'the request cannot be read' });
-    if (asked.services !== undefined)
+    if (asked.services !== undefined) {
       return encodeShape(reflectionResponse, { request: bytes, services: { services } });
+    }
     const found = files.find(({ name, symbols }) => name === asked.file || symbols.includes(asked.symbol ?? ''));
-    if (found !== undefined)
+    if (found !== undefined) {
       return encodeShape(reflectionResponse, { request: bytes, files: { descriptors: [found.bytes] } });
+    }
     const details = `this server does not know ${asked.file ?? asked.symbol ?? 'extensions'}`;
     return encodeShape(reflectionResponse, { request: bytes, error: { code: status.NOT_FOUND, details } });
   };

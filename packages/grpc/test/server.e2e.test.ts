@@ -208,8 +208,9 @@ test('health follows what the server says, for each service and for all', async 
   await expect.poll(() => seen).toEqual([2]);
   health.set(true);
   await expect.poll(() => seen).toEqual([2, 1]);
-  for (const name of ['', 'test.Test'])
+  for (const name of ['', 'test.Test']) {
     expect(await ask(client, '/grpc.health.v1.Health/Check', nameOf(name))).toEqual(Buffer.of(8, 1));
+  }
   const unknown = ask(client, '/grpc.health.v1.Health/Check', nameOf('test.Other'));
   await expect(unknown).rejects.toMatchObject({ code: status.NOT_FOUND });
   watch.cancel();

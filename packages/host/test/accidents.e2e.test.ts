@@ -138,11 +138,12 @@ function lose(...patterns: readonly string[]) {
 function corrupt(...patterns: readonly string[]) {
   return ({ folder }: Scene): void => {
     expect(matches(folder, patterns).length).toBeGreaterThanOrEqual(patterns.length);
-    for (const file of matches(folder, patterns).map((name) => join(folder, name)))
+    for (const file of matches(folder, patterns).map((name) => join(folder, name))) {
       writeFileSync(
         file,
         readFileSync(file).map((byte, at) => (at % 16 === 15 ? byte ^ 1 : byte)),
       );
+    }
   };
 }
 

@@ -43,8 +43,9 @@ test('a disk is needed until the only copy that is set aside on it is gone', asy
   await store(folder, 'old');
   const node = nodeWith([], dataDir);
   const obstacles = [{ reason: expect.stringContaining(folder), advice: [{ action: 'move-data' }] }];
-  for (const name of ['a', 'd'])
+  for (const name of ['a', 'd']) {
     expect(await node.check(name)).toMatchObject({ stop: 'yes', discardDisk: 'no', obstacles });
+  }
   expect(await node.retire({})).toMatchObject({ state: 'retiring', waitsFor: [expect.stringContaining(folder)] });
   await rm(folder, { recursive: true });
   expect(await node.retire({})).toMatchObject({ state: 'retired' });

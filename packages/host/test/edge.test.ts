@@ -93,8 +93,9 @@ test.each([
   'whole',
 ] as const)('%s refuses arguments that are missing or of another type', (name) => {
   const call = Reflect.get(host, name) as (...values: readonly unknown[]) => unknown;
-  for (const values of [[], [5, 5], [Promise.resolve()]])
+  for (const values of [[], [5, 5], [Promise.resolve()]]) {
     expect(() => call(...values)).toThrow(expect.objectContaining({ kind: 'usage' }));
+  }
 });
 
 const burn = (): never => {

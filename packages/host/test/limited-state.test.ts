@@ -50,8 +50,9 @@ test.each([1, 3, 13, 1_000])('a snapshot has the limits, in pieces of %i bytes',
   const [first, second] = [counter(), counter()];
   first.run(raised, add, add, add);
   const bytes = Buffer.concat([...first.state.snapshot()]);
-  for (let at = 0; at < bytes.length; at += size)
+  for (let at = 0; at < bytes.length; at += size) {
     second.state.restore(bytes.subarray(at, at + size), { isFirst: at === 0, isLast: at + size >= bytes.length });
+  }
   expect([second.state.isInLog, second.run(add, add, add)]).toEqual([true, 5]);
 });
 

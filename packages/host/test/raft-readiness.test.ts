@@ -88,7 +88,8 @@ test.each(['superseded', 'other-group'] as const)(
       /if b and its group are gone permanently, .*"grp raft recover --data-dir \/data --group kv"/,
     );
     expect(reported(false)).not.toContain('recover');
-    for (const isFinal of [true, false])
+    for (const isFinal of [true, false]) {
       expect(reported(isFinal)).toContain('may hold writes that the other side lacks');
+    }
   },
 );

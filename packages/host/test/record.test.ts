@@ -139,12 +139,13 @@ describe('recorder', () => {
   test('a long value is recorded as its digest: equal values stay equal, and different ones different', async () => {
     const { recorder, lines } = await openRecorder('values');
     const long = 'v'.repeat(2_000);
-    for (const value of [long, `${long}!`, [null, long]])
+    for (const value of [long, `${long}!`, [null, long]]) {
       await recorder.operation(
         { process: 'p', f: 'write', key: 'k', value },
         async () => long,
         (out) => out,
       );
+    }
     await recorder.close();
     const [first, second, third] = lines()
       .slice(1, 4)

@@ -42,8 +42,9 @@ test('a mistake fails only its call, and a Map survives a snapshot', async () =>
   (await state.read(({ guests }) => guests)).clear();
   expect(await group?.takeSnapshot(20_000)).toBe(true);
   await host.stop({ leave: false });
-  for (const call of [() => state.propose('eve'), () => state.read(() => 1)])
+  for (const call of [() => state.propose('eve'), () => state.read(() => 1)]) {
     await expect(call()).rejects.toMatchObject({ code: 'RAFT_STOPPED' });
+  }
   const again = await open(machine, dataDir);
   expect(await again.state.read(({ guests }) => [...guests].join())).toBe('ann,1,bob,1');
   expect(machine.initial.guests.size).toBe(0);

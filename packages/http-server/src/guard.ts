@@ -39,8 +39,9 @@ export function guardApi(app: FastifyInstance, host: string, gate: Gate, logger:
     const { headers } = request;
     if (checkHost && !isLocalName(headers.host) && !isNoRebinding(request, gate)) throw httpError('NODE_HOST_REFUSED');
     const isForeignLink = isCrossSite(headers['sec-fetch-site']) && !isLink(request);
-    if ((isForeignLink || !isSameOrigin(headers.origin, headers.host)) && !isLivenessProbe(request))
+    if ((isForeignLink || !isSameOrigin(headers.origin, headers.host)) && !isLivenessProbe(request)) {
       throw httpError('NODE_ORIGIN_REFUSED');
+    }
     if (!gate.tokens.isNeeded) {
       if (isChangeByPage(request)) throw httpError('NODE_PAGE_READ_ONLY');
       return;

@@ -43,8 +43,9 @@ function listRoutes(app: FastifyInstance): readonly RouteFacts[] {
   app.addHook('onRoute', ({ method, url: path, config, schema = {} }) => {
     const takes = (schema.body ?? schema.querystring) as RequestSchema | undefined;
     const right = config?.isOpen === true ? null : (config?.right ?? 'all');
-    for (const one of [method].flat())
+    for (const one of [method].flat()) {
       if (one !== 'HEAD') routes.push({ method: one, path, summary: config?.summary, takes, right });
+    }
   });
   return routes;
 }

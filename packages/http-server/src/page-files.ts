@@ -138,8 +138,9 @@ export function pageRoutes(
   app.get<{ Params: { readonly '*': string } }>('/assets/*', open, async (request, reply) => {
     const { '*': name } = request.params;
     const file = await files.find(`assets/${name}`);
-    if (file === undefined)
+    if (file === undefined) {
       throw httpError('NODE_ROUTE_UNKNOWN', { context: { method: 'GET', path: `/assets/${name.slice(0, 100)}` } });
+    }
     return send(reply, file, policy());
   });
 }

@@ -48,8 +48,9 @@ export function openHttpRole(context: RoleContext): RunningRole<HttpApi> {
       // Other nodes expect the usual port, unless the tags name another one.
       if (membership === undefined || (given.http === undefined && base.port !== 0)) return;
       const port = advertisedPort(options, 'http', listening.port);
-      if (port !== parseAddress(membership.self.address).port + httpOffset)
+      if (port !== parseAddress(membership.self.address).port + httpOffset) {
         announcePort(membership, 'http', port, logger);
+      }
     },
     capacities: () => [server.streams.capacity()],
     close: () => server.close(graceMs),

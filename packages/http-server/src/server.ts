@@ -100,10 +100,12 @@ function asGrpError(cause: FastifyError | GrpError, bodyBytesMax: number, routeB
     const hint = 'Send {} when there is nothing to say.';
     return httpError('NODE_BODY_INVALID', { context: { problem: 'it is empty' }, hint });
   }
-  if (code === 'FST_ERR_CTP_INVALID_JSON_BODY' || (cause instanceof SyntaxError && statusCode === 400))
+  if (code === 'FST_ERR_CTP_INVALID_JSON_BODY' || (cause instanceof SyntaxError && statusCode === 400)) {
     return httpError('NODE_BODY_INVALID', { context: { problem: 'it is not JSON' } });
-  if (statusCode !== undefined && statusCode >= 400 && statusCode < 500)
+  }
+  if (statusCode !== undefined && statusCode >= 400 && statusCode < 500) {
     return httpError('NODE_REQUEST_INVALID', { context: { problem: cause.message } });
+  }
   return httpError('NODE_INTERNAL', { cause });
 }
 
@@ -130,8 +132,9 @@ function notFound(app: FastifyInstance, request: FastifyRequest, reply: FastifyR
   const { method } = request;
   const path = request.url.split('?', 1)[0]?.slice(0, 200) ?? '';
   const allowed = (['GET', 'POST'] as const).filter((other) => app.hasRoute({ method: other, url: path }));
-  if (allowed.length === 0)
+  if (allowed.length === 0) {
     return absentRole(app, path) ?? httpError('NODE_ROUTE_UNKNOWN', { context: { method, path } });
+  }
   const all = app.supportedMethods.filter((other) => app.hasRoute({ method: other, url: path }));
   void reply.header('allow', all.join(', '));
   return httpError('NODE_METHOD_WRONG', { context: { method, path, allowed: allowed.join(' and ') } });

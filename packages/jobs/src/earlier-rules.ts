@@ -30,8 +30,9 @@ export function changeOfTimes({ cron, timeZone = 'UTC' }: ScheduleText, now: Mil
   if (parsePeriod(cron) !== undefined) return undefined;
   const calendar = readCalendar(cron);
   const [day = '*', , weekday = '*'] = calendar.fields.slice(-3);
-  if (day !== '*' && weekday !== '*' && (day.startsWith('*') || weekday.startsWith('*')))
+  if (day !== '*' && weekday !== '*' && (day.startsWith('*') || weekday.startsWith('*'))) {
     return 'both fields for days must fit, because one of them begins with *';
+  }
   const { spanAt } = zoneOf(timeZone);
   for (let span = spanAt(now); span.from < now + yearMs; span = spanAt(span.to)) {
     // A span may begin with a change of some weeks ago.

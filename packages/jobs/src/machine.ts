@@ -489,7 +489,7 @@ export class JobsMachine {
   /** The next step for a job that this host does not run. */
   #next(job: Job, record: JobRecord | undefined, { now, latest }: ClusterTime): JobStep {
     const { cron, timeZone, only } = job.definition;
-    if (record === undefined)
+    if (record === undefined) {
       return replaceWith({
         cron,
         timeZone,
@@ -497,6 +497,7 @@ export class JobsMachine {
         number: 0,
         rules: rulesVersion,
       });
+    }
     // A clock was far ahead when this was stored. Without this, the job would pause until then.
     if (record.through > latest + clockErrorMaxMs) return replaceWith({ ...record, through: now });
     const isAhead = only === undefined && wouldPause(parseTimes(job, record), record, latest);
@@ -604,10 +605,12 @@ function noticesOf(job: Job, record: JobRecord, hold: JobWrite['hold']): readonl
   const old = job.record?.value;
   const notices: JobNotice[] = [];
   if (old !== undefined && record.through < old.through) notices.push({ type: 'set-back', name, through: old.through });
-  if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart)
+  if (hold === 'take' && isOpen(old?.run) && old.run.result === undefined && old.run.startedAt !== job.lastStart) {
     notices.push({ type: 'taken-over', name, host: old.run.host });
-  if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined)
+  }
+  if (job.attempt === undefined && record.problem !== undefined && old?.problem === undefined) {
     notices.push({ type: 'no-host', name, problem: record.problem });
+  }
   return notices;
 }
 
@@ -652,8 +655,9 @@ function withSchedule(record: JobRecord, job: Job, since: Millis): JobRecord {
 /** How the times of a job that an earlier release has stored are different now, unless people have been warned. */
 function unannouncedChange(job: Job, old: JobRecord, next: JobRecord): string | undefined {
   if (old.rules !== undefined || old.cron !== next.cron || !hasSchedule(next, job)) return undefined;
-  if (job.definition.only !== undefined && old.timeZone !== next.timeZone)
+  if (job.definition.only !== undefined && old.timeZone !== next.timeZone) {
     return `its schedule counts in ${next.timeZone} instead of ${old.timeZone}`;
+  }
   job.change ??= { text: changeOfTimes(job.definition, next.through) };
   return job.change.text;
 }

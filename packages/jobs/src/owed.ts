@@ -22,8 +22,13 @@ export function storedSchedule({ cron, timeZone }: ScheduleText): Schedule {
 /** The number of scheduled times after one time and up to another, at most `missedCountMax`. */
 export function countRuns(schedule: Schedule, after: Millis, until: Millis): number {
   let count = 0;
-  for (let at = schedule.next(after); at !== undefined && at <= until && count < missedCountMax; at = schedule.next(at))
+  for (
+    let at = schedule.next(after);
+    at !== undefined && at <= until && count < missedCountMax;
+    at = schedule.next(at)
+  ) {
     count++;
+  }
   return count;
 }
 
@@ -37,8 +42,9 @@ export function withOwed(record: JobRecord, schedule: Schedule, until: Millis): 
   const { cron, timeZone, owed = [] } = record;
   const after = throughOf(record);
   const owedUntil = record.paused === true ? Math.min(record.pausedAt ?? after, until) : until;
-  if ((schedule.next(after) ?? Infinity) > owedUntil || owed.length >= owedMax)
+  if ((schedule.next(after) ?? Infinity) > owedUntil || owed.length >= owedMax) {
     return withLeftOut(record, countRuns(schedule, after, until));
+  }
 
   const next = { ...record, owed: [...owed, { cron, timeZone, after, until: owedUntil }] };
   return withLeftOut(next, countRuns(schedule, owedUntil, until));

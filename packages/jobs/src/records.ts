@@ -193,8 +193,9 @@ export async function listRuns(
   checkName(name);
   const options = checkOptions('listRuns', given, waitChecks);
   const runs = await readEntries(store, { prefix: `${root}runs/${name}/` }, options);
-  if (runs.length === 0 && (await readEntries(store, stateKey(name), options)).length === 0)
+  if (runs.length === 0 && (await readEntries(store, stateKey(name), options)).length === 0) {
     throw jobError('JOB_NOT_FOUND', { context: { name } });
+  }
   return runs.map(({ value }) => JSON.parse(value) as JobRun).toSorted((a, b) => b.number - a.number);
 }
 
@@ -248,7 +249,8 @@ export async function removeForgotten(store: JobStore, now: Millis, options?: Jo
     const { name, next, run, isRunning } = job;
     if (isRunning || isOpen(run) || next === undefined || next >= now - forgottenMs) continue;
     // A program can leave out a run of a job that is rarely due.
-    if ((nextOf({ ...job, through: next }) ?? Infinity) < now)
+    if ((nextOf({ ...job, through: next }) ?? Infinity) < now) {
       await changeJob(store, name, 'remove', { ...options, now });
+    }
   }
 }

@@ -40,8 +40,9 @@ export class Reporter {
     const { name, state, run } = news;
     const { onChange } = this.#options;
     this.#logger.log(state === 'failing' ? 'error' : 'info', `job.${state}`, { job: name });
-    if (onChange !== undefined)
+    if (onChange !== undefined) {
       guarded(({ cause }) => this.error(cause, name), 'onChange', onChange)({ name, state, run: { ...run } });
+    }
     this.events.emit({ type: state, name, run: { ...run } });
   }
 
@@ -50,16 +51,17 @@ export class Reporter {
     if (notice.type === 'no-host') this.error(jobError('JOB_NO_HOST', { context }), notice.name);
     else if (notice.type === 'taken-over') this.#warn('job.taken-over', jobError('JOB_TAKEN_OVER', { context }));
     else if (notice.type === 'overdue') this.#warn('job.overdue', jobError('JOB_OVERDUE', { context }));
-    else if (notice.type === 'times-changed')
+    else if (notice.type === 'times-changed') {
       this.#warn('job.times-changed', jobError('JOB_TIMES_CHANGED', { context }));
-    else if (notice.type === 'set-back') {
+    } else if (notice.type === 'set-back') {
       const time = new Date(notice.through).toISOString();
       this.#warn('job.clock-set-back', jobError('JOB_CLOCK_SET_BACK', { context: { name: notice.name, time } }));
-    } else
+    } else {
       this.#warn(
         'job.clock-unset',
         jobError('JOB_CLOCK_UNSET', { context: { time: new Date(notice.wall).toISOString() } }),
       );
+    }
   }
 
   /** `job` is undefined if the store cannot be reached. */

@@ -101,8 +101,9 @@ describe('jobs in a cluster with faults', () => {
     expect([cluster.problems, doubled]).toEqual([[], []]);
     expect(missed.length).toBeGreaterThan(0);
     // After each missed run, a later one has taken place.
-    for (const at of missed)
+    for (const at of missed) {
       expect([...cluster.succeeded.keys()].some((one) => one > at && one < at + 72 * hourMs)).toBe(true);
+    }
   });
 
   test.each([

@@ -155,11 +155,12 @@ export class SimulatedCluster {
       host.session = String(++this.#lastSession);
       this.#sessions.set(host.session, host);
       host.inbox.push({ type: 'session', session: host.session });
-      for (const other of this.hosts)
+      for (const other of this.hosts) {
         if (other !== host && other.state === 'up') {
           this.#compareClocks(other, host);
           this.#compareClocks(host, other);
         }
+      }
       this.#see(host);
     });
   }
@@ -239,9 +240,11 @@ export class SimulatedCluster {
   }
 
   #begin(host: Host, run: JobRun): void {
-    for (const other of this.hosts)
-      if (other.attempt !== undefined && !other.attempt.isAborted && other.state !== 'paused')
+    for (const other of this.hosts) {
+      if (other.attempt !== undefined && !other.attempt.isAborted && other.state !== 'paused') {
         this.problems.push(`${new Date(run.at).toISOString()}: attempts on ${other.name} and ${host.name} overlap`);
+      }
+    }
     const attempt = { host, run, isAborted: false };
     host.attempt = attempt;
     this.attempts++;

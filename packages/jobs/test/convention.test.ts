@@ -52,8 +52,9 @@ test('a wrong value is refused at the call, and no job is stored', async () => {
     () => listJobs(wrong(jobs)),
     () => listRuns(kv, wrong(undefined)),
   ];
-  for (const call of calls)
+  for (const call of calls) {
     await expect((async () => call())(), `at ${call.toString()}`).rejects.toMatchObject({ kind: 'usage' });
+  }
   expect(() => open({ signal: AbortSignal.abort(new Error('enough')) })).toThrow('enough');
   await clock.advance(100);
   expect(await listJobs(kv)).toEqual([]);

@@ -48,7 +48,7 @@ class Job {
       { type: 'clocks', walls: [] },
       { type: 'view', view: view() },
     ];
-    for (let now = from; now < from + 10_000; now += 500)
+    for (let now = from; now < from + 10_000; now += 500) {
       for (const effect of machine.step(inbox.splice(0), { now, wall: now })) {
         if (effect.type === 'run') {
           runs.push(new Date(effect.run.at).toISOString().slice(5, 16));
@@ -57,11 +57,13 @@ class Job {
           this.record = effect.write.record;
           this.#revision++;
           this.notices.push(...effect.write.notices);
-          if (effect.write.hold !== 'keep')
+          if (effect.write.hold !== 'keep') {
             hold = effect.write.hold === 'take' ? { session: '1', token: this.#revision } : undefined;
+          }
           inbox.push({ type: 'written', view: view() });
         }
       }
+    }
     return runs;
   }
 }

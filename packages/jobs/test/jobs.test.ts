@@ -403,8 +403,9 @@ describe('policies together', () => {
 
   test('the runs before too many pauses are counted', async () => {
     const { clock, kv, open, change } = await behind();
-    for (let minute = 6; minute < 8 + owedMax; minute++)
+    for (let minute = 6; minute < 8 + owedMax; minute++) {
       for (const action of ['pause', 'resume'] as const) await change(minute, action);
+    }
     open('a').schedule('bill', { ...minutely, missed: 'all' }, () => {});
     await clock.advance(50_000);
     expect(await history(kv)).toMatch(/^5 6\(2\) 7 .* 20 21$/);

@@ -17,8 +17,9 @@ function changesOf(timeZone: string, fromYear: number, toYear: number): number[]
   const format = new Intl.DateTimeFormat('en-US', { timeZone, timeZoneName: 'longOffset' });
   const offset = (at: number): string => format.format(at).split(', ')[1] as string;
   const days: number[] = [];
-  for (let day = Date.UTC(fromYear, 0); day < Date.UTC(toYear, 0); day += dayMs)
+  for (let day = Date.UTC(fromYear, 0); day < Date.UTC(toYear, 0); day += dayMs) {
     if (offset(day) !== offset(day + dayMs)) days.push(day);
+  }
   return days;
 }
 
@@ -44,7 +45,7 @@ describe('a schedule', () => {
     ['Asia/Kolkata', 2026, 2027],
   ])('has the times that the clocks of %s show when they change', (timeZone, fromYear, toYear) => {
     const days = [...changesOf(timeZone, fromYear, toYear), Date.UTC(fromYear, 5, 5)];
-    for (const day of days)
+    for (const day of days) {
       for (const cron of expressions) {
         const [from, to] = [day - dayMs, day + 2 * dayMs] as const;
         const expected = slowTimes(cron, timeZone, [from, to], 300_000);
@@ -55,6 +56,7 @@ describe('a schedule', () => {
           ...expected.map((at) => new Date(at).toISOString()),
         ]);
       }
+    }
   });
 
   test.each([

@@ -40,8 +40,9 @@ export function slowTimes(
   for (let at = from; at <= to + 864e5; at += stepMs) {
     const shown = shownAt(at);
     // The clocks have skipped these minutes: cron makes up for fixed times at once.
-    for (let skipped = before + stepMs; skipped < shown; skipped += stepMs)
+    for (let skipped = before + stepMs; skipped < shown; skipped += stepMs) {
       if (isFixed && matches(skipped)) times.add(at);
+    }
     if (matches(shown) && (!isFixed || shown > latest)) times.add(at);
     latest = Math.max(latest, shown);
     before = shown;

@@ -123,8 +123,9 @@ async function takeSnapshot(program: Program): Promise<void> {
 
 async function scrub(program: Program): Promise<void> {
   const { snapshotIndex } = await program.ask('status');
-  if (snapshotIndex === 0 || (await program.ask('scrub')).snapshotIndex !== snapshotIndex)
+  if (snapshotIndex === 0 || (await program.ask('scrub')).snapshotIndex !== snapshotIndex) {
     throw new Error('a newer snapshot has cut a scrub short; raise --snapshot-mib');
+  }
 }
 
 /** Adds a server, and removes it when it has caught up. */
@@ -141,8 +142,9 @@ async function joinAndLeave(group: EmbeddingGroup, name: string): Promise<void> 
 async function compareReplicas({ leader }: EmbeddingGroup): Promise<void> {
   const { commitIndex } = await leader.ask('status');
   const found = await leader.ask('verify');
-  if (!found.isEqual || found.index < commitIndex)
+  if (!found.isEqual || found.index < commitIndex) {
     throw new Error(`the replicas were not found equal after entry ${commitIndex}: ${JSON.stringify(found)}`);
+  }
 }
 
 /** The delays of both event loops, and the seconds that each event took. */

@@ -30,8 +30,9 @@ const plan = {
   settleMs: Number(values.settle) * 1_000,
   turns: Number(values.turns),
 };
-if (!plan.parts.every((part) => ['busy', 'memory'].includes(part)))
+if (!plan.parts.every((part) => ['busy', 'memory'].includes(part))) {
   throw new Error(`--parts takes busy, memory, not ${values.parts}`);
+}
 const peer = 'etcd3 on etcd';
 const run = promisify(execFile);
 
@@ -52,8 +53,9 @@ async function measureBusy(folder: string) {
   const etcd = !values.alone && isInstalled('etcd') ? await startEtcdCallers(folder, stack) : undefined;
   const plain = values.alone ? undefined : stack.use(await startGroup(folder, { opener: 'openKv' }));
   const own = stack.use(await startGroup(folder, { opener: 'openKv with a thread' }));
-  for (const { all } of [own, plain, etcd].flatMap((side) => side ?? []))
+  for (const { all } of [own, plain, etcd].flatMap((side) => side ?? [])) {
     await Promise.all(all.map((one) => one.ask('calls', { call: 'put', forMs: 2_000 })));
+  }
   const fetchTerm = async (): Promise<number> => (await own.leader.ask('status')).term;
   const firstTerm = await fetchTerm();
   const table: Figure[] = [];

@@ -31,8 +31,9 @@ const start = `import('node:worker_threads').then(async ({ workerData }) => {
  * @throws GrpError as `openKv`
  */
 export async function openThread(given: ServerOptions, ownFile: URL | undefined): Promise<Kv> {
-  if ((workerData as Partial<ThreadData> | null)?.kvThread === true)
+  if ((workerData as Partial<ThreadData> | null)?.kvThread === true) {
     throw threadError('KV_THREAD_MISUSED', { context: { problem: 'its file must not call openKv with a thread' } });
+  }
   const { logger: _, onError, signal, roles = [], ...options } = given;
   if (roles.length > 0) arrangeRoles(roles); // refuses what is no role
   const logger = guardedLogger(given.logger);
@@ -74,8 +75,9 @@ export async function openThread(given: ServerOptions, ownFile: URL | undefined)
   worker.on('error', (cause) => (crash ??= cause));
   // Only now the data directory and the ports are free.
   worker.on('exit', (code) => {
-    for (let got = receiveMessageOnPort(port); got !== undefined; got = receiveMessageOnPort(port))
+    for (let got = receiveMessageOnPort(port); got !== undefined; got = receiveMessageOnPort(port)) {
       receive(got.message as Reply | News);
+    }
     port.close();
     const death = last === undefined ? deathOf(crash ?? `it has exited with code ${code}`, isOpen) : undefined;
     const error = death ?? last?.error;
@@ -130,8 +132,9 @@ function dataOfRole(role: Role, hasOwnFile: boolean): RoleData {
   const { name, module } = role.definition;
   // The thread would run the whole program again.
   const isOfProgram = process.argv[1] !== undefined && module === pathToFileURL(process.argv[1]).href;
-  if (!hasOwnFile && (module === undefined || isOfProgram))
+  if (!hasOwnFile && (module === undefined || isOfProgram)) {
     throw threadError('KV_THREAD_ROLE_MISSING', { context: { role: name } });
+  }
   return { name, module: hasOwnFile ? undefined : module, options: portable(role.options, name) };
 }
 

@@ -61,8 +61,9 @@ function watchDisk(group: HostedGroup, clock: Clock, given: AbortSignal) {
 /** @throws GrpError KV_OTHER_STORE if the request is meant for another store */
 function checkStore(group: HostedGroup, { headers }: Pick<HttpRequest, 'headers'>): void {
   const expected = headers['grp-store'];
-  if (expected !== undefined && !isExpectedStore(group.manager.storeName, String(expected)))
+  if (expected !== undefined && !isExpectedStore(group.manager.storeName, String(expected))) {
     throw kvError('KV_OTHER_STORE');
+  }
 }
 
 /**
@@ -114,12 +115,13 @@ export function kvRoutes(app: Router, { service, log, machine, group, clock }: K
           return asDocument(`kv.${name}`, await answerKvRequest(service, { name, body: request.body ?? {} }, options));
         } catch (cause) {
           const isUnavailable = cause instanceof GrpError ? cause.code === 'KV_UNAVAILABLE' : ranOut();
-          if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk))
+          if (disk.hasEnded() || (isUnavailable && group.isStoppedByDisk)) {
             throw kvError('KV_UNAVAILABLE', {
               context: { problem: 'the disk of its only server is full' },
               cause,
               hint: fullHint,
             });
+          }
           if (!isUnavailable || (cause instanceof GrpError && !group.isRemoved)) throw cause;
           const problem = group.notReady()?.reason ?? 'no majority of the servers responded in time';
           throw kvError('KV_UNAVAILABLE', {

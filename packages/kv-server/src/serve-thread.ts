@@ -25,10 +25,11 @@ const rolesCheck = is.listOf(is.such('a role, such as httpApi without ()', isRol
 export function serveKvThread(...roles: readonly Pick<RoleFactory, 'definition'>[]): void {
   checkValue('serveKvThread', 'roles', roles, rolesCheck);
   const data = workerData as ThreadData | null;
-  if (data?.kvThread !== true || data.isServed === true)
+  if (data?.kvThread !== true || data.isServed === true) {
     throw threadError('KV_THREAD_MISUSED', {
       context: { problem: 'serveKvThread runs once, and only on that thread' },
     });
+  }
   data.isServed = true;
   const end = (error: unknown): void =>
     send(data.port, { type: 'ended', error: error === undefined ? undefined : dataOfError(error) });

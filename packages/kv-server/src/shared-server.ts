@@ -142,11 +142,12 @@ class Share {
     const transport = httpTransport({ token: door.secret });
     const lines = await transport.get(`127.0.0.1:${door.port}`, presencePath, { signal }).catch(() => undefined);
     if (lines === undefined) return own;
-    if (door.settings !== settings)
+    if (door.settings !== settings) {
       warn(
         'KV_OPTIONS_DIFFER',
         `Another process runs the store with ${door.settings}. The options of this one count when it takes over.`,
       );
+    }
     this.#door = door;
     return { ended: untilEnd(lines) };
   }
@@ -165,8 +166,9 @@ class Share {
           await (found instanceof GrpError ? sleep(clock, checkIntervalMs, signal) : found.ended);
         } catch (cause) {
           if (signal.aborted) return;
-          if (causeText(cause) !== problem)
+          if (causeText(cause) !== problem) {
             warn('KV_TAKEOVER_FAILED', `This process cannot take over the store: ${causeText(cause)}`);
+          }
           problem = causeText(cause);
           await sleep(clock, failedMs, signal);
         }
@@ -248,8 +250,9 @@ class Share {
 
   #through<Result>(send: (transport: KvTransport, server: string) => Promise<Result>): Promise<Result> {
     const door = this.#door;
-    if (door === undefined)
+    if (door === undefined) {
       throw kvError('KV_UNAVAILABLE', { context: { problem: 'no process of this host runs the server' } });
+    }
     return send(httpTransport({ token: door.secret }), `127.0.0.1:${door.port}`);
   }
 }
@@ -301,10 +304,11 @@ async function respond(
   const bytes = await readWhole(request.iterator({ destroyOnReturn: false }), bodyBytesMax);
   request.resume(); // the rest of a refused body would block the next request on this connection
   const body = bytes && parseRecord(bytes.toString());
-  if (body === undefined)
+  if (body === undefined) {
     throw kvError('KV_REQUEST_TOO_LARGE', {
       context: { bytes: headers['content-length'] ?? 'more', max: bodyBytesMax },
     });
+  }
   if (name !== 'watch') {
     const timeoutMs = Math.min(0.8 * Number(headers['grp-timeout-ms'] ?? Infinity), requestMsMax);
     const options = { signal, timeoutMs, position: positionOf(headers) };

@@ -16,8 +16,9 @@ interface Packing<Value, Packed> {
 /** A copy of a message in which bytes have their own memory. With a view, all of the buffer behind it would be sent. */
 export function detached<Value>(value: Value): Value {
   if (typeof value !== 'object' || value === null) return value;
-  if (value instanceof Uint8Array)
+  if (value instanceof Uint8Array) {
     return (value.length === value.buffer.byteLength ? value : new Uint8Array(value)) as Value;
+  }
   if (Array.isArray(value)) return value.map(detached) as Value;
   if (ArrayBuffer.isView(value)) return value; // of another realm
   const copy = { ...value };

@@ -37,12 +37,13 @@ test('each run takes place on one host, one that throws is reported, and the sto
     onChange: ({ state }) => news.push(state),
   });
   const runs: number[] = [];
-  for (const jobs of hosts)
+  for (const jobs of hosts) {
     jobs.schedule('mixed', { cron: 'every 1 second' }, ({ run }) => {
       runs.push(run.at);
       if (runs.length === 2) throw new Error('no paper');
       return `page ${runs.length}`;
     });
+  }
   await expect.poll(() => news).toEqual(['failing', 'working']);
   await Promise.all(hosts.map((jobs) => jobs.close()));
   expect(new Set(runs).size).toBe(runs.length);

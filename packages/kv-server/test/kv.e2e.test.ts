@@ -21,8 +21,9 @@ test('three processes open one store, each can write, and a lock continues when 
   );
   const [a, b, c] = stores as [(typeof stores)[0], (typeof stores)[0], (typeof stores)[0]];
   for (const [at, kv] of stores.entries()) await kv.put(`host/${at}`, `${at}`);
-  for (const kv of stores)
+  for (const kv of stores) {
     expect((await kv.list({ prefix: 'host/' })).map(({ value }) => value)).toEqual(['0', '1', '2']);
+  }
 
   const members = async () => (await b.members()).toSorted((x, y) => x.name.localeCompare(y.name));
   // The store works before the second process has heard of the third.

@@ -34,8 +34,9 @@ beforeAll(async () => {
     'role grant-permission app readwrite app/ --prefix',
     'user grant-role app app',
     'auth enable',
-  ])
+  ]) {
     await etcd.etcdctl(...command.split(' '));
+  }
 });
 
 afterAll(async () => {
@@ -176,10 +177,11 @@ for (const [index, [title, open]] of Object.entries(stores).entries()) {
       const hosts = both.map((kv) => openJobs(kv, { ttl: 60 }));
       const numbers: number[] = [];
       const { promise: twice, resolve } = withResolvers<void>();
-      for (const jobs of hosts)
+      for (const jobs of hosts) {
         jobs.schedule(named('job'), { cron: 'every 1 seconds' }, async ({ run }) => {
           if (numbers.push(run.number) === 2) resolve();
         });
+      }
       await twice;
       await Promise.all(hosts.map((jobs) => jobs.close()));
       expect(numbers.slice(0, 2)).toEqual([1, 2]);
@@ -251,8 +253,9 @@ describe.skipIf(!hasEtcd)('a client of etcd', () => {
       const seen = clients.map((kv) => {
         const values: string[] = [];
         void (async () => {
-          for await (const { changes } of kv.watch('count', { fromRevision: 1 }))
+          for await (const { changes } of kv.watch('count', { fromRevision: 1 })) {
             for (const change of changes) values.push(change.type === 'put' ? change.entry.value : '');
+          }
         })();
         return values;
       });

@@ -123,8 +123,9 @@ async function writesOf(plan: KvLoadPlan): Promise<readonly LoadWrite[]> {
   const clientOf = connectAll(target, connections);
   if (what === 'watch') return [await watched(clientOf, plan)];
   if (what === 'lock') return [await handedOver(clientOf(0))];
-  if (what === 'get')
+  if (what === 'get') {
     for (let index = 0; index < clients; index++) await new Promise(put(clientOf(index), index, valueBytes));
+  }
   return Array.from({ length: clients }, (_, index) => {
     const client = clientOf(index);
     if (what === 'put') return put(client, index, valueBytes);

@@ -77,8 +77,9 @@ export class Batcher {
   /** @param command has no request id, and `hasLongResult` if it asks for values @throws GrpError KV_OVERLOADED and what `propose` throws */
   add(command: Uint8Array, hasLongResult = false): Promise<Uint8Array> {
     const { waitingBytesMax } = this.#options;
-    if (this.#waitingBytes + command.length > waitingBytesMax)
+    if (this.#waitingBytes + command.length > waitingBytesMax) {
       return Promise.reject(kvError('KV_OVERLOADED', { context: { max: waitingBytesMax } }));
+    }
     this.#waitingBytes += command.length;
     return new Promise((resolve, reject) => {
       this.#waiting.push({ command, hasLongResult, resolve, reject });

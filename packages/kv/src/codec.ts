@@ -28,8 +28,9 @@ function partWriter(size: number): ByteWriter {
 export function encodeCommand(request: CommandRequest, requestId = noRequestId): Uint8Array {
   if (request.case !== 'put' || requestId.length > 0) return encodeShape(Command, { requestId, request });
   const { key, value, lease, prevKv, ignoreValue, ignoreLease } = request.value;
-  if (lease !== 0n || prevKv || ignoreValue || ignoreLease || key.length === 0 || value.length === 0)
+  if (lease !== 0n || prevKv || ignoreValue || ignoreLease || key.length === 0 || value.length === 0) {
     return encodeShape(Command, { requestId, request });
+  }
   const writer = partWriter(key.length + value.length + 32);
   writer.u8(commandTags.put);
   return writer.nested(() => writer.u8(putTags.key).bytes(key).u8(putTags.value).bytes(value)).finish();
@@ -282,8 +283,9 @@ export function encodePutsResult(revision: number, count: number): Uint8Array {
   return writer
     .nested(() => {
       writer.u8(txnResponseTags.succeeded).u8(1);
-      for (let at = 0; at < count; at++)
+      for (let at = 0; at < count; at++) {
         writer.u8(txnResponseTags.responses).u8(emptyResponseBytes).u8(operationTags.put).u8(0);
+      }
     })
     .finish();
 }

@@ -197,8 +197,9 @@ function recordsOf({ state, requests }: Whole, versions: Iterable<StoredVersion>
   const completed = requests.all();
   return (function* (): Generator<Content | StoredVersion, void, void> {
     yield head;
-    for (const { id, ttl, renewals } of leases)
+    for (const { id, ttl, renewals } of leases) {
       yield { case: 'lease', value: { ID: id, TTL: BigInt(ttl), renewals: BigInt(renewals) } };
+    }
     yield* versions;
     for (const [id, answer] of completed) yield { case: 'request', value: { requestId: bytesOf(id), answer } };
   })();
@@ -262,16 +263,17 @@ class SnapshotRestorer {
     if (record.case === 'lease') {
       const { ID: id, TTL: ttl, renewals } = record.value;
       this.#state.leases.restore(id, Number(ttl), Number(renewals));
-    } else if (record.case === 'request')
+    } else if (record.case === 'request') {
       this.#requests.add(keyOf(record.value.requestId), new Uint8Array(record.value.answer));
-    else throw invalid('it has a record of an unknown kind');
+    } else throw invalid('it has a record of an unknown kind');
   }
 
   #version(version: Parameters<KvState['restoreVersion']>[0]): void {
     if (!this.#hasHead) throw invalid('it has no head');
     const isDeletionWithLease = version.version === 0 && version.lease !== 0n;
-    if (version.key.length === 0 || version.revision > this.#state.store.revision || isDeletionWithLease)
+    if (version.key.length === 0 || version.revision > this.#state.store.revision || isDeletionWithLease) {
       throw invalid('it has a version that cannot be');
+    }
     this.#state.restoreVersion(version);
   }
 }

@@ -46,8 +46,9 @@ export class Leases {
   /** @throws GrpError KV_LEASE_EXISTS, KV_LEASES_FULL, KV_LEASE_TTL_INVALID */
   grant(id: bigint, ttl: number): Lease {
     const { leasesMax, leaseTtlMax } = this.#config;
-    if (!(ttl >= 1 && ttl <= leaseTtlMax))
+    if (!(ttl >= 1 && ttl <= leaseTtlMax)) {
       throw kvError('KV_LEASE_TTL_INVALID', { context: { ttl, max: leaseTtlMax } });
+    }
     if (this.#byId.has(id)) throw kvError('KV_LEASE_EXISTS', { context: { id: leaseText(id) } });
     if (this.#byId.size >= leasesMax) throw kvError('KV_LEASES_FULL', { context: { max: leasesMax } });
     return this.restore(id, ttl, 0);

@@ -44,8 +44,9 @@ export function sizedStore(state: () => KvState, requests: () => CompletedReques
       const { store } = state();
       const batch = codec.commandsOfBatch(command);
       // A repeated batch gets its first response, in which some commands may be empty ones.
-      if (batch !== undefined && isRepeated(command))
+      if (batch !== undefined && isRepeated(command)) {
         return withEmpty(command, batch, () => storeFullResult(store, allowance));
+      }
       const fits = (batch ?? [command]).map((one) => {
         const growth = growthOf(store, one);
         return allowance.take(growth.memoryBytes, growth);

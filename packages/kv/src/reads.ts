@@ -67,8 +67,9 @@ function responseBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): nu
  */
 export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
   function* unchanged(): Generator<StoredVersion, void, void> {
-    for (const version of readVersions(store, request))
+    for (const version of readVersions(store, request)) {
       if (request.revision > 0n || !isChanged(version.key)) yield version;
+    }
   }
   return select(unchanged(), request, Infinity).shown.reduce((sum, one) => sum + responseBytesOf(one, request), 0);
 }

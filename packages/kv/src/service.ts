@@ -163,14 +163,16 @@ export class KvService implements KvBackend {
     options: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     const { requestId, signal, timeoutMs } = options;
-    if (asked.case === 'txn' && isReadOnly(asked.value))
+    if (asked.case === 'txn' && isReadOnly(asked.value)) {
       return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
+    }
     const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
     const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
     const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
     let command = codec.encodeCommand(request, isAlone ? (requestId ?? this.newRequestId()) : undefined);
-    if (request.case === 'txn' && this.#wantsCountsReturned(request.value))
+    if (request.case === 'txn' && this.#wantsCountsReturned(request.value)) {
       command = await this.#withCountsReturned(command);
+    }
     const bytes = isAlone
       ? await this.#propose(command, options, requestId !== undefined)
       : await this.#batcher.add(command, hasLongResult(request));
@@ -179,8 +181,9 @@ export class KvService implements KvBackend {
 
   /** Executes the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
   async batch(commands: Uint8Array, options: WriteOptions = {}): Promise<Uint8Array> {
-    if (!codec.isBatchOfClient(commands))
+    if (!codec.isBatchOfClient(commands)) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
+    }
     return this.#propose(commands, options, true);
   }
 
@@ -190,8 +193,9 @@ export class KvService implements KvBackend {
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
     );
     await this.mayRead({ serializable: isLocal }, options);
-    for (const { request } of operationsOf(txn))
+    for (const { request } of operationsOf(txn)) {
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
+    }
     const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, true);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
     return { revision: this.revision, value: answer.value as TxnResponse };
@@ -244,8 +248,9 @@ export class KvService implements KvBackend {
   /** Reads a range of this server's replica at once. Await `mayRead` first. @throws GrpError KV_* if the request is invalid */
   read(request: RangeRequest): AtRevision<RangeResponse> {
     const { store, config } = this.#machine.state;
-    if (request.key.length === 0 || request.key.length > config.keyBytesMax)
+    if (request.key.length === 0 || request.key.length > config.keyBytesMax) {
       throw kvError('KV_KEY_INVALID', { context: { bytes: request.key.length, max: config.keyBytesMax } });
+    }
     if (request.revision > 0n) store.checkNotLost(Number(request.revision));
     return { revision: store.revision, value: readRange(store, request, config.answerBytesMax) };
   }
@@ -377,8 +382,9 @@ export class KvService implements KvBackend {
     hasCallersId: boolean,
   ): Promise<Uint8Array> {
     const { commandBytesMax } = this.#config;
-    if (command.length > commandBytesMax)
+    if (command.length > commandBytesMax) {
       throw kvError('KV_REQUEST_TOO_LARGE', { context: { bytes: command.length, max: commandBytesMax } });
+    }
     const options = signal === undefined ? {} : { signal };
     const attempts = this.#writes.begin(command, { hasCallersId, position });
     const propose = (leftMs: Millis): Promise<Uint8Array> => {

@@ -99,8 +99,9 @@ export class SortedMap<Value> {
     const pages = this.#pages;
     const known = this.#number;
     const isAfter = known < pages.length && ((pages[known] as Page<Value>).keys[0] as string) <= key;
-    if (isAfter && (known + 1 === pages.length || key < ((pages[known + 1] as Page<Value>).keys[0] as string)))
+    if (isAfter && (known + 1 === pages.length || key < ((pages[known + 1] as Page<Value>).keys[0] as string))) {
       return known;
+    }
     let low = 0;
     let high = pages.length - 1;
     while (low < high) {

@@ -172,11 +172,13 @@ export class KvState {
     }
 
     const { answerBytesMax, stateBytesMax } = this.config;
-    if (!(countsReturned && this.#responseFits(ops, true)) && !this.#responseFits(ops, false))
+    if (!(countsReturned && this.#responseFits(ops, true)) && !this.#responseFits(ops, false)) {
       throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: answerBytesMax } });
+    }
     const { liveBytes } = this.store;
-    if (added > 0 && liveBytes + added > stateBytesMax)
+    if (added > 0 && liveBytes + added > stateBytesMax) {
       throw kvError('KV_FULL', { context: { bytes: liveBytes, max: stateBytesMax } });
+    }
   }
 
   #responseFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
@@ -200,8 +202,9 @@ export class KvState {
 
       const rangeEnd = op.type === 'delete' ? op.request.rangeEnd : noBytes;
       if (op.type === 'put') needs.written += sizeOf({ key: '', content: op.request.value }) + key.length;
-      if (op.request.prevKv)
+      if (op.request.prevKv) {
         needs.answer += bytesOfRange(store, { key, rangeEnd, revision: 0n }, config.answerBytesMax);
+      }
       if (!countsReturned) continue;
       changed.push(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)));
       if (op.type === 'put' && op.request.ignoreValue) needs.written += store.get(op.name)?.content.length ?? 0;
@@ -232,8 +235,9 @@ export class KvState {
     }
     if (ignoreValue && value.length > 0) throw kvError('KV_VALUE_GIVEN');
     if (ignoreLease && lease !== 0n) throw kvError('KV_LEASE_GIVEN');
-    if ((ignoreValue || ignoreLease) && this.store.get(name) === undefined)
+    if ((ignoreValue || ignoreLease) && this.store.get(name) === undefined) {
       throw kvError('KV_KEY_NOT_FOUND', { context: { key: shown(name) } });
+    }
     if (lease !== 0n) this.leases.require(lease);
     const before = this.store.get(name);
     if (ignoreValue && before !== undefined) return 0;
@@ -242,8 +246,9 @@ export class KvState {
 
   #checkKey(key: Uint8Array): void {
     const { keyBytesMax } = this.config;
-    if (key.length === 0 || key.length > keyBytesMax)
+    if (key.length === 0 || key.length > keyBytesMax) {
       throw kvError('KV_KEY_INVALID', { context: { bytes: key.length, max: keyBytesMax } });
+    }
   }
 
   #put({ name, request: { value, lease, prevKv, ignoreValue, ignoreLease } }: PlannedPut): PutResponse {
@@ -271,8 +276,9 @@ export class KvState {
   #compact(revision: number): ResultBody {
     const { store } = this;
     if (revision > store.revision) store.checkRevision(revision);
-    if (revision <= store.compactedRevision)
+    if (revision <= store.compactedRevision) {
       throw kvError('KV_COMPACTED', { context: { revision, oldest: store.compactedRevision } });
+    }
     store.compact(revision);
     return { case: 'compact', value: {} };
   }
@@ -363,8 +369,9 @@ function planTxn(store: Store, { compare, success, failure }: TxnRequest): TxnPl
 function checkTxn(txn: TxnRequest, config: Pick<KvConfig, 'txnOpsMax' | 'txnDepthMax'>, depth = 1): void {
   const { txnOpsMax, txnDepthMax } = config;
   if (depth > txnDepthMax) throw kvError('KV_TXN_TOO_DEEP', { context: { max: txnDepthMax } });
-  if (Math.max(txn.compare.length, txn.success.length, txn.failure.length) > txnOpsMax)
+  if (Math.max(txn.compare.length, txn.success.length, txn.failure.length) > txnOpsMax) {
     throw kvError('KV_TXN_TOO_LONG', { context: { max: txnOpsMax } });
+  }
   for (const branch of [txn.success, txn.failure]) {
     for (const { request } of branch) if (request.case === 'requestTxn') checkTxn(request.value, config, depth + 1);
     collectChanges(branch);

@@ -126,10 +126,12 @@ export class Store {
 
     // Undoes the later changes, unless they are more than the keys.
     const later = this.#indexOf(revision + 1);
-    if (this.#changes.length - later > count + this.#deleted.count(range.from, range.to))
+    if (this.#changes.length - later > count + this.#deleted.count(range.from, range.to)) {
       return [...this.range(range, revision)].length;
-    for (const { key, version, previous } of this.#changes.slice(later))
+    }
+    for (const { key, version, previous } of this.#changes.slice(later)) {
       if (isWithin(range, key)) count += Math.sign(previous?.version ?? 0) - Math.sign(version);
+    }
     return count;
   }
 
@@ -151,8 +153,9 @@ export class Store {
   /** At least the keys of a range that were deleted after a revision and do not exist now, in their order. */
   #deletedAfter(range: KeyRange, revision: number): Iterable<Tip> {
     const later = this.#indexOf(revision + 1);
-    if (this.#changes.length - later >= this.#deleted.count(range.from, range.to))
+    if (this.#changes.length - later >= this.#deleted.count(range.from, range.to)) {
       return this.#deleted.range(range.from, range.to);
+    }
     return this.#changes
       .slice(later)
       .filter((change) => change.version === 0 && isWithin(range, change.key) && this.#tip(change.key) === change)
@@ -167,8 +170,9 @@ export class Store {
   /** @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE */
   checkRevision(revision: number): void {
     if (revision > this.revision) throw kvError('KV_REVISION_FUTURE', { context: { revision, newest: this.revision } });
-    if (revision < this.compactedRevision)
+    if (revision < this.compactedRevision) {
       throw kvError('KV_COMPACTED', { context: { revision, oldest: this.compactedRevision } });
+    }
   }
 
   /**
@@ -184,16 +188,19 @@ export class Store {
 
   /** Not for commands of the log, because 0.1.0 serves them. @throws GrpError KV_COMPACTED if the revision was lost */
   checkNotLost(revision: number): void {
-    for (const { first, last } of this.#lost)
-      if (revision >= first && revision <= last && last >= this.compactedRevision)
+    for (const { first, last } of this.#lost) {
+      if (revision >= first && revision <= last && last >= this.compactedRevision) {
         throw skippedError(revision, first, last + 1);
+      }
+    }
   }
 
   /** @throws GrpError KV_COMPACTED unless the store has all changes from this revision on */
   checkWatchable(revision: number): void {
     const [lost, oldest] = [this.#lost.at(-1), this.compactedRevision];
-    if (lost !== undefined && revision <= lost.last && lost.last >= oldest)
+    if (lost !== undefined && revision <= lost.last && lost.last >= oldest) {
       throw skippedError(revision, lost.first, lost.last + 1);
+    }
     if (revision < oldest) throw kvError('KV_COMPACTED', { context: { revision, oldest } });
   }
 
@@ -365,8 +372,9 @@ export class Store {
     const stored = 'content' in version ? version : { ...version, content: contentOf(version.value) };
     this.#add(new StoredVersion(stored, this.#tip(version.key)));
     this.#hasChanged = false;
-    if (version.version === 0 && version.createdRevision > 0)
+    if (version.version === 0 && version.createdRevision > 0) {
       this.#lost.push({ first: version.createdRevision, last: version.revision });
+    }
   }
 
   #add(added: StoredVersion): void {
@@ -429,8 +437,9 @@ export class Store {
       last > this.#start &&
       this.#changes[last]?.revision === revision &&
       this.#changes[last - 1]?.revision !== revision
-    )
+    ) {
       return last;
+    }
 
     let low = this.#start;
     let high = this.#changes.length;

@@ -151,9 +151,11 @@ export class Watchers {
     const { revision } = first;
     for (const { key } of this.size > 0 ? changes : []) {
       for (const watcher of this.#byKey.get(key) ?? []) watcher.wake(revision);
-      for (const [length, ranges] of this.#ranges)
-        for (const watcher of ranges.get(key.slice(0, length)) ?? [])
+      for (const [length, ranges] of this.#ranges) {
+        for (const watcher of ranges.get(key.slice(0, length)) ?? []) {
           if (isWithin(watcher.range, key)) watcher.wake(revision);
+        }
+      }
     }
     this.seenRevision = revision;
   }
@@ -163,8 +165,9 @@ export class Watchers {
     const { revision } = this.#machine.state.store;
     if (revision <= this.seenRevision) return;
     // Each from its own position: after a failover, a watcher may be ahead of this server.
-    for (const index of [this.#byKey, ...this.#ranges.values()])
+    for (const index of [this.#byKey, ...this.#ranges.values()]) {
       for (const watching of index.values()) for (const watcher of watching) watcher.wake(watcher.nextRevision);
+    }
     this.seenRevision = revision;
   }
 }

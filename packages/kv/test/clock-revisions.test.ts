@@ -34,8 +34,9 @@ test('the revisions of a backup can be read after a restore, but neither watched
   expect(await kv.get('a', { revision: 2 })).toMatchObject({ value: 'right' });
   expect(await kv.list({ prefix: '' }, { revision: first })).toMatchObject([{ value: 'wrong' }]);
   await expect(kv.get('a', { revision: 4 })).rejects.toMatchObject(compacted);
-  for (const fromRevision of [2, 4, first - 1])
+  for (const fromRevision of [2, 4, first - 1]) {
     await expect(kv.watch('a', { fromRevision }).next()).rejects.toMatchObject(compacted);
+  }
   const why = `: the store was restored or recovered at revision 3, and continued at ${first}.`;
   await expect(kv.get('a', { revision: 4 })).rejects.toThrow(`Revision 4 was deleted or skipped${why}`);
   await expect(kv.watch('a', { fromRevision: 2 }).next()).rejects.toThrow(`A watch cannot begin at revision 2${why}`);

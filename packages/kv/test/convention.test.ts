@@ -105,8 +105,9 @@ test('a wrong value is refused at the call, and nothing is stored', async () => 
     () => connectEtcd({ endpoints: [wrong(2379)] }),
     () => connectEtcd({ endpoints: ['a:1'], tls: wrong({ caFile: 'ca.pem' }) }),
   ];
-  for (const call of calls)
+  for (const call of calls) {
     await expect((async () => call())(), `at ${call.toString()}`).rejects.toMatchObject({ kind: 'usage' });
+  }
   expect([service.revision, await kv.leases()]).toEqual([1, []]);
 });
 

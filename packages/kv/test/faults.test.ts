@@ -171,8 +171,9 @@ test.each([
   '%s is found',
   async (_, mistake, message) => {
     const found: string[] = [];
-    for (let seed = 1; seed <= 30 && !found.some((problem) => message.test(problem)); seed++)
+    for (let seed = 1; seed <= 30 && !found.some((problem) => message.test(problem)); seed++) {
       found.push(...(await run({ seed, ...mistake })).problems);
+    }
     expect(found.some((problem) => message.test(problem))).toBe(true);
   },
   300_000,

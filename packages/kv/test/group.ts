@@ -97,8 +97,9 @@ export class Group {
     if (other === undefined || chance(this.#random, 0.5)) return;
     const { machine, applied } = this.world.node(other);
     const pieces = [...machine.snapshot()];
-    for (const [at, piece] of pieces.entries())
+    for (const [at, piece] of pieces.entries()) {
       process.machine.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+    }
     process.applied = applied;
   }
 
@@ -114,8 +115,9 @@ export class Group {
         process.applied++;
         for (const one of waiting.filter(({ index }) => index === process.applied)) one.done(result);
       }
-      for (let at = waiting.length - 1; at >= 0; at--)
+      for (let at = waiting.length - 1; at >= 0; at--) {
         if ((waiting[at]?.index ?? 0) <= process.applied) waiting.splice(at, 1)[0]?.done(new Uint8Array());
+      }
       host.clock.wakeAt(host.clock.now() + 1 + below(this.#random, 12), step);
     };
     step();

@@ -142,8 +142,9 @@ test('a client cannot end leases, or hide a command in another one', async () =>
   const expiry = encodeCommand({ case: 'leaseExpiry', value: { ID: 1n, renewals: 0n } });
   const put = encodeCommand({ case: 'put', value: create(PutRequest, { key: utf8('a') }) });
   await expect(service.batch(encodeBatch([put], id))).resolves.toBeInstanceOf(Uint8Array);
-  for (const commands of [[expiry], [put, Buffer.concat([put, expiry])], [encodeBatch([put], id)]])
+  for (const commands of [[expiry], [put, Buffer.concat([put, expiry])], [encodeBatch([put], id)]]) {
     await expect(service.batch(encodeBatch(commands, id))).rejects.toMatchObject({ code: 'KV_REQUEST_INVALID' });
+  }
   await expect(service.batch(encodeBatch([put], new Uint8Array(0)))).rejects.toMatchObject({
     code: 'KV_REQUEST_INVALID',
   });
@@ -156,12 +157,13 @@ test('a watch continues without a gap or a double when its connection breaks', a
   const transport: KvTransport = {
     async post(_server, path, body, { signal }) {
       const json = JSON.parse(JSON.stringify(body)) as Parameters<typeof watchLines>[1];
-      if (path !== '/v1/kv/watch')
+      if (path !== '/v1/kv/watch') {
         return one(
           JSON.stringify(
             await answerKvRequest(service, { name: path.slice('/v1/kv/'.length), body: json }, { signal }),
           ),
         );
+      }
       connections++;
       return cutAfter(3, watchLines(service, json, { clock, signal }));
     },

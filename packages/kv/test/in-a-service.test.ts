@@ -270,8 +270,9 @@ test('an error names the function that awaited the call or read the watch', asyn
     () => kv.put('a', '', { lease: 7n }),
     () => kv.lock('held', { waitMs: 1 }),
     () => kv.watch('a', { fromRevision: 1 }).next(),
-  ])
+  ]) {
     await expect(checkout(call)).rejects.toMatchObject({ stack: expect.stringContaining('checkout') });
+  }
 });
 
 test('each call is traced once, without its inner requests', async () => {

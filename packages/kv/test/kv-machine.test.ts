@@ -221,8 +221,9 @@ test('a command of a later version is refused, on every server alike', () => {
 test('a snapshot shows the moment of its call, while commands are applied and history is compacted', () => {
   const machine = new KvMachine({ historyChangesMax: 200 });
   apply(machine, grant(7n, 5));
-  for (let at = 0; at < 300; at++)
+  for (let at = 0; at < 300; at++) {
     apply(machine, put(`k${at % 40}`, `${at}`.repeat(300), { lease: at % 3 === 0 ? 7n : 0n }));
+  }
   apply(machine, del('k3'));
   const expected = snapshotBytes(machine);
   const drawn = machine.snapshot()[Symbol.iterator]();
@@ -233,8 +234,9 @@ test('a snapshot shows the moment of its call, while commands are applied and hi
   expect(pieces.length).toBeGreaterThan(2);
   expect(Buffer.concat(pieces).equals(expected)).toBe(true);
   const other = new KvMachine({ historyChangesMax: 200 });
-  for (const [at, piece] of pieces.entries())
+  for (const [at, piece] of pieces.entries()) {
     other.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+  }
   expect(snapshotBytes(other)).toEqual(expected);
   apply(other, revoke(7n));
   expect(other.state.store.keyCount).toBeLessThan(39);
@@ -263,8 +265,9 @@ test('a snapshot that is cut or corrupt is refused, and the state stays', () => 
     whole.subarray(20),
     new Uint8Array(),
     whole.map((byte) => byte ^ 0x55),
-  ])
+  ]) {
     expect(restore(broken)).toThrow(code('KV_SNAPSHOT_INVALID'));
+  }
   expect(keys(machine)).toEqual(['a=1']);
 });
 
@@ -334,8 +337,8 @@ test('a lease ends exactly the keys that have it', () => {
 
 test('the fast writer of versions gives the bytes of the general encoder', () => {
   const contents = ['', 'a\u00ff\u0000', 'v'.repeat(256), new Uint8Array(20_000).fill(7)];
-  for (const key of ['k', '\u00e9'.repeat(256), 'k'.repeat(257)])
-    for (const content of contents)
+  for (const key of ['k', '\u00e9'.repeat(256), 'k'.repeat(257)]) {
+    for (const content of contents) {
       for (const [number, lease] of [
         [0, 0n],
         [1, -1n],
@@ -348,4 +351,6 @@ test('the fast writer of versions gives the bytes of the general encoder', () =>
         const general = encodeShape(SnapshotRecord, { record: { case: 'version', value: keyValueOf(stored) } });
         expect(Buffer.compare(writer.finish(), general)).toBe(0);
       }
+    }
+  }
 });

@@ -129,10 +129,11 @@ describe.skipIf(!hasEtcd)(`grp responds like etcd${why}`, () => {
       () => exited,
       () => rm(folder, { recursive: true }),
     );
-    for (const client of clients)
+    for (const client of clients) {
       await new Promise<void>((resolve, reject) =>
         client.waitForReady(Date.now() + 30_000, (error) => (error === undefined ? resolve() : reject(error))),
       );
+    }
   }, 60_000);
 
   afterAll(async () => {

@@ -40,13 +40,16 @@ test('any commands give what a plain model gives, at every revision that is kept
         if (one.do === 'restore') other = clone(other, new KvMachine({ historyChangesMax: 20 }));
         else if (one.do === 'compact') both(compact(Math.max(0, machine.state.store.revision - one.back)));
         else if (one.do === 'revoke') {
-          if (machine.state.leases.get(one.lease) !== undefined)
+          if (machine.state.leases.get(one.lease) !== undefined) {
             for (const [name, { lease: of }] of model) if (of === one.lease) model.delete(name);
+          }
           both(revoke(one.lease));
         } else if (one.do === 'delete') {
-          for (const name of model.keys())
-            if (one.end === '' ? name === one.key : name >= one.key && (one.end === '\0' || name < one.end))
+          for (const name of model.keys()) {
+            if (one.end === '' ? name === one.key : name >= one.key && (one.end === '\0' || name < one.end)) {
               model.delete(name);
+            }
+          }
           both(del(one.key, one.end));
         } else {
           if (one.lease > 0n && machine.state.leases.get(one.lease) === undefined) both(grant(one.lease, 5));
@@ -117,6 +120,7 @@ test('a sorted map has what a map has, in order, and a copy does not change', ()
     ['1', '1'],
     ['999', 'a'],
     ['b', undefined],
-  ] as const)
+  ] as const) {
     expect(map.count(from, to)).toBe([...map.range(from, to)].length);
+  }
 });

@@ -154,8 +154,9 @@ test('who observes keys gets their state at once and after each change, also aft
   const seen: string[] = [];
   const stop = new AbortController();
   const ended = (async () => {
-    for await (const entries of b.observe({ prefix: 'set/' }, { signal: stop.signal }))
+    for await (const entries of b.observe({ prefix: 'set/' }, { signal: stop.signal })) {
       seen.push(entries.map(({ key, value }) => `${key}=${value}`).join(' '));
+    }
   })();
   await group.world.run(500);
   expect([...new Set(seen)]).toEqual(['set/a=1']);
@@ -177,8 +178,9 @@ test('nobody holds a lock after all its keys were deleted', async () => {
   const waiting = Promise.allSettled([b, c].map((kv) => kv.lock('job', { ttl })));
   await group.world.run(500);
   await settled(group, a.delete({ prefix: 'job/' }));
-  for (const result of await settled(group, waiting))
+  for (const result of await settled(group, waiting)) {
     expect(result).toMatchObject({ reason: { code: 'KV_LOCK_LOST' } });
+  }
   expect(lock.isHeld).toBe(false);
 });
 
@@ -227,8 +229,9 @@ test('numbers that are none, and values that are neither text nor bytes, are ref
     kv.put('a', 5 as never),
     kv.txn({ do: [{ put: 'a', value: { b: 1 } as never }] }),
   ];
-  for (const result of await settled(group, Promise.allSettled(wrong)))
+  for (const result of await settled(group, Promise.allSettled(wrong))) {
     expect(result).toMatchObject({ reason: { code: 'KV_REQUEST_INVALID' } });
+  }
 });
 
 test('an election has one leader, everybody sees it, and the next one leads after it', async () => {

@@ -66,8 +66,9 @@ export function apply<Request extends CommandRequest>(
 
 export function clone(machine: KvMachine, other: KvMachine): KvMachine {
   const pieces = [...machine.snapshot()];
-  for (const [at, piece] of pieces.entries())
+  for (const [at, piece] of pieces.entries()) {
     other.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+  }
   return other;
 }
 

@@ -57,7 +57,8 @@ test.each(['put', 'get'])('a loop of %s lets the event loop run', async (call) =
   await using kv = memoryKv();
   const stop = new AbortController();
   setImmediate(() => stop.abort());
-  for (let count = 0; count < 5_000 && !stop.signal.aborted; count++)
+  for (let count = 0; count < 5_000 && !stop.signal.aborted; count++) {
     await (call === 'put' ? kv.put('a', '') : kv.get('a'));
+  }
   expect(stop.signal.aborted).toBe(true);
 });

@@ -77,11 +77,12 @@ function connected(config: Partial<KvServiceConfig> = {}) {
   }
 
   async function* chunks(lines: AsyncIterable<string>): AsyncGenerator<Uint8Array> {
-    for await (const line of lines)
+    for await (const line of lines) {
       for (let rest = Buffer.from(line); rest.length > 0; rest = rest.subarray(net.bytesPerSecond)) {
         yield rest.subarray(0, net.bytesPerSecond);
         if (rest.length > net.bytesPerSecond) await sleep(clock, 1_000);
       }
+    }
   }
 
   const kv = connectKv({
@@ -138,8 +139,9 @@ test.each(Array.from({ length: scaled(12) }, (_, at) => at + 1))(
     }
     await clock.advance(8_000);
 
-    for (const { seen, prefix, from } of watches)
+    for (const { seen, prefix, from } of watches) {
       expect(seen).toEqual(written.filter(([key, at]) => key.startsWith(prefix) && at >= from).map(([, at]) => at));
+    }
   },
 );
 

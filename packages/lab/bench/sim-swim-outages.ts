@@ -20,8 +20,8 @@ for (const [rules, config] of Object.entries({ with: {}, without: withoutOutageR
   for (const loss of [0, 0.1]) {
     const slowest = { firstMs: 0, lastMs: 0 };
     // Without the rules, a few runs show that the bounds do not hold.
-    for (let run = 0; run < (rules === 'with' ? runs : failureKinds.length); run++)
-      for (let nodeCount = 2; nodeCount <= 10; nodeCount++)
+    for (let run = 0; run < (rules === 'with' ? runs : failureKinds.length); run++) {
+      for (let nodeCount = 2; nodeCount <= 10; nodeCount++) {
         for (let failures = 1; failures < nodeCount; failures++) {
           const kind = failureKinds[run % failureKinds.length] ?? 'host';
           const seed = 1_000 * run + failures;
@@ -29,13 +29,16 @@ for (const [rules, config] of Object.entries({ with: {}, without: withoutOutageR
           slowest.firstMs = Math.max(slowest.firstMs, firstMs);
           slowest.lastMs = Math.max(slowest.lastMs, lastMs);
         }
+      }
+    }
     note(`${rules} the rules, loss ${loss}: most ms until the first list`, slowest.firstMs);
     note(`${rules} the rules, loss ${loss}: most ms until all lists`, slowest.lastMs);
   }
   for (const [name, disturb] of Object.entries(disturbances)) {
     let count = 0;
-    for (const nodeCount of [3, 5, 10])
+    for (const nodeCount of [3, 5, 10]) {
       for (let seed = 1; seed <= seeds; seed++) count += countFalseAlarms(disturb, { seed, nodeCount, config });
+    }
     note(`${rules} the rules, false alarms: ${name}`, count);
   }
 }

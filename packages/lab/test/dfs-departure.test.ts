@@ -86,8 +86,9 @@ test.each([
 ] as const)(
   'disks that are replaced by the rule %s lose no file (%i servers, %i replicas)',
   (method, nodeCount, replicas) => {
-    for (const seed of seeds)
+    for (const seed of seeds) {
       expect({ seed, ...operate(method, { seed, nodeCount, replicas }) }).toMatchObject({ seed, violations: [] });
+    }
   },
 );
 

@@ -42,8 +42,9 @@ function seenIn(seed: number, options: Options): readonly string[] {
 
 /** The first of some seeds in which the rules that are left out are missed. */
 function seedThatShows(options: Options, rules: NonNullable<Options['rules']>): number {
-  for (let seed = 1; seed <= 30; seed++)
+  for (let seed = 1; seed <= 30; seed++) {
     if (seenIn(seed, { ...options, rules }).includes('acknowledged is kept')) return seed;
+  }
   throw new Error('no seed shows what the rule is for');
 }
 

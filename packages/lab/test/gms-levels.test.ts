@@ -92,6 +92,7 @@ test('the page describes every scenario', () => {
 
 test('gms2-crash: under gms2 the colours of the survivors differ, from gms3 up they do not', async () => {
   expect(coloursOf(await run('gms2-crash', 'gms2'))).toEqual(['#54a562', '#0a9805', '#0a9805']);
-  for (const level of names.filter((name) => name > 'gms2' || name === 'full'))
+  for (const level of names.filter((name) => name > 'gms2' || name === 'full')) {
     expect(new Set(coloursOf(await run('gms2-crash', level))).size).toBe(1);
+  }
 });

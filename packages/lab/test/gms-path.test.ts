@@ -2,6 +2,7 @@ import { expect, test } from 'vitest';
 import { gmsPathRun } from '../src/gms/run.ts';
 
 test.each([3, 5])('a group of %i settles although one path is broken', { timeout: 60_000 }, (nodeCount) => {
-  for (let seed = 1; seed <= 6; seed++)
+  for (let seed = 1; seed <= 6; seed++) {
     expect(gmsPathRun({ seed, nodeCount, durationMs: 15_000 }).violations, `seed ${seed}`).toEqual([]);
+  }
 });

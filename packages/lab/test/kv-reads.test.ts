@@ -85,16 +85,17 @@ class KvRun extends Run<Process, RaftEvent | LeaseEvent> implements LeaseTarget 
       const key = `k${below(own, 2)}`;
       const value = chance(own, 0.6) ? undefined : `${process}:${number}`;
       const operation = this.#history.begin({ process, f: value === undefined ? 'read' : 'write', key, value });
-      if (value === undefined)
+      if (value === undefined) {
         await kv.get(key).then(
           (entry) => operation.ok(entry?.value ?? null),
           () => operation.fail(),
         );
-      else
+      } else {
         await kv.put(key, value).then(
           () => operation.ok(),
           () => operation.info(),
         );
+      }
     }
   }
 

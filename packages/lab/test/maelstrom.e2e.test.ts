@@ -113,8 +113,9 @@ test('broadcast by three processes reaches everybody', async () => {
   const topology = { n1: ['n2'], n2: ['n1', 'n3'], n3: ['n2'] };
   for (const name of names) expect((await bench.ask(name, { type: 'topology', topology })).type).toBe('topology_ok');
   bench.cutOff = 'n2';
-  for (const [index, name] of names.entries())
+  for (const [index, name] of names.entries()) {
     expect((await bench.ask(name, { type: 'broadcast', message: index })).type).toBe('broadcast_ok');
+  }
   bench.cutOff = undefined;
   const read = async (name: string) => {
     const { messages } = await bench.ask(name, { type: 'read' });

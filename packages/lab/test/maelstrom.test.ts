@@ -54,8 +54,9 @@ describe('the protocol', () => {
   });
 
   test('what is no message, or for somebody else, is dropped and counted', () => {
-    for (const line of ['', '{', '7', '{"src":"a","dest":"n1"}', '{"src":"a","dest":"n1","body":{"type":5}}'])
+    for (const line of ['', '{', '7', '{"src":"a","dest":"n1"}', '{"src":"a","dest":"n1","body":{"type":5}}']) {
       node.receive(line);
+    }
     expect(ask({ type: 'echo', msg_id: 7, echo: 1 }, 'n9')).toBeUndefined();
     expect(node.droppedCount).toBe(6);
   });
@@ -95,8 +96,9 @@ describe('the protocol', () => {
       bytes: shape,
       id: shape,
     });
-    for (const type of ['gossip', 'gossip_ok', 'raft', 'forward', 'forwarded'])
+    for (const type of ['gossip', 'gossip_ok', 'raft', 'forward', 'forwarded']) {
       for (const shape of shapes) network.ask('n2', bodyOf(type, shape), () => {});
+    }
     const silent = kinds.flatMap((type) =>
       shapes.map((shape) => bodyOf(type, shape)).filter((body) => network.askNow('n1', body).type === 'none'),
     );
@@ -142,9 +144,9 @@ describe('lin-kv', () => {
       const operation = history.begin({ process, f, key, value });
       network.ask(pick(network.random, network.names) as string, { type: f, key, value, from, to }, (response) => {
         if (isOpen(response)) operation.info();
-        else if (response.type !== 'error')
+        else if (response.type !== 'error') {
           operation.ok(f === 'read' ? response['value'] : f === 'cas' ? true : undefined);
-        else if (response['code'] === 20 && f === 'read') operation.ok(null);
+        } else if (response['code'] === 20 && f === 'read') operation.ok(null);
         else if (f === 'cas' && [20, 22].includes(Number(response['code']))) operation.ok(false);
         else operation.fail();
         done();

@@ -247,7 +247,8 @@ describe('recordings of nodes', () => {
       '{"type":"mark","at":-1}',
       '{"type":"mark","at":1,"role":"r","label":"l","mark":"no"}',
       '{"at":1e999}',
-    ])
+    ]) {
       expect(parseRecordingFile(`${first}\n${line}\n`)).toBe('line 2 is not an event of a recording');
+    }
   });
 });

@@ -54,8 +54,9 @@ test('ISIS over FIFO links is FIFO and causal, which is no luck: without them ha
 
 test('whatever the links do, it is total: only FIFO order and causal order suffer', () => {
   const found = new Set<string>();
-  for (let seed = 1; seed <= 300; seed++)
+  for (let seed = 1; seed <= 300; seed++) {
     for (const { checker } of runTextbookIsis({ seed, links: 'unordered' })) found.add(checker);
+  }
   expect(found).toContain('FIFO order');
   expect([...found].filter((checker) => checker !== 'FIFO order' && checker !== 'causal order')).toEqual([]);
 });

@@ -144,6 +144,7 @@ test.each(labStudies)('$name: what a reader guesses is among the options, and so
 
 test('the page describes every step of a plan', () => {
   const page = readFileSync(new URL('../../../docs/lab/gms.md', import.meta.url), 'utf8');
-  for (const type of ['cut', 'mend', 'link-loss', 'link-delay', 'restart', 'slow-disk'])
+  for (const type of ['cut', 'mend', 'link-loss', 'link-delay', 'restart', 'slow-disk']) {
     expect(page).toContain(`\`${type}\``);
+  }
 });

@@ -64,8 +64,9 @@ describe('order', () => {
 
   test('causal: the question comes first everywhere, and the rows still differ', async () => {
     const { fact } = await run('order', 'causal');
-    for (const name of ['ann', 'bob', 'cat', 'dan'])
+    for (const name of ['ann', 'bob', 'cat', 'dan']) {
       expect(fact(`${name} sees`).indexOf('ann-1')).toBeLessThan(fact(`${name} sees`).indexOf('bob-1'));
+    }
     expect(Number(fact('different rows (1: all are equal)'))).toBeGreaterThan(1);
   });
 

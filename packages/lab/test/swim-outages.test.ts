@@ -65,8 +65,9 @@ describe('running members', () => {
   });
 
   test('are not declared down by the others when a member returns that was cut off', () => {
-    for (const seed of [1, 2, 3])
+    for (const seed of [1, 2, 3]) {
       expect(countFalseAlarms(disturbances['one member cut off for 6 s'], { seed, nodeCount: 5 })).toBe(0);
+    }
   });
 
   test('that pause together are declared down less often than without the rules for outages', () => {

@@ -37,13 +37,14 @@ test.each([1, 2])(
     world.runFor(20_000);
     isRefusing = true;
     const pauseAll = (rounds: number): void => {
-      for (let round = 0; round < rounds; round++)
+      for (let round = 0; round < rounds; round++) {
         for (const name of world.names) {
           world.pause(name);
           world.runFor(pauseMs);
           world.resume(name);
           world.runFor(5_000);
         }
+      }
     };
     pauseAll(6);
     expect(downs.length).toBeLessThanOrEqual(nodeCount * (nodeCount - 1));

@@ -192,8 +192,9 @@ export class Engine {
     if (packet[offsets.version] !== protocolVersion) return this.#drop(known, 'receive.version');
     const type = (packet[offsets.type] as number) & 0xf0;
     if (type !== packetTypes.data && type !== packetTypes.ack) return this.#receiveControl(from, known, packet, now);
-    if (packet.length < (type === packetTypes.data ? dataHeaderBytes : ackBytes))
+    if (packet.length < (type === packetTypes.data ? dataHeaderBytes : ackBytes)) {
       return this.#drop(known, 'receive.short');
+    }
     const peer = known?.session !== undefined && fits(known.session, packet) ? known : this.#peerOf(from, packet, now);
     if (peer === undefined) return;
     if (!peer.isProven) peer.prove();
@@ -371,9 +372,11 @@ export class Engine {
   #peerOf(from: Address, packet: Uint8Array, now: Millis): Peer | undefined {
     const known = this.#find(({ session }) => session !== undefined && fits(session, packet));
     if (known !== undefined) return known;
-    for (const [name, pending] of this.#pending)
-      if (fits(pending.session, packet) && this.#pendingOf(name, now) === pending)
+    for (const [name, pending] of this.#pending) {
+      if (fits(pending.session, packet) && this.#pendingOf(name, now) === pending) {
         return this.#prove(name, pending, now);
+      }
+    }
     this.#drop(this.peers.get(from), 'receive.unknown-session');
     this.#node.transmit(from, encodeReset(readId(packet, offsets.key)));
     return undefined;
@@ -438,8 +441,9 @@ export class Engine {
   #evict(): boolean {
     const heardAt = (peer: Peer): Millis => (this.#hasStream(peer.address) ? Infinity : peer.heardAt);
     let oldest: Peer | undefined;
-    for (const peer of this.peers.values())
+    for (const peer of this.peers.values()) {
       if (peer.isQuiet && (oldest === undefined || heardAt(peer) < heardAt(oldest))) oldest = peer;
+    }
     if (oldest === undefined) return false;
     this.forget(oldest.address);
     return true;

@@ -233,11 +233,12 @@ export class LinkDriver implements OpenedLinks {
       this.#engine.receive(from, packet, clock.now());
       this.#settle();
     });
-    if ('onRefused' in transport)
+    if ('onRefused' in transport) {
       transport.onRefused((peer) => {
         this.#engine.refused(peer, clock.now());
         this.#settle();
       });
+    }
   }
 
   send(to: string, message: Uint8Array): boolean {
@@ -346,7 +347,7 @@ export class LinkDriver implements OpenedLinks {
     // A peer that has got no ack at all would send its messages again to the next process at this address.
     for (const peer of this.#engine.peers.values()) peer.hurryAck();
     this.flush();
-    if (!this.#isFlushed)
+    if (!this.#isFlushed) {
       await new Promise<void>((resolve) => {
         const cancel = this.#clock.wakeAt(this.#clock.now() + this.#settings.closeMs, resolve);
         this.#onFlushed = () => {
@@ -354,6 +355,7 @@ export class LinkDriver implements OpenedLinks {
           resolve();
         };
       });
+    }
     this.#state = 'closed';
     this.#cancelTimer();
     for (const peer of this.#engine.peers.keys()) this.#engine.forget(peer); // also tells the peer

@@ -304,8 +304,9 @@ export class Peer {
   #takeAcks(packet: Uint8Array, type: number, now: Millis): void {
     const { send } = this;
     const cumulative = readI32(packet, offsets.cumulative);
-    if (type === packetTypes.ack && !send.isOfEpoch(cumulative, readU16(packet, offsets.epoch)))
+    if (type === packetTypes.ack && !send.isOfEpoch(cumulative, readU16(packet, offsets.epoch))) {
       return this.drop('receive.duplicate');
+    }
     if (!send.acknowledge(cumulative, now)) return this.drop('receive.ack-of-unsent');
     if (type === packetTypes.ack && packet.length > ackBytes) send.acknowledgeSelectively(cumulative, packet, now);
     if (send.heldBytes === 0) this.watch(now);
@@ -493,8 +494,9 @@ export class ReceiveWindow {
     const before = this.#early;
     this.#early = Array.from({ length: size }, () => undefined);
     this.#mask = size - 1;
-    for (const packet of before)
+    for (const packet of before) {
       if (packet !== undefined) this.#early[readI32(packet, offsets.number) & this.#mask] = packet;
+    }
   }
 
   /** Delivers the packets after a gap that is now filled. */

@@ -221,8 +221,9 @@ export class SendWindow {
       this.#recoverUntil = this.#next;
       // The peer may have dropped packets after a selective ack (RFC 2018 §8).
       const doubts = this.#fruitlessCount > fruitlessMax;
-      for (let number = this.#first; number !== this.#next; number = (number + 1) | 0)
+      for (let number = this.#first; number !== this.#next; number = (number + 1) | 0) {
         this.#lose(this.#at(number), doubts);
+      }
     } else {
       this.#probed = true;
       this.roundTrips.probed();
@@ -258,8 +259,9 @@ export class SendWindow {
 
   /** Drops all packets and returns their memory. */
   clear(): void {
-    for (let number = this.#first; number !== this.#end; number = (number + 1) | 0)
+    for (let number = this.#first; number !== this.#end; number = (number + 1) | 0) {
       this.#release(number, this.#at(number));
+    }
     this.#packer.clear();
     this.#first = this.#next = this.#end;
     this.inFlightBytes = 0;
@@ -391,8 +393,9 @@ export class SendWindow {
   #grow(): void {
     const mask = 2 * this.#mask + 1;
     const packets: (Packet | undefined)[] = Array.from({ length: mask + 1 }, () => undefined);
-    for (let number = this.#first; number !== this.#end; number = (number + 1) | 0)
+    for (let number = this.#first; number !== this.#end; number = (number + 1) | 0) {
       packets[number & mask] = this.#at(number);
+    }
     this.#packets = packets;
     this.#mask = mask;
   }

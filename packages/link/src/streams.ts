@@ -141,8 +141,9 @@ export class PeerStreams {
     const isMuch = now - traffic.since < trafficMs;
     traffic.bytes = 0;
     traffic.since = now;
-    if (isMuch && now >= traffic.dialAt && !this.#senders.has(to) && this.#senders.size < sendersMax)
+    if (isMuch && now >= traffic.dialAt && !this.#senders.has(to) && this.#senders.size < sendersMax) {
       this.#dial(to, traffic);
+    }
   }
 
   /** A message arrived over the links. True: it was a ticket. */

@@ -30,7 +30,7 @@ function twoHosts(routing: Routing, announcing: string) {
   const machines: Record<string, LinkMachine> = { a: start('a1'), b: start('b2') };
   const step = (first: string, input: LinkInput | typeof wake): void => {
     const queue = [{ host: first, input }];
-    for (const { host, input: next } of queue)
+    for (const { host, input: next } of queue) {
       for (const effect of machines[host]?.step([next], now) ?? []) {
         if (effect.type === 'deliver') log.push(`${host} < ${effect.from} ${text(effect.message)}`);
         else if (effect.type === 'reset') log.push(`${host} ! reset ${effect.peer}`);
@@ -38,6 +38,7 @@ function twoHosts(routing: Routing, announcing: string) {
         const from = address(routing(host, effect.to));
         queue.push({ host: effect.to.charAt(0), input: { type: 'datagram', from, payload: effect.payload } });
       }
+    }
   };
   return {
     restart: (self: string) => void (machines[self.charAt(0)] = start(self)),

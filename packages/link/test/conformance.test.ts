@@ -21,7 +21,7 @@ for (const [name, network, config] of [
   ['links', {}, {}],
   ['links that do not coalesce, small', {}, { maxPayloadBytes: 200_000 }],
   ['links in trouble', faults, { maxPayloadBytes: 20_000, rtoInitialMs: 60, rtoMinMs: 20 }],
-] as const)
+] as const) {
   transportConformance({
     name,
     test,
@@ -35,3 +35,4 @@ for (const [name, network, config] of [
       };
     },
   });
+}

@@ -207,12 +207,13 @@ describe('forgery', () => {
     let came = 0;
     let went = 0;
     const inputs: Uint8Array[] = [];
-    for (let type = 0; type < 256; type += 8)
+    for (let type = 0; type < 256; type += 8) {
       for (const length of [0, 1, 2, 11, 12, 15, 16, 20, 24, 60, 1_400]) {
         const payload = new Uint8Array(length).fill(1);
         if (length > 1) payload.set([1, type]);
         inputs.push(payload);
       }
+    }
     for (const payload of inputs) {
       const from = address('x');
       came += payload.length;

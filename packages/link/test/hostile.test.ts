@@ -15,9 +15,11 @@ describe('noise', () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.boolean(), fc.nat({ max: 255 }), (payload, isOurs, type) => {
         if (isOurs && payload.length > 1) payload.set([1, type]);
-        for (const from of [address('a'), address('stranger')])
-          for (const effect of pair.step('b', { type: 'datagram', from, payload }))
+        for (const from of [address('a'), address('stranger')]) {
+          for (const effect of pair.step('b', { type: 'datagram', from, payload })) {
             expect(effect.type === 'transmit' ? effect.payload.length : 0).toBeLessThanOrEqual(payload.length);
+          }
+        }
       }),
       { numRuns: 3_000 },
     );

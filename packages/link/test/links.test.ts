@@ -226,11 +226,12 @@ describe('behind a NAT', () => {
     const outside = [host.transport(7_001), host.transport(7_002)];
     const nat = { source: 0, open: [0], droppedSizes: [] as number[] };
     inside.onReceive((_, bytes) => outside[nat.source]?.send(to(w, 'b'), bytes));
-    for (const [index, one] of outside.entries())
+    for (const [index, one] of outside.entries()) {
       one.onReceive((_, bytes) => {
         if (nat.open.includes(index)) inside.send(to(w, 'a'), bytes);
         else nat.droppedSizes.push(bytes.length);
       });
+    }
     const say = (name: string, text: string): void => {
       w.node(name).links.send(name === 'a' ? inside.self : w.address('nat', 7_001), bytesOf(text));
       w.runFor(3_000);

@@ -64,11 +64,12 @@ export class Pair {
     const arriving = packets.filter(keep);
     for (const name of ['a', 'b'] as const) {
       const own = arriving.filter(({ to }) => to === name);
-      if (own.length > 0)
+      if (own.length > 0) {
         this.step(
           name,
           ...own.map(({ from, payload }) => ({ type: 'datagram', from: address(from), payload }) as const),
         );
+      }
     }
     return packets;
   }

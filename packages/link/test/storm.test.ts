@@ -96,11 +96,12 @@ function judge(app: LinkNode, name: string): Violation[] {
     const now = { session: Number(session), count: Number(count) };
     const isNext = now.session === before.session ? now.count === before.count + 1 : now.session > before.session;
     const startsAtFirst = now.session === before.session || now.count === 0;
-    if (!isNext || !startsAtFirst)
+    if (!isNext || !startsAtFirst) {
       violations.push({
         checker: 'fifo exactly once',
         message: `${name} heard ${sender} ${session}.${count} after ${before.session}.${before.count}`,
       });
+    }
     last.set(key, now);
   }
   return violations;

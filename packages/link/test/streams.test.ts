@@ -46,9 +46,10 @@ function streamWorld(
 async function send(w: World<Node>, { from = 1, count = 1_000, perMs = 10, size = 500 } = {}): Promise<void> {
   const to = w.address('b', port);
   for (let number = from; number < from + count;) {
-    for (let burst = 0; burst < perMs && number < from + count; burst++)
+    for (let burst = 0; burst < perMs && number < from + count; burst++) {
       if (w.node('a').links.send(to, bytesOf(`${number}`.padEnd(size)))) number++;
       else break;
+    }
     await w.run(1);
   }
 }

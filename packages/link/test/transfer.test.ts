@@ -78,8 +78,9 @@ describe('acknowledgements', () => {
 
   test('wait longer with more than 16 peers, and less long for a peer that repeats packets', () => {
     const pair = new Pair({ ackDelayMs: 5 });
-    for (let peer = 0; peer < 31; peer++)
+    for (let peer = 0; peer < 31; peer++) {
       pair.step('b', { type: 'send', to: address(`far-${peer}`), message: bytesOf('x') });
+    }
     pair.wire = [];
     pair.meet();
     const exchange = (): { dataCount: number; ackedAfterMs: number } => {

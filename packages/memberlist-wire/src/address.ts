@@ -24,8 +24,9 @@ export function parseWireAddress(address: Address): WireAddress {
   const parsed = tryParseAddress(address);
   const host = parsed?.host.replace(/%.*$/, '') ?? '';
   const ip = parseIpv4(host) ?? parseIpv6(host);
-  if (parsed === undefined || ip === undefined)
+  if (parsed === undefined || ip === undefined) {
     throw wireError('WIRE_ADDRESS', { context: { address: String(address).slice(0, 80) } });
+  }
   const found = { ip, port: parsed.port };
   if (known.size >= knownMax) known.clear();
   known.set(address, found);

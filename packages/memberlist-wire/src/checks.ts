@@ -34,8 +34,9 @@ export function checkedWrapping<Options extends Wrapping>(call: string, options:
 /** A quick test of options that are right. */
 function isUsual(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || options.constructor !== Object) return false;
-  for (const name in options)
+  for (const name in options) {
     if (name !== 'keyring' && name !== 'label' && name !== 'crc' && name !== 'compress') return false;
+  }
   const { keyring, label = '', crc = false, compress = false } = options as Wrapping & Record<string, unknown>;
   const hasKeyring = keyring === undefined || (keyring !== null && typeof keyring.seal === 'function');
   return hasKeyring && typeof label === 'string' && typeof crc === 'boolean' && typeof compress === 'boolean';

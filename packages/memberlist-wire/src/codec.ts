@@ -248,13 +248,15 @@ class Recent<Value extends object> {
 
   /** The value of `bytes[start … end)`. */
   read(bytes: Uint8Array, start: number, end: number): Value | Malformed {
-    if (end - start < 4 || end - start > recentBytesMax)
+    if (end - start < 4 || end - start > recentBytesMax) {
       return this.#decode(new Uint8Array(bytes.subarray(start, end)));
+    }
     // Four bytes at a time, because a list has many entries, and most of them are known.
     const words = wordsOf(bytes);
     let hash = words.getInt32(end - 4, true);
-    for (let at = start; at < end - 4; at += 4)
+    for (let at = start; at < end - 4; at += 4) {
       hash = Math.imul(hash ^ (hash >>> 15) ^ words.getInt32(at, true), 0x2c1b_3c6d);
+    }
     const key = hash >>> 2; // V8 has faster maps for numbers of up to 31 bits
     const known = this.#known.get(key);
     if (known !== undefined && isSame(known.words, words, start, end)) return known.value;
@@ -315,8 +317,9 @@ function decodeAnew(bytes: Uint8Array, start: number, end: number): Message | Ma
   const code = bytes[start] as number;
   if (code === messageTypes.user) return { type: 'user', body: bytes.subarray(start + 1, end) };
   const type = types[code];
-  if (type === undefined)
+  if (type === undefined) {
     return malformed(wrappings.has(code) ? 'nested' : code === messageTypes.encrypt ? 'sealed' : 'unknown-type');
+  }
   const reader = new msgpack.Reader(bytes, start + 1, end);
   const message = { type, ...codecs[type].read(reader) } as Message;
   reader.finish();

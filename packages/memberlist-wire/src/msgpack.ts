@@ -422,16 +422,18 @@ export class Writer extends ByteWriter {
 
   /** @throws GrpError WIRE_NUMBER unless whole and 0 … `max` (default 2⁵³−1) */
   uint(value: number, max = Number.MAX_SAFE_INTEGER): void {
-    if (!(value >= 0 && value <= max && Number.isInteger(value)))
+    if (!(value >= 0 && value <= max && Number.isInteger(value))) {
       throw wireError('WIRE_NUMBER', { context: { value, max } });
+    }
     if (value < 0x80) this.u8(value);
     else if (value <= 0xff) this.u8(0xcc).u8(value);
     else if (value <= 0xffff) this.u8(0xcd).u16(value);
     else if (value < two32) this.u8(0xce).u32(value);
-    else
+    else {
       this.u8(0xcf)
         .u32(Math.floor(value / two32))
         .u32(value % two32);
+    }
   }
 
   float(value: number): void {

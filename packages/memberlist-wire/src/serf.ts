@@ -238,8 +238,9 @@ const statusTimes: Codec<ReadonlyMap<string, number>> = {
     const count = reader.map();
     if (count > namesMax) reader.fail('too-long');
     const times = new Map<string, number>();
-    for (let index = 0; index < count && reader.problem === undefined; index++)
+    for (let index = 0; index < count && reader.problem === undefined; index++) {
       times.set(reader.text(), time.read(reader));
+    }
     return times;
   },
 };

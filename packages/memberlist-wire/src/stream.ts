@@ -143,8 +143,9 @@ function* readMessage(
   const type = received.bytes[start] as number;
   const isCompressed = type === messageTypes.compress;
   if (isCompressed && isExpanded) return malformed('nested');
-  if (!isCompressed && !readable.includes(type))
+  if (!isCompressed && !readable.includes(type)) {
     return malformed(type === messageTypes.encrypt ? 'sealed' : 'unknown-type');
+  }
   const reader = yield* readItem(received, start + 1, itemBytesMax + (isCompressed ? longestOf(limits) : 0));
   if (isMalformed(reader)) return reader;
   if (type === messageTypes.ping) return checked(reader, { type: 'ping', ...ping.read(reader) });

@@ -91,13 +91,14 @@ async function openIrc(port: number, nick: string): Promise<Talker> {
         }
       });
     });
-    if (isIn)
+    if (isIn) {
       return {
         send: (text) => void socket.write(`PRIVMSG #tea :${text}\r\n`),
         onMessage: (given) => (listener = given),
         meets: () => Promise.resolve(),
         close: async () => void socket.destroy(),
       };
+    }
     await sleep(50); // the server has just been started
   }
   throw new Error('ngircd does not respond');

@@ -131,8 +131,9 @@ export class Channels {
     const known = [...channel.groups.values()];
     if (known.some(({ isProven }) => isProven)) return;
     const limit = this.#options.clock.now() - silentMs;
-    if (known.some(({ hello }) => hello !== undefined && hello.sentAt <= limit && hello.isUnderWay()))
+    if (known.some(({ hello }) => hello !== undefined && hello.sentAt <= limit && hello.isUnderWay())) {
       this.drop(channel);
+    }
   }
 
   /**
@@ -208,8 +209,9 @@ export class Channels {
     const said = { group: frame.group, prover: door.self, verifier: ticket.id, nonce: hello.nonce };
     const proof = isRepeated ? before.proof : signer.sign(proofBytes(said));
     known.theirs = { ticket, nonce: hello.nonce, seen: hello.seen ?? known.theirs?.seen, proof };
-    if (hello.isAsking && door.ticket !== undefined)
+    if (hello.isAsking && door.ticket !== undefined) {
       this.#hello(channel, frame.group, { ticket: door.ticket, isAsking: false, seen: from });
+    }
     links[kind].send(from, joined([frameHead('proof', frame.group), proof]));
   }
 

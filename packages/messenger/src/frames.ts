@@ -187,8 +187,9 @@ function contentOf(original: string, lengthMax: number): Content {
 
 export function encodeHistory(view: number, messages: readonly KeptMessage[]): Uint8Array {
   const writer = new ByteWriter().f64(view).u32(messages.length);
-  for (const { fromId, from, sequence, view: at, wallMs, text, original = text } of messages)
+  for (const { fromId, from, sequence, view: at, wallMs, text, original = text } of messages) {
     writer.text16(fromId).text16(from).f64(sequence).f64(at).f64(wallMs).text16(original);
+  }
   return writer.finish();
 }
 

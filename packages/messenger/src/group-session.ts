@@ -291,8 +291,9 @@ export function sendText(group: GroupState, text: string): void {
   const { clock, tracker, config } = shared;
   const bytes = utf8(text).length;
   if (text === '') throw messengerError('MESSENGER_TEXT_EMPTY');
-  if (bytes > config.textBytesMax)
+  if (bytes > config.textBytesMax) {
     throw messengerError('MESSENGER_TEXT_TOO_LONG', { context: { bytes, max: config.textBytesMax } });
+  }
   if (!maySpeak(group, group.self)) throw messengerError('MESSENGER_MUTED', { context: { group: name } });
   const payload = encodePayload({ text, sentAt: clock.now(), wallMs: tracker.trackerWallMs() });
   const isTaken = outgoing.isDue(payload) ? group.ordering.send(payload) : outgoing.hold(payload);
@@ -354,8 +355,9 @@ function onInstalled(group: GroupState, { view, isFresh, isMerged = false }: Ins
   setStatus(group, group.isBlocked ? 'blocked' : 'active');
 
   const cause = isMerged ? 'the channel was split, and you' : 'you were out of the channel, and';
-  if (group.past.hasGap || isMerged || (isFresh && group.installed > 0))
+  if (group.past.hasGap || isMerged || (isFresh && group.installed > 0)) {
     reportProblem(group, 'MESSENGER_GAP', `${cause} may have missed messages`);
+  }
   group.past.hasGap = group.hasMissedViews = false;
 
   group.installed = number;

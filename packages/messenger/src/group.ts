@@ -623,8 +623,9 @@ function checkPeer(group: GroupState, peer: Peer, now: Millis): void {
   }
   if (direct !== undefined || peer.since === Infinity) return;
   greet(group, peer, 'direct', now);
-  if (relay === undefined && tracker.state === 'ready' && now - alone >= config.relayAfterMs && !isBusy(group, now))
+  if (relay === undefined && tracker.state === 'ready' && now - alone >= config.relayAfterMs && !isBusy(group, now)) {
     greet(group, peer, 'relay', now);
+  }
 }
 
 /** Starts the authentication on a new path, if it is time for the next attempt. */

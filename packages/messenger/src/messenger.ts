@@ -431,9 +431,10 @@ class MessengerNode implements Messenger<unknown> {
   }
 
   #onBack({ session, isResumed }: Extract<TrackerEvent, { type: 'back' }>): void {
-    for (const group of Array.from(this.#groups.values()))
+    for (const group of Array.from(this.#groups.values())) {
       if (group.self === session.id) groups.trackerChanged(group, true);
       else this.#renew(group);
+    }
     if (!isResumed) this.#seen = undefined;
     this.#announceObserved(session.observed);
     const reason = isResumed ? '' : 'under a new session: the old one was gone';
@@ -462,8 +463,9 @@ class MessengerNode implements Messenger<unknown> {
     const [own, seen] = [tryParseAddress(this.#address), tryParseAddress(observed)];
     if (own === undefined || seen === undefined || own.host === seen.host) return;
     if (tryParseAddress(this.#seen?.address ?? '')?.host === seen.host) return;
-    if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed))
+    if (!isLoopbackAddress(this.#address) && !isLoopbackAddress(observed)) {
       this.#announce(formatAddress(seen.host, own.port), -Infinity);
+    }
   }
 
   #announce(address: Address, at: number): void {

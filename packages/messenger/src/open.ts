@@ -119,13 +119,14 @@ async function open(options: OpenMessengerOptions): Promise<OpenedMessenger> {
   const logger = guardedLogger(given.logger);
   const keys = givenKeys?.map(keyBytes);
   const keyring = keys && new Keyring({ aead: nodeAead(), random: random.fork('nonces'), keys });
-  if (ownSeed !== undefined)
+  if (ownSeed !== undefined) {
     checkValue(
       'openMessenger',
       'dataDir',
       dataDir,
       is.such('left out if seed is given', (value) => value === undefined),
     );
+  }
   const seed = dataDir === undefined ? ownSeed : await storedSeed(dataDir, given.nick);
   const signer = seed && crypto.signer(seed);
   const tracker = await resolveTracker(wanted);

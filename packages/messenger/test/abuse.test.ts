@@ -112,8 +112,9 @@ describe('talking straight to a peer', () => {
     const room = await openRoom({ seed: 4 });
     await room.gather('tea', ['ann', 'bob']);
     const eve = attack(room, 'eve', 'ann');
-    for (let count = 0; count < 1_000; count++)
+    for (let count = 0; count < 1_000; count++) {
       eve.frame('hello', encodeHello({ ticket: `${count}.x`, nonce, isAsking: true }));
+    }
     await room.world.run(1_000);
     const { 'hello-rate': late = 0, 'ticket-malformed': checked = 0 } = refused(room, 'ann');
     expect(late + checked).toBe(1_000);
@@ -168,10 +169,11 @@ describe('texts', () => {
         options,
       ),
     ).toBeUndefined();
-    for (let length = 0; length < 40; length++)
+    for (let length = 0; length < 40; length++) {
       expect(
         decodeHistory(encodeHistory(7, [{ ...message, from: 'ann', text: 'x' }]).subarray(0, length), options),
       ).toBeUndefined();
+    }
   });
 
   test('too long, empty, or of nothing visible: refused with a reason', async () => {
@@ -309,9 +311,11 @@ describe.runIf(isLong)('a flood of 10,000 messages a second from one member', ()
 });
 
 test('frames of any bytes are decoded or refused, never thrown at', () => {
-  for (let kind = 0; kind < 256; kind++)
-    for (const length of [0, 1, 3, 255])
+  for (let kind = 0; kind < 256; kind++) {
+    for (const length of [0, 1, 3, 255]) {
       expect(() => decodeFrame(Uint8Array.from([kind, length, 0xff, 0xfe, 0x00]))).not.toThrow();
+    }
+  }
   expect(decodeFrame(new Uint8Array(0))).toBeUndefined();
   expect(decodeFrame(Uint8Array.from([1, 2, 0xff, 0xfe]))).toBeUndefined(); // no UTF-8
 });

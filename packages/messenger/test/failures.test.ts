@@ -85,8 +85,9 @@ test('two members that do not reach each other talk through the tracker, and dir
       .peers.find((peer) => peer.nick === nick)?.path;
   await room.until(() => pathOf('ann', 'bob') === 'relay' && pathOf('bob', 'ann') === 'relay', 'relayed');
   expect(pathOf('ann', 'eve')).toBe('direct');
-  for (let index = 0; index < 30; index++)
+  for (let index = 0; index < 30; index++) {
     for (const name of few) room.chatter(name).messenger.send('tea', `${name} ${index}`);
+  }
   await room.until(() => few.every((name) => screen(room.chatter(name), 'tea').length === 90), 'all read all');
   sameScreens(room, few);
   room.world.network.heal();
@@ -125,8 +126,9 @@ test('two members behind address translations find each other: a third one tells
   await room.add('ann');
   await room.add('bob', {}, translated(9_111));
   await room.add('eve', {}, translated(9_222));
-  for (const name of ['ann', 'bob', 'eve'])
+  for (const name of ['ann', 'bob', 'eve']) {
     await room.settle(room.chatter(name).messenger.join('tea', { order: 'total' }));
+  }
   const pathOf = (name: string, nick: string): string => {
     const { peers } = room.chatter(name).messenger.group('tea');
     const peer = peers.find((one) => one.nick === nick);
@@ -240,8 +242,9 @@ test('in FIFO order, a member that returns does not read again a message that ha
 test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
   const past = new Past(0);
   const senders = [...Array.from({ length: 1_024 }, (_, id) => id), 0, 1_024];
-  for (const [sequence, id] of senders.entries())
+  for (const [sequence, id] of senders.entries()) {
     past.history.push({ fromId: `id${id}`, order: 'fifo', sequence, wallMs: 0 } as never);
+  }
   forget(past, senders.length);
   expect(past.forgotten.size).toBe(1_024);
   expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id as never)?.sequence)).toEqual([1_024, undefined, 2]);

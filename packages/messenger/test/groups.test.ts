@@ -107,8 +107,9 @@ test('a late joiner reads the last messages in the order of the group, marked as
   const room = await openRoom({ seed: 5, network: { loss: 0.1 } });
   await room.gather('tea', ['ann', 'bob', 'eve'], { order: 'total' });
   const everybody = ['ann', 'bob', 'eve'];
-  for (let index = 0; index < 80; index++)
+  for (let index = 0; index < 80; index++) {
     room.chatter(everybody[index % 3] ?? '').messenger.send('tea', `message ${index}`);
+  }
   await room.until(() => everybody.every((name) => screen(room.chatter(name), 'tea').length === 80), 'all said');
   const { messenger } = await room.add('joe');
   const joining = messenger.join('tea');

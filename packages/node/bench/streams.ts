@@ -55,8 +55,9 @@ async function measureWatches({ http }: Status, memory: () => Promise<number>) {
   const bytes = Math.round(((await memory()) - before) / keys.length);
   const connections = await used(http, 'streams');
 
-  for (let at = 0; at < keys.length; at += keysPerTxn)
+  for (let at = 0; at < keys.length; at += keysPerTxn) {
     await kv.txn({ do: keys.slice(at, at + keysPerTxn).map((put) => ({ put, value: '' })) });
+  }
   return { count: await reached(keys.length, () => heard), bytes, connections };
 }
 

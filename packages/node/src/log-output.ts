@@ -194,8 +194,9 @@ class Writer {
     const endsAt = performance.now() + timeoutMs;
     for (let queued = this.#queuedBytes; queued > 0; queued = this.#queuedBytes) {
       const leftMs = endsAt - performance.now();
-      if (leftMs <= 0 || Atomics.wait(this.#cells, threadCell.queuedBytes, queued, leftMs) === 'timed-out')
+      if (leftMs <= 0 || Atomics.wait(this.#cells, threadCell.queuedBytes, queued, leftMs) === 'timed-out') {
         return false;
+      }
     }
     return true;
   }

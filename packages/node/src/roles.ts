@@ -74,10 +74,12 @@ export function hostOptions(options: NodeOptions): HostOptions {
   const names = new Set(arrangeRoles(wanted).map(({ definition }) => definition.name));
   // Servers without a cluster file find each other by swim when they create their group together.
   if (expect !== undefined && clusterConfig === undefined && wanted.some(isReplicated)) names.add('swim');
-  if (resolveOptions(gms, given)['quorum'] !== undefined && !names.has('gms'))
+  if (resolveOptions(gms, given)['quorum'] !== undefined && !names.has('gms')) {
     throw invalidOption('quorum', 'only the role gms uses it');
-  if (resolveOptions(dfs, given)['s3'] !== undefined && !names.has('dfs'))
+  }
+  if (resolveOptions(dfs, given)['s3'] !== undefined && !names.has('dfs')) {
     throw invalidOption('s3', 'only a node with the role dfs has files');
+  }
   for (const { definition } of extraRoles) names.delete(definition.name);
   const roles = [...available.filter((name) => names.has(name)).map(made), ...frontEnds(given)];
   reportUnused(given, roles);
@@ -98,8 +100,9 @@ export function resolveOptions({ definition }: Pick<Role, 'definition'>, given: 
   const options = defined((given.roleOptions as Readonly<Record<string, Options>> | undefined)?.[name] ?? {});
   for (const [alias, value] of Object.entries(picked(given, Object.keys(aliases)))) {
     const main = aliases[alias] as string;
-    if (main in options)
+    if (main in options) {
       throw invalidOption(alias, `it is a short name of roleOptions.${name}.${main}, so give only one`);
+    }
     options[main] = value;
   }
   const table = { [gms.definition.name]: gmsServerConfig, [dfs.definition.name]: dfsServerConfig }[name];
@@ -127,17 +130,18 @@ function reportUnused(given: NodeOptions, roles: readonly Role[]): void {
     if (unused.length === 0) continue;
     const { name } = role.definition;
     const advice = `The node does not run the role ${name}.`;
-    if (given.logger === undefined)
+    if (given.logger === undefined) {
       warn(
         nodeError('NODE_OPTION_INVALID', { context: { option: unused.join(', '), problem: 'it is ignored' } }),
         advice,
       );
-    else
+    } else {
       guardedLogger(given.logger).log('warn', 'node.options-unused', {
         role: name,
         options: unused.join(','),
         hint: advice,
       });
+    }
   }
 }
 

@@ -278,8 +278,9 @@ async function logPeopleIn(): Promise<void> {
 function expectNoSecretInLog(): void {
   const log = JSON.stringify(logger.lines);
   const ofPeople = [...people.values()].flatMap(({ session, key: signer }) => [session, signer.secret]);
-  for (const secret of [...Object.values(secrets), password, appPair.key, ...ofPeople])
+  for (const secret of [...Object.values(secrets), password, appPair.key, ...ofPeople]) {
     expect(log).not.toContain(secret);
+  }
 }
 
 afterEach(expectNoSecretInLog);
@@ -445,8 +446,9 @@ test('a rotation ends the streams that have lost their right, and no others', as
   };
   for (const name of ['stays', 'removed', 'lowered', 'reader'] as const) {
     const token = secrets[name];
-    for (const route of ['events', 'gms/tail', 'cluster/events', 'cluster/self/events'])
+    for (const route of ['events', 'gms/tail', 'cluster/events', 'cluster/self/events']) {
       follow(`${name} ${route}`, await open(ports.http, `GET /v1/${route}`, { token }));
+    }
     follow(`${name} watch`, await open(ports.http, 'POST /v1/kv/watch', { token, body: { key: 'YQ==' } }));
     const json = { headers: { authorization: token }, body: { create_request: { key: 'YQ==' } } };
     follow(`${name} json watch`, await open(ports.kv, 'POST /v3/watch', json));
@@ -454,8 +456,9 @@ test('a rotation ends the streams that have lost their right, and no others', as
     await once(stream, 'data');
     follow(`${name} grpc watch`, stream);
   }
-  for (const [name, { cookie }] of people)
+  for (const [name, { cookie }] of people) {
     follow(`${name} page`, await open(ports.web, 'GET /api/stream?room=general', { headers: { cookie } }));
+  }
 
   await rotate();
   await operate('kv/put', { key: 'YQ==', value: Buffer.from('later').toString('base64') });
@@ -544,8 +547,9 @@ describe('on a new node', () => {
       'DELETE /v1/dfs/files/plan?erase=true',
       'GET /v1/dfs/files/plan?local=true',
       'GET /v1/dfs/files?removed=true',
-    ])
+    ]) {
       expect(await ask(ports.web, route, { headers })).toMatchObject(refusal);
+    }
   });
 
   test('refusals are counted, and changes name their token', async () => {

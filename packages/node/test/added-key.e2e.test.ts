@@ -53,8 +53,9 @@ test('a cluster gets its key host by host, keeps its data, and accepts no plaint
 
   await restart('c', { keyring });
   await untilReady(nodes(...names));
-  for (const key of ['before', 'one has the key', 'two have the key'])
+  for (const key of ['before', 'one has the key', 'two have the key']) {
     await expect.poll(async () => (await read(await findLeader(nodes(...names)), key)).body['value']).toBe('x');
+  }
   expect(logged('raft.plaintext-accepted')).toEqual([]);
 });
 

@@ -74,7 +74,8 @@ test('programs get the replicas of the nodes, a new disk is ready with its copie
   expect((await retire(holder))?.bytesLeft).toBeGreaterThan((fileCount / 2) * content.length);
   await expect.poll(() => retire(holder), { interval: 250 }).toEqual({ filesLeft: 0, bytesLeft: 0 });
   await client.put('later', content, { replicas: 3 });
-  for (const name of ['f0', 'only', 'usual', 'later'])
+  for (const name of ['f0', 'only', 'usual', 'later']) {
     await expect.poll(async () => (await client.versions(name))[0]?.holders).not.toContain(holder);
+  }
   expect(content.equals(await client.read('only'))).toBe(true);
 });

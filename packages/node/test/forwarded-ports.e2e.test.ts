@@ -58,8 +58,9 @@ describe.runIf(process.platform === 'linux')('clients are sent to the port that 
     await expect.poll(() => leaderAddressAt(a), longWait).toBe(`127.0.0.3:${(isLazy ? outer : inner) + chat}`);
 
     await forward(outer + chat, inner + chat);
-    for (const node of [a, b])
+    for (const node of [a, b]) {
       await expect.poll(() => leaderAddressAt(node), longWait).toBe(`127.0.0.3:${outer + chat}`);
+    }
   });
 
   test('and not to the same port of another node, while clients connect to this one', async () => {

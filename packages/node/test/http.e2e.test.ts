@@ -38,8 +38,9 @@ test('a client that does not read loses events, is told so, and costs bounded me
   // Socket buffers of the system take the first few megabytes.
   await expect
     .poll(async () => {
-      for (let n = 0; n < 2_000; n++)
+      for (let n = 0; n < 2_000; n++) {
         node.fake.emit({ type: 'user-event', name: 'load', payload, time: n, coalesce: false });
+      }
       return Number(
         /grp_node_events_dropped_total (\d+)/.exec(await (await fetch(`${node.http}/metrics`)).text())?.[1],
       );

@@ -115,8 +115,9 @@ test.each([
     other: otherKey.export({ format: 'pem', type: 'pkcs8' }),
     text: 'no PEM',
   };
-  for (const [name, content] of Object.entries(files))
+  for (const [name, content] of Object.entries(files)) {
     await writeFile(join(folder, name), content, { mode: name === 'open' ? 0o644 : 0o600 });
+  }
   const options = Object.fromEntries(Object.entries(given).map(([option, name]) => [option, join(folder, name)]));
   await expect(resolve(options)).rejects.toThrow(problem);
 });

@@ -117,8 +117,9 @@ test('the version rises when all nodes have the code, a state in parts is sent, 
   for (const [machine, mistake] of [
     [forgetful, 'snapshot'],
     [() => notes(1), 'fails'],
-  ] as const)
+  ] as const) {
     await expect(checkStateMachine({ machine, commands, backup })).rejects.toMatchObject({ context: { mistake } });
+  }
 
   await stop('c');
   await expect(deploy('c', 1)).rejects.toThrow(/version 2/);

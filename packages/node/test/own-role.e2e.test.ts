@@ -30,8 +30,9 @@ test('an own role has a replicated state, a route, a metric and a row in the con
     const response = await fetch(`${node.http}${path}`, { method: 'POST', headers, body: JSON.stringify(body) });
     return { status: response.status, body: await response.json() };
   };
-  for (const [index, node] of nodes.entries())
+  for (const [index, node] of nodes.entries()) {
     expect(await send(node, '/v1/counter/add', { by: 2 })).toEqual({ status: 200, body: { count: 2 * (index + 1) } });
+  }
   expect((await send(a, '/v1/counter/add', { by: 500 })).status).toBe(409);
   expect((await send(a, '/v1/counter/add', { by: 'x' })).status).toBe(400);
   await expect.poll(async () => (await fetch(`${a.http}/metrics`)).text()).toContain('\ncounter_value 6\n');

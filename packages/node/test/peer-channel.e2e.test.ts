@@ -75,18 +75,21 @@ test.each(['swim', 'gms', 'raft'] as const)(
 test('a node of another cluster reads nothing, although name and key fit', async () => {
   const node = await started({ keyring: keyringOf(), label: 'staging' });
   const responses = [];
-  for (const label of ['staging', 'other', ''])
+  for (const label of ['staging', 'other', '']) {
     responses.push(await (await asker(node, { keyring: keyringOf(), label })).ask(self));
+  }
   expect(responses.map(({ reach }) => reach === 'ok')).toEqual([true, false, false]);
 });
 
 test('another key or none reads nothing, and the key opens no other route', async () => {
   const node = await started({ keyring: keyringOf() });
-  for (const secrets of [{}, { keyring: keyringOf(randomBytes(32)) }])
+  for (const secrets of [{}, { keyring: keyringOf(randomBytes(32)) }]) {
     expect(await (await asker(node, secrets)).ask(self)).toMatchObject({ reach: 'unseen' });
+  }
   const { ask, channel, peer } = await asker(node, { keyring: keyringOf() });
-  for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop'])
+  for (const path of ['/v1/swim/keys', `${self}/../../swim/keys`, '/v1/node/stop']) {
     expect(await ask(path)).toEqual({ reach: 'failed', reason: 'it responded with status 404', status: 404 });
+  }
   expect(await channel.ask({ ...peer, name: 'cleo' }, self, 30_000)).toMatchObject({
     reason: 'another node has its address',
   });

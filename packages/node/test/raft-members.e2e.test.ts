@@ -33,8 +33,9 @@ test.runIf(isLong)(
   async () => {
     const folder = await temporaryFolder();
     const nodes = await foundedByThree(folder);
-    for (const node of nodes)
+    for (const node of nodes) {
       expect(await fetchRaftStatus(node)).toMatchObject({ voters: ['a', 'b', 'c'], caughtUp: true });
+    }
     await writeAtLeader(nodes, 'k');
     await Promise.all(nodes.map((node) => node.stop()));
 

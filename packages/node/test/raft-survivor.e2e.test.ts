@@ -65,8 +65,9 @@ test('the fork of a directory that has had two node names names the files that a
 
   // Its label keeps it from the original, as long as it has a group of the fork.
   const open = (label?: string) => createNode({ roles: ['dfs'], dataDir, bind: '127.0.0.1:0', label });
-  for (const label of [undefined, 'other'])
+  for (const label of [undefined, 'other']) {
     await expect(open(label)).rejects.toMatchObject({ code: 'NODE_LABEL_OF_FORK' });
+  }
   await rm(join(dataDir, 'raft'), { recursive: true });
   await (await open()).stop();
 });

@@ -230,8 +230,9 @@ test('the watches and the lease thread of kv do not use another store', longWait
   await expect.poll(async () => Promise.race([first, kv.put('colour', 'blue')])).toMatchObject({ done: false });
   const seen: string[] = [];
   const watching = (async () => {
-    for await (const event of watch)
+    for await (const event of watch) {
       seen.push(JSON.stringify(event, (_, value) => (typeof value === 'bigint' ? 0 : value)));
+    }
   })();
 
   closeTunnel();

@@ -92,19 +92,22 @@ test('a session is in a cookie that scripts and other sites do not get, and ends
 
 test('nothing is there without a login, and nothing of the operator’s API with one', async () => {
   const { cookie } = await logIn();
-  for (const path of ['/api/rooms', '/api/stream?room=general', '/v1/dfs/files', '/v1/dfs/files/x'])
+  for (const path of ['/api/rooms', '/api/stream?room=general', '/v1/dfs/files', '/v1/dfs/files/x']) {
     expect([path, (await ask(path)).status]).toEqual([path, 403]);
-  for (const path of ['/v1/node/status', '/v1/raft/status', '/v1/dfs/store', '/v1/dfs/repair', '/metrics'])
+  }
+  for (const path of ['/v1/node/status', '/v1/raft/status', '/v1/dfs/store', '/v1/dfs/repair', '/metrics']) {
     expect([path, (await ask(path, { headers: { cookie } })).status]).toEqual([path, 404]);
+  }
 });
 
 test('pages of other sites, and of other ports of this host, are refused', async () => {
   const { cookie } = await logIn();
-  for (const site of ['cross-site', 'same-site'])
+  for (const site of ['cross-site', 'same-site']) {
     for (const path of ['/api/rooms', '/v1/dfs/files']) {
       const headers = { cookie, 'sec-fetch-site': site };
       expect((await ask(path, { headers })).status).toBe(403);
     }
+  }
   const origin = 'https://evil.example';
   expect((await ask('/api/rooms/join', { headers: { cookie, origin }, body: { room: 'x' } })).status).toBe(403);
   const link = { 'sec-fetch-site': 'cross-site', 'sec-fetch-mode': 'navigate', 'sec-fetch-dest': 'document' };
@@ -286,8 +289,9 @@ test('the rights to a bucket are those of S3 clients', async () => {
     };
     return [files.map(({ name }) => name), next];
   };
-  for (const name of ['a', 'b', 'c'])
+  for (const name of ['a', 'b', 'c']) {
     await expect.poll(() => send('PUT', `files/backup/${name}?replicas=1`, 'x')).toBe(201);
+  }
   await share({});
   const all = async () => [
     await send('GET', 'files/backup/a'),

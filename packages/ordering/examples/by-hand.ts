@@ -13,12 +13,15 @@ function show(order: Order): void {
   }));
   const feed = (to: Address, input: Input): void => {
     for (const effect of machines.get(to)?.step([input], 0) ?? []) {
-      if (effect.type === 'transmit')
-        for (const next of effect.to)
+      if (effect.type === 'transmit') {
+        for (const next of effect.to) {
           mail.push({ to: next, input: { type: 'receive', from: to, message: effect.message } });
+        }
+      }
       if (effect.type !== 'deliver') continue;
-      for (const { payload } of effect.deliveries)
+      for (const { payload } of effect.deliveries) {
         screens.set(to, `${screens.get(to)} ${new TextDecoder().decode(payload)}`);
+      }
     }
   };
   const post = (): void => {

@@ -216,8 +216,9 @@ export class OrderingNode implements Ordering {
     checkValue('ordering.send', 'the payload', payload, is.bytes);
     const { payloadBytesMax } = this.#config;
     const { length: bytes } = payload;
-    if (bytes > payloadBytesMax)
+    if (bytes > payloadBytesMax) {
       throw orderingError('ORDERING_PAYLOAD_TOO_LARGE', { context: { bytes, max: payloadBytesMax } });
+    }
     const { outbox, lastSequence } = this.#machine;
     if (lastSequence === this.#sentCount) this.#queuedBytes = 0;
     const messages = outbox.messages + this.#sentCount - lastSequence;
@@ -339,8 +340,9 @@ export class OrderingNode implements Ordering {
     const members = this.#machine.view?.members ?? [];
     const isTold = (peer: Address): boolean => !members.some(({ id, address }) => address === peer && senders.has(id));
     try {
-      for (const effect of [...rest, ...this.#machine.finish()])
+      for (const effect of [...rest, ...this.#machine.finish()]) {
         if (effect.type === 'transmit') this.#transmit(effect.to.filter(isTold), effect.message);
+      }
     } catch (cause) {
       // The program may have closed its links first.
       this.#logger.log('debug', 'ordering.unsent', { cause: causeText(cause) });
@@ -451,8 +453,9 @@ export class OrderingNode implements Ordering {
   #transmit(to: readonly Address[], message: Message): void {
     const bytes = encodeMessage(message);
     const round = message.type === 'data' ? message.round : undefined;
-    for (const peer of to)
+    for (const peer of to) {
       if (!this.#queues.send(peer, message, bytes)) this.#push({ type: 'full', peer, round, message });
+    }
   }
 
   #rejectWaiting(cause: Error): void {
@@ -502,10 +505,11 @@ function checkView(view: OrderingViewInput): asserts view is OrderingView {
     if (new Set(members.map(({ address }) => address)).size < members.length) return 'two members have one address';
     return undefined;
   })();
-  if (reason !== undefined)
+  if (reason !== undefined) {
     throw orderingError('ORDERING_VIEW_INVALID', {
       context: { number: typeof number === 'number' ? number : typeof number, reason },
     });
+  }
 }
 
 export const orderingError = defineErrors({

@@ -40,8 +40,9 @@ export function rememberUnstable(
 
 /** Members that join a view of this one send none of their earlier messages again. */
 export function forgetJoiners({ deliveredApart }: MemberState, { view }: Epoch, next: readonly OrderingMember[]): void {
-  for (const { id } of next)
+  for (const { id } of next) {
     if (deliveredApart.has(id) && view.members.every((member) => member.id !== id)) deliveredApart.delete(id);
+  }
 }
 
 /** The checksum protects the messages of a sender that has restarted with its old id, and counts from 1 again. */

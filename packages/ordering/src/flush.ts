@@ -99,8 +99,9 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   const { target } = flush;
   const { type, view } = message;
   // A member has missed that the view was installed, perhaps long ago.
-  if (type === 'ready' && epoch?.view.number === view && epoch.rank === 0 && epoch.peers.has(from))
+  if (type === 'ready' && epoch?.view.number === view && epoch.rank === 0 && epoch.peers.has(from)) {
     return transmitOnce(state, [from], { type: 'install', view, position: epoch.position });
+  }
   if (target === undefined || view !== target.number) return refuse(state, 'other-view');
   const rank = flush.ranks.get(from);
   if (rank === undefined) return refuse(state, 'stranger');
@@ -244,8 +245,9 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
     isComplete = false;
     if (only !== undefined && only !== sender) continue;
     const { address } = members[donor] as OrderingMember;
-    if (isFetchDue(state, address, sender))
+    if (isFetchDue(state, address, sender)) {
       transmit(state, [address], { type: 'fetch', view, base, sender, from: log.have + 1, to });
+    }
   }
   if (!isComplete) return;
   const plan = epoch?.rule.plan(prepare.senders) ?? [];
@@ -316,8 +318,9 @@ function onRefill(state: MemberState, target: OrderingView, rank: number, messag
   const { prepare } = flush;
   const log = epoch?.view.number === base && prepare?.base === base ? epoch.logs[sender] : undefined;
   const cut = prepare?.senders[sender];
-  if (epoch === undefined || prepare === undefined || log === undefined || cut?.donor !== rank)
+  if (epoch === undefined || prepare === undefined || log === undefined || cut?.donor !== rank) {
     return refuse(state, 'refill');
+  }
   const before = log.have;
   for (const round of rounds) if (round.round <= cut.count) refill(state, epoch, sender, log, round);
   if (log.have === before || flush.stored?.view.number === target.number) return;

@@ -7,8 +7,9 @@ export class Listeners<Values, Event> {
   readonly #all: Events<Event>;
 
   constructor(names: readonly (keyof Values & string)[], report: Report) {
-    for (const name of names)
+    for (const name of names) {
       this.#named.set(name, new Events((cause) => report(callbackError(`A listener for "${name}"`, cause))));
+    }
     this.#all = new Events((cause) => report(callbackError('A listener', cause)));
   }
 
@@ -26,8 +27,9 @@ export class Listeners<Values, Event> {
 
   emit<Name extends keyof Values & string>(type: Name, value: Values[Name]): void {
     this.#named.get(type)?.emit(value);
-    if (this.#all.listenerCount > 0)
+    if (this.#all.listenerCount > 0) {
       this.#all.emit((type === 'deliver' ? { type, deliveries: value } : { type, ...value }) as Event);
+    }
   }
 
   close(): void {

@@ -143,8 +143,9 @@ function take(state: MemberState, input: Input | Wake): void {
       return;
     case 'writable':
     case 'reset': {
-      if (state.flush.target !== undefined)
+      if (state.flush.target !== undefined) {
         return input.type === 'reset' ? askAgain(state, input.peer) : refillAgain(state, input.peer);
+      }
       const peer = epoch?.peers.get(input.peer);
       if (epoch === undefined || peer === undefined) return;
       onWritable(state, epoch, peer, input.type === 'reset');
@@ -184,8 +185,9 @@ function onView(state: MemberState, view: OrderingView): void {
   if (view.number <= state.lastView) return refuse(state, 'old-view');
   state.lastView = view.number;
   dropEarly(state);
-  for (const timer of ['resend', 'stable', 'ack', 'floor', 'gap', 'catch-up', 'submit'] as const)
+  for (const timer of ['resend', 'stable', 'ack', 'floor', 'gap', 'catch-up', 'submit'] as const) {
     state.timers.delete(timer);
+  }
   state.isExcluded = view.members.every(({ id }) => id !== state.self.id);
   if (!state.isExcluded) return beginFlush(state, view);
   loseOwn(state);

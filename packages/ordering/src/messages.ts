@@ -245,8 +245,9 @@ export function encodeMessage(message: Message): Uint8Array {
   if (type === 'data' || type === 'submit') for (const { length } of message.payloads) size += length + 5;
   const writer = new ByteWriter(size).u8(wireVersion).u8(codeOf(message)).varint(view);
   (bodies[type] as Field<Message>).write(writer, message);
-  if (type === 'prepare' && message.otherViews !== undefined)
+  if (type === 'prepare' && message.otherViews !== undefined) {
     merge.write(writer, { isSequenced: Number(message.isSequenced === true), otherViews: message.otherViews });
+  }
   return writer.finish();
 }
 

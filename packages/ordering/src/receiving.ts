@@ -82,8 +82,9 @@ function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRou
 /** Keeps a proposal until the end of the step. */
 function offer(state: MemberState, epoch: Epoch, sender: number, { round, proposal }: HeldRound): void {
   const debt = epoch.debts[sender] as Debt;
-  if (debt.proposed !== undefined && debt.proposed.round + debt.proposed.counters.length !== round)
+  if (debt.proposed !== undefined && debt.proposed.round + debt.proposed.counters.length !== round) {
     propose(state, epoch, sender);
+  }
   if (debt.proposed === undefined) {
     debt.proposed = { round, counters: [proposal] };
     epoch.proposedTo.push(sender);
@@ -119,8 +120,9 @@ function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: nu
   const log = logs[sender] as SenderLog;
   const held = log.get(round);
   const isWanted = isPair || round > log.decided;
-  if (total !== undefined && held !== undefined && isWanted && round <= log.proposed)
+  if (total !== undefined && held !== undefined && isWanted && round <= log.proposed) {
     return offer(state, epoch, sender, held);
+  }
   acknowledgeNow(state, epoch, sender);
 }
 
@@ -179,15 +181,17 @@ export function onDelivered(state: MemberState, epoch: Epoch, sender: number): v
 /** The link to this sender may have lost proposals or marks, so they are sent again. */
 export function resend(state: MemberState, epoch: Epoch, sender: number): void {
   const log = epoch.logs[sender] as SenderLog;
-  for (let round = log.decided + 1; round <= log.proposed; round++)
+  for (let round = log.decided + 1; round <= log.proposed; round++) {
     offer(state, epoch, sender, log.get(round) as HeldRound);
+  }
   if (log.have > 0 && epoch.rank !== sender) acknowledgeNow(state, epoch, sender);
 }
 
 /** The `ack` timer. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
-  for (const [sender, { unackedRounds, hasNews }] of epoch.debts.entries())
+  for (const [sender, { unackedRounds, hasNews }] of epoch.debts.entries()) {
     if (unackedRounds > 0 || hasNews) sendMarks(state, epoch, sender, 0);
+  }
 }
 
 function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {

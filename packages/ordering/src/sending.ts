@@ -92,8 +92,9 @@ export function onFull(epoch: Epoch, peer: Address, round: number | undefined, m
   const { submissions } = epoch;
   if (receiver.rank > 0 || submissions === undefined) return;
   submissions.isFull = true;
-  if (message === undefined || message.type === 'submit')
+  if (message === undefined || message.type === 'submit') {
     submissions.refusedFrom = Math.min(submissions.refusedFrom, message?.first ?? 0);
+  }
 }
 
 /** The link to this receiver has room again. `isLost`: it may have lost messages. */
@@ -130,8 +131,9 @@ export function catchUp(state: MemberState, epoch: Epoch): void {
 /** Sends some rounds to one receiver, and returns the last of them. */
 function sendAgain(state: MemberState, epoch: Epoch, to: Address, from: number): number {
   const last = Math.min(epoch.own.have, from + resentRoundsMax - 1);
-  for (let round = from; round <= last; round++)
+  for (let round = from; round <= last; round++) {
     transmitOnce(state, [to], dataOf(epoch, epoch.own.get(round) as HeldRound), isRound(epoch, round));
+  }
   return last;
 }
 
@@ -238,8 +240,9 @@ export function sendLastStable(state: MemberState, { receivers, own, view }: Epo
   for (const receiver of receivers) {
     const others = receivers.filter((other) => other !== receiver);
     const stable = Math.min(own.delivered, ...others.map(({ marks }) => marks.delivered));
-    if (stable > receiver.sentStable)
+    if (stable > receiver.sentStable) {
       transmit(state, [receiver.address], { type: 'stable', view: view.number, stable });
+    }
   }
 }
 

@@ -53,8 +53,9 @@ export function submitDue(state: MemberState, epoch: Epoch): void {
   if (submissions === undefined) return;
 
   const peer = sequencer === undefined ? others[0] : undefined;
-  if (peer !== undefined && !seemsLost(state, peer, (submissions.wait ??= {}), ({ type }) => type === 'submit'))
+  if (peer !== undefined && !seemsLost(state, peer, (submissions.wait ??= {}), ({ type }) => type === 'submit')) {
     return arm(state, 'submit', state.now + recheckMs(state));
+  }
 
   submissions.attempts = Math.min(submissions.attempts + 1, resendDoublingsMax);
   submitAgain(state, epoch, 0);

@@ -124,8 +124,9 @@ function keepEarly(state: MemberState, from: Address, message: OrderMessage): vo
   const { earlyMessagesMax, holdBackBytesMax } = state.config;
   const bytes = 'payloads' in message ? roundBytes(message.payloads) : 0;
   if (!state.flush.ranks.has(from)) return refuse(state, 'stranger');
-  if (state.early.length >= earlyMessagesMax || state.earlyBytes + bytes > holdBackBytesMax)
+  if (state.early.length >= earlyMessagesMax || state.earlyBytes + bytes > holdBackBytesMax) {
     return refuse(state, 'early-full');
+  }
   state.early.push({ from, message });
   state.earlyBytes += bytes;
 }

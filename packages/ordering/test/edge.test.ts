@@ -28,8 +28,9 @@ const invalid = expect.objectContaining({ code: 'ARGUMENT_INVALID' });
 test('wrong values fail at the call, and the member continues', async () => {
   const { world, a, b } = pair();
   const wrong = a as unknown as Record<string, (...values: unknown[]) => unknown>;
-  for (const payload of ['tea', undefined, [1], Promise.resolve()])
+  for (const payload of ['tea', undefined, [1], Promise.resolve()]) {
     expect(() => wrong['send']?.(payload)).toThrow(invalid);
+  }
   expect(() => wrong['hold']?.({})).toThrow(invalid);
   expect(() => wrong['on']?.('message', () => {})).toThrow('"deliver"');
   expect(() => wrong['on']?.('view')).toThrow(invalid);

@@ -95,7 +95,8 @@ describe.each([
 
 test('a member remembers the views of the last 1,024 members', () => {
   const state = new MemberState(member('a'), 'fifo', orderingConfig.resolve({}), false);
-  for (let number = 1; number <= 1_024; number++)
+  for (let number = 1; number <= 1_024; number++) {
     recordInstalled(state, { number, members: [member('a'), member(`m${number}`)] });
+  }
   expect(['a', 'm1', 'm2'].map((name) => state.sharedViews.has(member(name).id))).toEqual([true, false, true]);
 });

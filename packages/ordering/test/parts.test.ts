@@ -47,8 +47,9 @@ test('a round names senders of the view only, with a sequence and a number of me
     [0, 0, 3],
     [0, 1, 3, 1, 1, 0],
     [0, 1, 2],
-  ])
+  ]) {
     expect(areSenders(wrong, 2, 3)).toBe(false);
+  }
 });
 
 test('a sequencer keeps a limited number of bytes, and has room again when it has ordered them', () => {
@@ -73,9 +74,11 @@ test('a round names no more senders than a message can hold', () => {
   const hand = new Hand('total', 'abc', {}, 'abc');
   hand.found('abc');
   hand.step('a', { type: 'hold', isHeld: true });
-  for (let first = 1; first <= 50; first++)
-    for (const name of ['b', 'c'])
+  for (let first = 1; first <= 50; first++) {
+    for (const name of ['b', 'c']) {
       hand.receive('a', name, { type: 'submit', view: 1, start: 1, first, payloads: [bytes(1)] });
+    }
+  }
   hand.step('a', { type: 'hold', isHeld: false });
   const lengths = hand.packets.flatMap(({ message }) => (message.type === 'data' ? [message.vector.length] : []));
   expect(Math.max(...lengths)).toBeGreaterThan(200);

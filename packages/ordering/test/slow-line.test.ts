@@ -87,8 +87,9 @@ test('a link with room again gets only the submissions that it has refused', () 
   group.found('ab');
   for (const text of ['taken', 'refused']) group.send('b', text);
   const peer = memberOf('a').address;
-  for (const { message } of group.packets.splice(0).slice(1))
+  for (const { message } of group.packets.splice(0).slice(1)) {
     group.step('b', { type: 'full', peer, round: undefined, message });
+  }
   group.send('b', 'later');
   group.step('b', { type: 'writable', peer });
   expect(group.packets).toMatchObject([{ message: { first: 2 } }, { message: { first: 3 } }]);

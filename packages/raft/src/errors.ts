@@ -290,7 +290,7 @@ export function resultNotKept(): Error {
 
 /** The error for a command that was applied, and whose response does not reach the caller. */
 export function answerLost(cause: unknown): GrpError {
-  if (isRecord(cause) && cause['code'] === notKeptCode)
+  if (isRecord(cause) && cause['code'] === notKeptCode) {
     return new GrpError({
       code: 'RAFT_ANSWER_LOST',
       kind: 'failure',
@@ -299,6 +299,7 @@ export function answerLost(cause: unknown): GrpError {
       hint: 'Read the state to find out. Do not repeat the command before that.',
       cause,
     });
+  }
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 

@@ -20,8 +20,9 @@ function forgetful(isUncertain: boolean) {
     open: async () => ++sessions,
     send: async ({ session: id, sequence, acknowledged }: Command) => {
       sent.push(`${id}.${sequence} (${acknowledged})`);
-      if (id === 1 && sequence > 1)
+      if (id === 1 && sequence > 1) {
         throw raftError('RAFT_SESSION_REFUSED', { context: { reason: 'session-expired', isUncertain } });
+      }
       return result;
     },
   });
@@ -54,11 +55,12 @@ test.each([{ session: 'none' } as const, {}])(
         new RaftClient({ clock, random, streams: streams(1) }, { servers: ['10.9.9.9:1'], timeoutMs: 5_000 }),
     });
     const ended: number[] = [];
-    for (const options of [{}, { timeoutMs: 500 }, { timeoutMs: 7_000 }])
+    for (const options of [{}, { timeoutMs: 500 }, { timeoutMs: 7_000 }]) {
       world
         .node('a')
         .propose(result, { ...how, ...options })
         .catch(() => ended.push(world.now));
+    }
     await world.run(10_000);
     expect(ended.map((at) => Math.round(at / 100))).toEqual([5, 50, 70]);
   },

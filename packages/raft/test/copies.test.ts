@@ -197,10 +197,11 @@ test('labels are compared on the connections of servers and of clients', async (
   const { clock, random } = world.host('n3');
   const ports = { streams: world.host('n3').streams(1), clock, random };
   const servers = ['n1', 'n2'].map((name) => world.address(name, 7_950));
-  for (const label of ['staging', 'production'])
+  for (const label of ['staging', 'production']) {
     new RaftClient(ports, { servers, group: 'g', label })
       .propose(new TextEncoder().encode(`"from ${label}"`))
       .catch(() => {});
+  }
   await world.run(2_000);
   expect(platform.host('n1').commands.filter((command) => command.startsWith('from'))).toEqual(['from production']);
 });

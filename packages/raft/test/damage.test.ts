@@ -14,10 +14,12 @@ function* damaged(files: Files, regionBytes: number): Generator<{ what: string; 
     const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
     const others = [...files].filter(([name]) => name !== file);
     const withBytes = (what: string, other: Uint8Array) => ({ what, file, files: new Map([...others, [file, other]]) });
-    for (let at = 3; at < used; at += at < 130 ? 40 : regionBytes)
+    for (let at = 3; at < used; at += at < 130 ? 40 : regionBytes) {
       yield withBytes(`${file}: byte ${at}`, bytes.with(at, (bytes[at] as number) ^ 4));
-    for (let at = 0; at < used; at += at === 0 ? 64 : 2 * regionBytes)
+    }
+    for (let at = 0; at < used; at += at === 0 ? 64 : 2 * regionBytes) {
       yield withBytes(`${file}: zeros from ${at}`, bytes.slice().fill(0, at));
+    }
     for (const size of [0, used >> 1]) yield withBytes(`${file}: cut to ${size}`, bytes.slice(0, size));
     yield { what: `${file}: removed`, file, files: new Map(others) };
   }
@@ -67,11 +69,12 @@ describe('a server that runs alone', () => {
           acknowledged.filter((key) => map.get(key) === undefined),
           `seed ${seed}`,
         ).toEqual([]);
-        for (const key of keys.slice(0, 20).map((name) => `${name}-${round}`))
+        for (const key of keys.slice(0, 20).map((name) => `${name}-${round}`)) {
           raft.propose(encodeMapCommand({ type: 'put', key, value: 'v'.repeat(600) })).then(
             () => acknowledged.push(key),
             () => {},
           );
+        }
         await cluster.world.run(1 + ((seed * 7 + round * 5) % 30));
         cluster.cut('a');
       }

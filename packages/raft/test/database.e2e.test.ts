@@ -180,11 +180,12 @@ test('a backup fails with the error of its snapshot, also if that was reported b
   const server = await open('a', { snapshot });
   await server.add('tea');
 
-  for (const how of [{ timeoutMs: 1_000 }, {}])
+  for (const how of [{ timeoutMs: 1_000 }, {}]) {
     await expect(server.backup(join(root, 'backup'), how)).rejects.toMatchObject({
       code: 'RAFT_SNAPSHOT_FAILED',
       cause,
     });
+  }
   expect(await server.texts()).toEqual(['tea']);
 });
 

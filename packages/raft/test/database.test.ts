@@ -309,8 +309,9 @@ describe('corruption', () => {
     ['restore', async () => fail()],
   ] as const)('in %s marks the database, and ends all use of it (%#)', async (name, failing) => {
     const { calls, marks, found } = databaseWith({ [name]: failing });
-    for (const call of [calls[name], calls.query, calls.snapshot, calls.apply])
+    for (const call of [calls[name], calls.query, calls.snapshot, calls.apply]) {
       await expect(call()).rejects.toMatchObject({ code: 'RAFT_STATE_CORRUPT', cause: badPage });
+    }
     expect([found.length, marks.at(-1)]).toEqual([1, true]);
   });
 

@@ -128,8 +128,9 @@ describe('a command', () => {
 
   test('whose response is no bytes counts as applied', async () => {
     const { raft, client, errors, errorOf } = await serverWith(plain({ apply: () => 'text' as never }), {}, null);
-    for (const one of [raft, client])
+    for (const one of [raft, client]) {
       expect(await errorOf(one.propose(noBytes))).toMatchObject({ code: 'RAFT_ANSWER_LOST' });
+    }
     expect(errors).toMatchObject([{ code: 'ARGUMENT_INVALID' }, { code: 'ARGUMENT_INVALID' }]);
   });
 
@@ -173,8 +174,9 @@ test('a response that does not fit into a frame is not sent', () => {
     logger: { log() {} },
   };
   const responses: unknown[] = [];
-  for (const payload of [{ type: 'register' }, { type: 'query', isStale: true, query: noBytes }] as const)
+  for (const payload of [{ type: 'register' }, { type: 'query', isStale: true, query: noBytes }] as const) {
     serveClient(server as unknown as Serving, payload, (response) => responses.push(response));
+  }
   expect(responses).toMatchObject([{ reason: expect.stringMatching(/^applied-but/) }, { reason: 'query-failed' }]);
 });
 
@@ -183,8 +185,9 @@ describe('a read', () => {
     const cause = Object.assign(new Error('no such user'), { code: 'NO_USER' });
     const query = (kind: unknown) => (kind === 'async' ? Promise.reject(cause) : fail(cause));
     const { raft, client, settle, errorOf } = await serverWith(typed({ query }));
-    for (const kind of ['sync', 'async'])
+    for (const kind of ['sync', 'async']) {
       expect(await errorOf(raft.read(() => query(kind)))).toMatchObject({ code: 'CALLBACK_FAILED', cause });
+    }
     expect(await errorOf(raft.read(() => new Promise(() => {})))).toMatchObject({ code: 'CALLBACK_FAILED' });
     expect(await errorOf(client.read('sync'))).toMatchObject({ code: 'RAFT_QUERY_FAILED', cause: { code: 'NO_USER' } });
     expect(await errorOf(client.read('async'))).toMatchObject({ cause: { code: 'CALLBACK_ASYNC' } });

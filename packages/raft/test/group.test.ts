@@ -154,8 +154,9 @@ describe('identity', () => {
   test('a group of an older release gets one id when its last voter is upgraded', async () => {
     const operator = new Operator(1);
     const listed = [1, 2, 3].map(() => operator.add({ cluster: 'not started', join: true }));
-    for (const name of listed)
+    for (const name of listed) {
       operator.platform.start(name, { cluster: 'main', listed, isOld: true }, { disk: 'empty' });
+    }
     for (const name of listed) {
       await operator.untilWritten();
       expect(idsOf(operator)).toEqual(new Set([undefined]));

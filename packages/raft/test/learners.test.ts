@@ -82,8 +82,9 @@ describe('a rollback of five hosts', () => {
     await operator.platform.stop('n4');
     await operator.until('n4 forgotten', () => operator.configuration?.addresses[id ?? ''] === undefined);
     await operator.world.run(1_000);
-    for (const name of operator.voters)
+    for (const name of operator.voters) {
       expect(operator.platform.host(name).keeper.answer({ id, configurationIndex: 1 }).hasRemovedYou).toBe(false);
+    }
     operator.platform.start('n4', flagsOf('n4', true));
     await operator.until('five voters', () => operator.voters.length === 5);
   });

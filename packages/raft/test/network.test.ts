@@ -85,8 +85,9 @@ test('in a large group, the streams of a learner rest, and a message wakes them'
   const world = hosts('a', 'b');
   const addresses = { a: world.address('a', port), b: world.address('b', port) };
   const [a, b] = [server(world.host('a'), { peers: addresses }), server(world.host('b'), { peers: addresses })];
-  for (const { peers } of [a, b])
+  for (const { peers } of [a, b]) {
     peers.configure({ voters: ['a'], outgoing: [], learners: 'b c d e f g h'.split(' '), addresses });
+  }
   await world.run(1_000);
   a.peers.send('b', message);
   await world.run(15_000);

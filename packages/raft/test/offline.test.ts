@@ -228,12 +228,13 @@ describe('a group that begins from a snapshot', () => {
     const cluster = new Cluster(1);
     const { world, before, groups } = cluster;
     const held = new SessionedStateMachine(new MapStateMachine());
-    for (const [at, key] of ['before-1', 'before-2'].entries())
+    for (const [at, key] of ['before-1', 'before-2'].entries()) {
       held.apply({
         index: at + 1,
         term: 1,
         payload: { type: 'command', session: 0, sequence: 0, acknowledged: 0, command: put(key) },
       });
+    }
     const content = [...(held.snapshot() as Iterable<Uint8Array>)].map((piece) => piece.slice());
     world.crash('n4', 'host');
     before.set('n4', (log) => beginFromSnapshot(log, { id: 'n4', position: { index: 41, term: 7 }, content }));
@@ -267,8 +268,9 @@ describe('the index after a loss', () => {
   const now = Date.UTC(2030, 0);
 
   test('passes all that an earlier restore can have counted, also for a backup of a restored group', () => {
-    for (const last of [7, indexAfterLoss(7, now - 1_000) + 7])
+    for (const last of [7, indexAfterLoss(7, now - 1_000) + 7]) {
       expect(indexAfterLoss(last, now + 1_000)).toBeGreaterThan(indexAfterLoss(last, now) + 200_000);
+    }
   });
 
   test.each([0, now - 3_600_000, Date.UTC(2300, 0)])('rises, and keeps 15 digits, if the clock says %i', (wallMs) => {

@@ -147,8 +147,9 @@ test('a stale read that waits for a restore fails when the restore does', async 
   await first.propose({ name: 'n', add: 1 });
   await third.close();
   const needed = Math.max(first.raft.status().lastIndex, second.raft.status().lastIndex) + 1;
-  while ([first, second].some(({ raft }) => raft.status().firstIndex <= needed))
+  while ([first, second].some(({ raft }) => raft.status().firstIndex <= needed)) {
     await first.propose({ name: 'n', add: 1 });
+  }
   await second.close();
   await first.close();
   const restoring = withResolvers<void>();

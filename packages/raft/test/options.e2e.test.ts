@@ -62,8 +62,9 @@ test('keys, group, codec, config, logger and onError take effect', async () => {
     config: { snapshotEntries: 2 },
   });
   const client = connect({ ...common, keys: [second] });
-  for (const stop of [server.on('applied', () => JSON.parse('')), client.on('connected', () => JSON.parse(''))])
+  for (const stop of [server.on('applied', () => JSON.parse('')), client.on('connected', () => JSON.parse(''))]) {
     onTestFinished(stop);
+  }
   await client.propose(new Date(0));
   expect(await client.read('state')).toEqual(new Map([[new Date(0), 0n]]));
   await expect.poll(() => server.raft.status().snapshotIndex, longWait).toBeGreaterThan(0);

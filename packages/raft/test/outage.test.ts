@@ -50,8 +50,8 @@ async function write(world: World<Raft>, except?: string): Promise<number> {
   let isDone = false;
   const command = encodeMapCommand({ type: 'put', key: 'k', value: 'v' });
   const attempt = (): boolean => {
-    for (const name of names)
-      if (name !== except && world.node(name).status().role === 'leader')
+    for (const name of names) {
+      if (name !== except && world.node(name).status().role === 'leader') {
         world
           .node(name)
           .propose(command)
@@ -59,6 +59,8 @@ async function write(world: World<Raft>, except?: string): Promise<number> {
             () => (isDone = true),
             () => {},
           );
+      }
+    }
     return isDone;
   };
   await world.runUntil(attempt, { withinMs: 1_200_000, everyMs: 50, what: 'a write' });

@@ -238,8 +238,9 @@ test('§5.2: a server that may have forgotten its vote does not vote in the late
   const script = new Script({ voters: ['a', 'b', 'c'], logs: { b: { terms: [1] } }, config: bare });
   const life = restartDamaged(script, true);
   const last = { index: 1, term: 1 };
-  for (const from of ['a', 'c'])
+  for (const from of ['a', 'c']) {
     script.receive('b', from, { type: 'recovery-response', term: 5, life, last, isLeader: false });
+  }
   script.receive('b', 'c', { type: 'vote-request', term: 5, isPreVote: false, isTransfer: true, priority: 0, last });
   expect(script.status('b')).toMatchObject({ term: 5, vote: 'b' });
 });

@@ -76,8 +76,9 @@ test('writes, a silent death of the leader, and a restart that catches up', asyn
   const addresses = Object.fromEntries(voters.map((id, index) => [id, String(networks[index]?.self)]));
   for (const [index, id] of voters.entries()) await begin(id, networks[index] as Network, addresses);
   await put('first');
-  for (let batch = 0; batch < 10; batch++)
+  for (let batch = 0; batch < 10; batch++) {
     await Promise.all(Array.from({ length: 100 }, (_, index) => put(`k${batch}.${index}`)));
+  }
   const dead = (await leader()).id;
   const bind = addresses[dead] as string;
   await end(dead);

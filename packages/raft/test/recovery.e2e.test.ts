@@ -68,8 +68,9 @@ test('if a backup is restored on all servers, those that start later acknowledge
 
   const first = await open('a');
   expect(await first.propose(1)).toBe(101);
-  for (const id of ['b', 'c'])
+  for (const id of ['b', 'c']) {
     await expect((await open(id)).propose(1)).rejects.toMatchObject({ code: 'RAFT_OTHER_GROUP' });
+  }
   expect(await first.read(null)).toBe(101);
 });
 

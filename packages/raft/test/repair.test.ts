@@ -8,8 +8,9 @@ import { preset } from './support/table-disk.ts';
 /** `1?3` is a log whose entry 1 has term 1, and entry 3 term 3. */
 function history(terms: string): History {
   const spans: TermSpan[] = [];
-  for (const [at, term] of terms.split('').entries())
+  for (const [at, term] of terms.split('').entries()) {
     if (term !== '?') addSpan(spans, { term: Number(term), from: at + 1, to: at + 1 });
+  }
   return spans;
 }
 

@@ -152,11 +152,12 @@ test('an alarm about outcomes outlasts equal states and restarts, until an opera
   const { world } = group;
   await group.propose('odd');
   await world.run(3_000);
-  for (const name of names)
+  for (const name of names) {
     group.deploy(
       name,
       sum(() => 0),
     );
+  }
   await world.run(3_000);
   expect(await group.outcome(world.node('a').overseer.check.verify())).toMatchObject({ isEqual: true });
   await world.run(3_000);
@@ -225,8 +226,9 @@ test('a digest depends on the content of a state, not on its order or on a resto
       ['a', new Set([2, 1])],
     ]),
   };
-  for (const same of [decodeState(encodeState(state).bytes).state, turned])
+  for (const same of [decodeState(encodeState(state).bytes).state, turned]) {
     expect(digestOf(same, true)).toBe(digestOf(state, true));
+  }
   const others = [
     [1, 2],
     [2, 1],
@@ -248,8 +250,9 @@ test('a digest depends on the content of a state, not on its order or on a resto
     false,
   ];
   expect(new Set(others.map((value) => digestOf(value, true))).size).toBe(others.length);
-  for (const value of others)
+  for (const value of others) {
     expect(digestOf(decodeState(encodeState(value).bytes).state, true)).toBe(digestOf(value, true));
+  }
   expect(digestOf(NaN, false)).toBe(digestOf(null, false));
   const ring: unknown[] = [];
   ring.push(ring, ring);

@@ -273,8 +273,9 @@ test('changes: a learner, a voter, one less, and three at once in joint consensu
   change(script, 'n3', ...swap);
   expect(script.status('n3').configuration.outgoing).toEqual(['n1', 'n2', 'n3', 'n4']);
   script.live(300);
-  for (const id of ['n3', 'n4', 'n5', 'n6'])
+  for (const id of ['n3', 'n4', 'n5', 'n6']) {
     expect(script.status(id).configuration).toMatchObject({ voters: ['n3', 'n4', 'n5', 'n6'], outgoing: [] });
+  }
   expect(script.violations()).toEqual([]);
 });
 

@@ -111,8 +111,9 @@ test('mutants: a greatest sequence instead of a set locks out, or responds twice
 });
 
 test('bytes: numbers of every size, and nothing that is broken throws or asks for memory', () => {
-  for (const value of [0, 1, 127, 128, 16_383, 16_384, 2 ** 32, Number.MAX_SAFE_INTEGER])
+  for (const value of [0, 1, 127, 128, 16_383, 16_384, 2 ** 32, Number.MAX_SAFE_INTEGER]) {
     expect(new ByteReader(new ByteWriter().varint(value).finish()).varint()).toBe(value);
+  }
   for (const bytes of [[], [0x80], [0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff, 0xff], [5, 1, 2]]) {
     const reader = new ByteReader(new Uint8Array(bytes));
     reader.bytes();

@@ -103,8 +103,9 @@ async function snapshotBeside(bytesPerMs: number) {
   const arrive = (ms: number): void => {
     const command = new Uint8Array(ms * bytesPerMs);
     const payload = { type: 'command', session: 0, sequence: 0, acknowledged: 0, command } as const;
-    if (command.length > 0)
+    if (command.length > 0) {
       storage.persist({ number: 1, entries: [{ index: 1, term: 1, payload }], commit: 0 }, () => {});
+    }
     found.loggedBytes += command.length;
   };
   const { time, clock } = jumpingClock((ms) => {

@@ -125,8 +125,9 @@ async function roundTrip(form: string, value: unknown, readable: number, logLeve
   const written = writer.stateMachine.snapshot();
   const pieces: Uint8Array[] = [];
   for await (const piece of written instanceof Uint8Array ? [written] : written) pieces.push(piece);
-  for (const [at, piece] of pieces.entries())
+  for (const [at, piece] of pieces.entries()) {
     reader.stateMachine.restore(piece, { isFirst: at === 0, isLast: at === pieces.length - 1 });
+  }
   return { back, level: reader.leveled.level() };
 }
 

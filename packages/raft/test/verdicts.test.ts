@@ -101,6 +101,7 @@ test('no server relies on a replica that differs', async () => {
   await operator.found('expect');
   operator.platform.differing.add('n3');
   await operator.world.run(2_000);
-  for (const name of operator.nodes)
+  for (const name of operator.nodes) {
     expect((await operator.judgementOf(name))?.obstacleTo('n1')?.advice).toEqual([{ action: 'refill', node: 'n3' }]);
+  }
 });

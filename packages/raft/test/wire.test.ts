@@ -88,8 +88,9 @@ const messages: Message[] = [
 test.each(messages)('$type there and back', (message) => {
   const bytes = encodeMessage(message, new PayloadCodec());
   expect(decodeMessage(bytes, new PayloadCodec())).toEqual(message);
-  for (let length = 0; length < bytes.length; length++)
+  for (let length = 0; length < bytes.length; length++) {
     expect(decodeMessage(bytes.subarray(0, length), new PayloadCodec())).toBeUndefined();
+  }
 });
 
 test('whatever the bytes are, nothing throws', () => {
@@ -166,8 +167,9 @@ test('what clients ask and are answered comes back as it was, or is nothing', ()
     writeClientRequest(writer, { ticket: 300, payload }, payloads);
     const bytes = writer.finish();
     expect(decodeClientRequest(bytes, payloads)).toEqual({ ticket: 300, payload });
-    for (let length = 0; length < 3; length++)
+    for (let length = 0; length < 3; length++) {
       expect(decodeClientRequest(bytes.subarray(0, length), payloads)).toBeUndefined();
+    }
   }
   const noOp = new ByteWriter()
     .varint(1)

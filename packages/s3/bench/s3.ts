@@ -79,8 +79,9 @@ async function measure(of: string, server: Server, { size, bytes, count, atOnce 
         const path = `/bench/${bytes}-${turn}-${number % count}`;
         const node = nodes[(number + turn) % nodes.length] as Connection;
         const response = await node.send(method, path, method === 'PUT' ? bodies[number] : undefined);
-        if (response.status !== 200 || (method === 'GET' && response.bytes !== bytes))
+        if (response.status !== 200 || (method === 'GET' && response.bytes !== bytes)) {
           throw new Error(`${of}: ${method} ${path}: status ${response.status}, ${response.bytes} bytes`);
+        }
       }
     };
     await Promise.all(clients.map(worker));
@@ -162,14 +163,16 @@ try {
   const rows: Row[] = [];
   // All servers in each cell, one right after the other: the speed of a machine drifts. Turn 0 does not count,
   // because compilers and caches are warm in servers that have run for a minute.
-  for (const cell of cells)
-    for (let turn = 0; turn <= Number(values.turns); turn++)
+  for (const cell of cells) {
+    for (let turn = 0; turn <= Number(values.turns); turn++) {
       for (const [name, server] of turn % 2 === 0 ? servers : [...servers].toReversed()) {
         over.signal.throwIfAborted();
         await untilIdle([...servers.values()]);
         const measured = await measure(name, server, cell, turn);
         if (turn > 0) rows.push(...measured);
       }
+    }
+  }
   const versions = Object.fromEntries([...servers].map(([name, { version }]) => [name, version]));
   const report = { schema: 'grp.bench.s3/2', versions, rows: sideBySide(rows) };
   if (values.json) console.log(JSON.stringify(report, undefined, 2));

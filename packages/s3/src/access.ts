@@ -277,9 +277,11 @@ export class Access {
       }
       last = version.name;
     }
-    for await (const { parts } of versionsWith(this.#store, `${uploadPrefix}${bucket}/`))
-      if (parts !== undefined)
+    for await (const { parts } of versionsWith(this.#store, `${uploadPrefix}${bucket}/`)) {
+      if (parts !== undefined) {
         for await (const part of versionsWith(this.#store, parts.prefix)) uploadBytes += part.bytes;
+      }
+    }
     return { objects, bytes, olderBytes, uploadBytes };
   }
 
@@ -298,8 +300,9 @@ export class Access {
     const { name, quota } = bucket;
     if (quota === undefined) return store();
     const { bytes, replaced } = checkOptions('withinQuota', put, { bytes: is.whole(), replaced: is.string });
-    if (bytes === undefined)
+    if (bytes === undefined) {
       throw new S3Error('MissingContentLength', `The bucket ${name} has a quota, so a put must say its length.`);
+    }
     const others = this.#storing.get(name) ?? 0;
     this.#storing.set(name, others + bytes);
     try {
@@ -325,8 +328,9 @@ export class Access {
     if (space !== undefined) return space.bytes + space.olderBytes + space.uploadBytes;
 
     let bytes = await sumBytes(this.#store, `${bucket}/`);
-    for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${bucket}/`))
+    for (const { parts } of await filesWith(this.#store, `${uploadPrefix}${bucket}/`)) {
       if (parts !== undefined) bytes += await sumBytes(this.#store, parts.prefix);
+    }
     return bytes;
   }
 

@@ -20,8 +20,9 @@ export async function requireBucket({ access }: S3, call: Pick<Call, 'bucket' | 
   const bucket = await access.bucket(call.bucket);
   if (bucket === undefined) throw new S3Error('NoSuchBucket', `There is no bucket ${call.bucket}.`);
   const expected = header(call, 'x-amz-expected-bucket-owner');
-  if (expected !== undefined && expected !== bucket.owner)
+  if (expected !== undefined && expected !== bucket.owner) {
     throw new S3Error('AccessDenied', `The bucket ${bucket.name} does not belong to the expected owner.`);
+  }
   return bucket;
 }
 

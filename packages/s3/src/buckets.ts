@@ -47,31 +47,35 @@ const bucketsAre = {
 export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
   const { bucket: name, user } = call;
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
-  if (!isBucketName(name))
+  if (!isBucketName(name)) {
     throw new S3Error('InvalidBucketName', `${name} is not a valid name for a bucket. ${bucketNameRule}`);
+  }
   for (const [setting, values] of Object.entries(bucketsAre)) {
     const value = header(call, setting)?.toLowerCase();
-    if (value !== undefined && !values.some((one) => one.toLowerCase() === value))
+    if (value !== undefined && !values.some((one) => one.toLowerCase() === value)) {
       throw new S3Error('NotImplemented', `${setting} can only be ${values.join(' or ')}.`);
+    }
   }
   const isConfigured = (await readContent(call)).length > 0;
   const shape = texts('LocationConstraint', 'Tags');
   const configuration = isConfigured ? await readDocument(call, 'CreateBucketConfiguration', shape) : undefined;
   const location = configuration && textIn(configuration, 'LocationConstraint');
-  if (!call.createsBuckets && (await s3.access.bucket(name)) === undefined)
+  if (!call.createsBuckets && (await s3.access.bucket(name)) === undefined) {
     throw new S3Error(
       'AccessDenied',
       `This key cannot create buckets. To create it: grp dfs bucket ${name} --owner ${user}`,
     );
+  }
   const acl = parseAcl(call);
   const wanted = { name, owner: user, ...defined({ acl, location }) };
   const created = call.createsBuckets ? await s3.access.createBucket(wanted, false) : undefined;
   const known = created ?? (await s3.access.bucket(name));
-  if (known === undefined)
+  if (known === undefined) {
     throw new S3Error(
       'BucketAlreadyExists',
       `The store has files, or versions of removed files, in ${name}/. To use them: grp dfs bucket ${name} --owner ${user}`,
     );
+  }
   checkOwner(known, user);
   if (created === undefined && acl !== undefined) await s3.access.changeBucket(name, (now) => withAcl(now, user, acl));
   return { status: 200, headers: { location: `/${name}` } };
@@ -84,11 +88,12 @@ function checkOwner({ owner }: Bucket, user: string): void {
 /** The change to a bucket that is created again with an ACL. An ACL cannot take back what an operator has given. */
 function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> {
   checkOwner(bucket, user);
-  if (!acl.startsWith('public-') && bucket.rights?.['*'] !== undefined)
+  if (!acl.startsWith('public-') && bucket.rights?.['*'] !== undefined) {
     throw new S3Error(
       'BucketAlreadyOwnedByYou',
       `You have this bucket already, and it is open to everybody. To close it: grp dfs bucket ${bucket.name} --allow '*=none'`,
     );
+  }
   return acl === (bucket.acl ?? 'private') ? {} : { acl };
 }
 
@@ -100,9 +105,11 @@ export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
     const { name, versioning } = to.bucket;
     if (!(await s3.access.isEmpty(name, versioning !== undefined))) throw notEmpty;
     // Files that `grp dfs rm` has removed keep their versions for a while. They would keep the name of the bucket taken.
-    if (versioning === undefined)
-      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false))
+    if (versioning === undefined) {
+      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false)) {
         if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version, ifBucket }));
+      }
+    }
     await expireUploads(s3, Infinity, name);
     await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
   }).catch((cause: unknown) => {
@@ -129,10 +136,12 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> 
   const { name } = await bucketFor(s3, call, 'owner');
   const document = await readDocument(call, 'VersioningConfiguration', texts('Status', 'MfaDelete', 'MFADelete'));
   const status = textIn(document, 'Status');
-  if ((textIn(document, 'MfaDelete') ?? textIn(document, 'MFADelete')) === 'Enabled')
+  if ((textIn(document, 'MfaDelete') ?? textIn(document, 'MFADelete')) === 'Enabled') {
     throw new S3Error('NotImplemented', 'MFA is not supported.');
-  if (status !== 'Enabled' && status !== 'Suspended')
+  }
+  if (status !== 'Enabled' && status !== 'Suspended') {
     throw new S3Error('MalformedXML', 'The status must be Enabled or Suspended.');
+  }
   await s3.access.changeBucket(name, () => ({ versioning: status }));
   return { status: 200 };
 }

@@ -58,8 +58,9 @@ const keyBytesMax = 1_024;
 
 /** @throws S3Error KeyTooLongError */
 export function checkKey(key: string): void {
-  if (Buffer.byteLength(key) > keyBytesMax)
+  if (Buffer.byteLength(key) > keyBytesMax) {
     throw new S3Error('KeyTooLongError', `The key of an object has at most ${keyBytesMax} bytes.`);
+  }
 }
 
 export function header(call: Pick<Call, 'headers'>, name: string): string | undefined {

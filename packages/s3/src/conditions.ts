@@ -67,8 +67,9 @@ export async function changeIf<Result>(
   for (let tries = 1; ; tries++) {
     const current = await store.find(nameOf(call));
     const isPut = call.method === 'PUT' || call.query.has('uploadId');
-    if (isPut && (current === undefined || current.isDeleted) && call.headers['if-match'] !== undefined)
+    if (isPut && (current === undefined || current.isDeleted) && call.headers['if-match'] !== undefined) {
       throw new S3Error('NoSuchKey', 'The object of the condition does not exist.');
+    }
     if (isPut && verdict(call, current, '') !== 'holds') throw failed();
     if (!isPut && current !== undefined) checkRemoval(call, current);
     try {

@@ -59,8 +59,9 @@ async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Respo
     source.name === name &&
     !isReplaced &&
     (algorithm ?? versionId ?? header(call, 'x-amz-storage-class')) === undefined
-  )
+  ) {
     throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
+  }
   const given = infoOfCopy(call, source, isReplaced);
   // The number of a version is known only at the end. A response that begins earlier names an id that the version then gets.
   let id: string | undefined;

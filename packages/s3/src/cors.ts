@@ -30,8 +30,9 @@ export async function bucketCors(s3: S3, call: Call): Promise<S3Response> {
   }
   const isPut = call.method === 'PUT';
   const rules = isPut ? (await readDocument(call, 'CORSConfiguration', shape)).children.map(parseRule) : undefined;
-  if (rules !== undefined && (rules.length === 0 || rules.length > rulesMax))
+  if (rules !== undefined && (rules.length === 0 || rules.length > rulesMax)) {
     throw new S3Error('MalformedXML', `A bucket has 1 to ${rulesMax} rules for browsers.`);
+  }
   await s3.access.changeBucket(name, () => ({ cors: rules }));
   return { status: isPut ? 200 : 204 };
 }
@@ -44,18 +45,20 @@ function parseRule({ children }: XmlElement): CorsRule {
   const headers = all('AllowedHeader');
   const [age] = all('MaxAgeSeconds');
   const isWrong = [...origins, ...headers].some((text) => text.split('*').length > 2);
-  if (origins.length === 0 || methods.length === 0 || isWrong || (age !== undefined && !/^\d{1,9}$/.test(age)))
+  if (origins.length === 0 || methods.length === 0 || isWrong || (age !== undefined && !/^\d{1,9}$/.test(age))) {
     throw new S3Error('MalformedXML', 'A rule has origins and methods, and one * at most in each origin and header.');
+  }
   const unknown = methods.find((method) => !methodsKnown.includes(method));
   if (unknown !== undefined) throw new S3Error('InvalidRequest', `${unknown} is none of ${methodsKnown.join(', ')}.`);
   const seconds = age === undefined ? undefined : Number(age);
   const [id] = all('ID');
   const exposed = all('ExposeHeader');
-  if ((id?.length ?? 0) > 255 || exposed.some((name) => !/^[ -~]*$/.test(name)))
+  if ((id?.length ?? 0) > 255 || exposed.some((name) => !/^[ -~]*$/.test(name))) {
     throw new S3Error(
       'InvalidRequest',
       'The ID of a rule has at most 255 characters, and the names of headers are ASCII.',
     );
+  }
   return { origins, methods, ...defined({ id, headers: orNone(headers), exposed: orNone(exposed), seconds }) };
 }
 
@@ -75,8 +78,9 @@ export function corsHeaders(
   { origin = '', 'access-control-request-method': wanted, ...headers }: IncomingHttpHeaders,
 ): Record<string, string> {
   const isPreflight = method === 'OPTIONS';
-  if (isPreflight && (origin === '' || wanted === undefined))
+  if (isPreflight && (origin === '' || wanted === undefined)) {
     throw new S3Error('BadRequest', 'The headers Origin and Access-Control-Request-Method are needed.');
+  }
   const sent = isPreflight ? (headers['access-control-request-headers'] ?? '').toLowerCase().split(/[\s,]+/) : [];
   const names = sent.filter((name) => name !== '');
   const rule = bucket?.cors?.find(
@@ -85,8 +89,9 @@ export function corsHeaders(
       one.methods.includes(wanted ?? method) &&
       names.every((name) => one.headers?.some((pattern) => matches(pattern.toLowerCase(), name))),
   );
-  if (rule === undefined && isPreflight)
+  if (rule === undefined && isPreflight) {
     throw new S3Error('AccessForbidden', `No CORS rule of the bucket allows ${wanted} for pages of ${origin}.`);
+  }
   if (rule === undefined) return {};
   const isForAll = rule.origins.includes('*');
   return defined({

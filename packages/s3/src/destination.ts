@@ -23,8 +23,9 @@ export async function destinationOf(s3: S3, call: Call): Promise<Destination> {
 export async function refresh({ store }: S3, to: Destination): Promise<void> {
   const { name, createdAt } = to.bucket;
   const now = await findBucket(store, name);
-  if (now === undefined || now.createdAt !== createdAt)
+  if (now === undefined || now.createdAt !== createdAt) {
     throw new S3Error('NoSuchBucket', `The bucket ${name} was deleted meanwhile.`);
+  }
   to.bucket = now;
 }
 

@@ -81,13 +81,15 @@ export function s3ErrorOf(cause: unknown): S3Error {
   const { needed, running } = cause.context;
   // If enough servers are running, their disks are full, and it does not help to repeat the request.
   const isFull = cause.code === 'DFS_NO_SERVERS' && Number(running) >= Number(needed);
-  if (isFull)
+  if (isFull) {
     return new S3Error('QuotaExceeded', 'The disks of the nodes are full. Delete objects, or add disks or nodes.');
-  if (cause.code === 'DFS_NO_SERVERS')
+  }
+  if (cause.code === 'DFS_NO_SERVERS') {
     return new S3Error(
       'ServiceUnavailable',
       `${cause.message} Start more nodes, or start a node that stays alone with --dfs-replicas 1.`,
     );
+  }
   if (cause.code === 'DFS_FULL') return new S3Error('QuotaExceeded', cause.message);
   if (cause.code === 'DFS_ABORTED') return new S3Error('ServiceUnavailable', cause.message); // the node is stopping
   if (cause.code === 'DFS_BUSY') return new S3Error('SlowDown', cause.message);

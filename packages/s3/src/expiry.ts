@@ -36,9 +36,9 @@ export class UploadExpiry {
       const before = known?.version === version ? known : undefined;
       const since = before?.since ?? clock.now();
       const isOld = clock.wallMs() - at >= this.#keepMs;
-      if ((isOld && before?.isOld === true) || clock.now() - since >= this.#keepMs)
+      if ((isOld && before?.isOld === true) || clock.now() - since >= this.#keepMs) {
         await store.remove(upload.name, { erase: 0 });
-      else seen.set(upload.name, { version, since, isOld });
+      } else seen.set(upload.name, { version, since, isOld });
     }
     this.#seen = seen;
   }

@@ -54,11 +54,13 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
   const asked = parseChoice(call, 'x-amz-checksum-type', checksumTypes);
-  if (algorithm === undefined && asked !== undefined)
+  if (algorithm === undefined && asked !== undefined) {
     throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm.');
+  }
   const type = asked ?? (algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE');
-  if (algorithm !== undefined && (type === 'FULL_OBJECT' ? !isCombinable(algorithm) : algorithm === 'crc64nvme'))
+  if (algorithm !== undefined && (type === 'FULL_OBJECT' ? !isCombinable(algorithm) : algorithm === 'crc64nvme')) {
     throw new S3Error('InvalidRequest', `The checksum ${algorithm} cannot have the type ${type}.`);
+  }
   // Uploads of the same object are listed in the order in which they began.
   const id = s3.clock.wallMs().toString(16).padStart(12, '0') + randomBytes(10).toString('hex');
   const wantedChecksum = algorithm && { algorithm, type };
@@ -104,8 +106,9 @@ interface PartTarget {
 async function targetOfPart(s3: S3, call: Call): Promise<PartTarget> {
   const bucket = await bucketFor(s3, call, 'write');
   const number = Number(call.query.get('partNumber'));
-  if (!Number.isInteger(number) || number < 1 || number > partNumberMax)
+  if (!Number.isInteger(number) || number < 1 || number > partNumberMax) {
     throw new S3Error('InvalidArgument', `The part number must be 1 to ${partNumberMax}.`);
+  }
   const upload = await requireUpload(s3, call);
   return { bucket, upload, name: partName(upload.prefix, number) };
 }
@@ -139,12 +142,14 @@ export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
 async function copyToPart(s3: S3, call: Call, target: PartTarget): Promise<S3Response> {
   const { version, headers } = await sourceFor(s3, call);
   const text = header(call, 'x-amz-copy-source-range');
-  if (text !== undefined && !/^bytes=\d+-\d+$/.test(text))
+  if (text !== undefined && !/^bytes=\d+-\d+$/.test(text)) {
     throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must be bytes=FIRST-LAST.');
+  }
   const range = parseRange(text, version.bytes);
   const end = Number(text?.split('-')[1]);
-  if (text !== undefined && (range === undefined || end >= version.bytes))
+  if (text !== undefined && (range === undefined || end >= version.bytes)) {
     throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
+  }
   const copy = async (): Promise<CopyResponse> => {
     const content = await s3.store.read(version, range, call.signal);
     const stored = await storePart(s3, call, target, copied(content, range?.length ?? version.bytes, undefined));
@@ -178,8 +183,9 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
     if (part === undefined || !isSame) throw new S3Error('InvalidPart', `Part ${number} was not uploaded like this.`);
     return part;
   });
-  if (parts.slice(0, -1).some(({ bytes }) => bytes < partBytesMin))
+  if (parts.slice(0, -1).some(({ bytes }) => bytes < partBytesMin)) {
     throw new S3Error('EntityTooSmall', 'Each part except the last one has at least 5 MiB.');
+  }
   return parts;
 }
 
@@ -196,8 +202,9 @@ function checksumOf(
     return isUsable ? [{ checksum: checksum.value, bytes: part.bytes }] : [];
   });
   if (algorithm === undefined || known.length < parts.length) return undefined;
-  if (isCombinable(algorithm) && ((wanted?.type ?? askedType) === 'FULL_OBJECT' || algorithm === 'crc64nvme'))
+  if (isCombinable(algorithm) && ((wanted?.type ?? askedType) === 'FULL_OBJECT' || algorithm === 'crc64nvme')) {
     return { algorithm, value: combinedCrc(algorithm, known), type: 'FULL_OBJECT' };
+  }
   const whole = createChecksum(algorithm);
   for (const { checksum } of known) whole.update(Buffer.from(checksum, 'base64'));
   return { algorithm, value: `${whole.digest()}-${parts.length}`, type: 'COMPOSITE' };
@@ -208,18 +215,21 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
   for (const algorithm of checksumAlgorithms) {
     const expected = header(call, `x-amz-checksum-${algorithm}`);
     if (expected === undefined) continue;
-    if (checksum?.algorithm !== algorithm)
+    if (checksum?.algorithm !== algorithm) {
       throw new S3Error(
         'InvalidRequest',
         `To have the ${algorithm} of the object checked, name it when you begin the upload.`,
       );
+    }
     // Clients may leave out the number of parts.
-    if (expected !== checksum.value && expected !== checksum.value.split('-', 1)[0])
+    if (expected !== checksum.value && expected !== checksum.value.split('-', 1)[0]) {
       throw new S3Error('BadDigest', 'The checksum of the whole object differs.');
+    }
   }
   const type = parseChoice(call, 'x-amz-checksum-type', checksumTypes);
-  if (type !== undefined && checksum !== undefined && type !== checksum.type)
+  if (type !== undefined && checksum !== undefined && type !== checksum.type) {
     throw new S3Error('BadDigest', `The checksum of this upload does not have the type ${type}.`);
+  }
 }
 
 /** Makes an object of the parts. A client that missed the response gets it again. */
@@ -261,8 +271,9 @@ async function joinParts(
   };
   const size = parts.reduce((sum, { bytes }) => sum + bytes, 0);
   const wanted = header(call, 'x-amz-mp-object-size');
-  if (wanted !== undefined && Number(wanted) !== size)
+  if (wanted !== undefined && Number(wanted) !== size) {
     throw new S3Error('InvalidRequest', `The parts have ${size} bytes.`);
+  }
   const chosen = new Set(parts);
   const put = async (how: object) => {
     for (const part of stored) if (!chosen.has(part)) await s3.store.remove(part.name, { erase: 0 });
@@ -295,8 +306,9 @@ export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const { file } = await requireUpload(s3, call);
   const initiated = header(call, 'x-amz-if-match-initiated-time');
-  if (initiated !== undefined && wholeSeconds(Date.parse(initiated)) !== wholeSeconds(file.at))
+  if (initiated !== undefined && wholeSeconds(Date.parse(initiated)) !== wholeSeconds(file.at)) {
     throw new S3Error('PreconditionFailed', 'The upload began at another time.');
+  }
   await s3.store.remove(file.name, { erase: 0 });
   return { status: 204 };
 }
@@ -382,7 +394,8 @@ function splitLast(text: string): readonly string[] {
 /** Deletes uploads that were begun before this time and not completed. Returns their number. */
 export async function expireUploads({ store }: Pick<S3, 'store'>, before: number, bucket = ''): Promise<number> {
   let count = 0;
-  for (const { name, at } of await filesWith(store, uploadPrefix + (bucket === '' ? '' : `${bucket}/`)))
+  for (const { name, at } of await filesWith(store, uploadPrefix + (bucket === '' ? '' : `${bucket}/`))) {
     if (at < before && (await store.remove(name, { erase: 0 })) !== undefined) count++;
+  }
   return count;
 }

@@ -29,8 +29,9 @@ export function parseInfoHeaders(headers: IncomingHttpHeaders): ObjectInfo {
     meta[name.slice('x-amz-meta-'.length)] = String(value);
     size += name.length - 'x-amz-meta-'.length + String(value).length;
   }
-  if (size > metadataBytesMax)
+  if (size > metadataBytesMax) {
     throw new S3Error('MetadataTooLarge', `The metadata of an object has at most ${metadataBytesMax} bytes.`);
+  }
   const kept: Record<string, string> = {};
   for (const name of keptHeaders) {
     // `aws-chunked` only describes the request.
@@ -50,8 +51,9 @@ export function parseInfoHeaders(headers: IncomingHttpHeaders): ObjectInfo {
 /** @throws S3Error InvalidTag */
 export function checkedTags(tags: Tags): Tags {
   const isWrong = tags.some(([key, value]) => key === '' || key.length > 128 || value.length > 256);
-  if (isWrong || tags.length > tagsMax || new Map(tags).size < tags.length)
+  if (isWrong || tags.length > tagsMax || new Map(tags).size < tags.length) {
     throw new S3Error('InvalidTag', 'An object has at most 10 different tags, with 128 characters and a value of 256.');
+  }
   return tags;
 }
 
@@ -128,7 +130,8 @@ export function copySource(header: string): {
 } {
   const [, path = '', versionId] = /^\/?(.*?)(?:\?versionId=(.*))?$/s.exec(header) ?? [];
   const [, bucket, key] = /^([^/]+)\/([^]+)$/.exec(decoded(headerText(path))) ?? [];
-  if (bucket === undefined || key === undefined)
+  if (bucket === undefined || key === undefined) {
     throw new S3Error('InvalidArgument', 'x-amz-copy-source must be BUCKET/KEY, encoded as in a URL.');
+  }
   return { bucket, key, ...defined({ versionId }) };
 }

@@ -78,8 +78,9 @@ type Put = Omit<StorePut, 'attributes' | 'length'>;
 /** Reads the content of a request while the store stores it. @throws S3Error EntityTooLarge, QuotaExceeded */
 export async function store(s3: S3, content: Content, put: Put): Promise<Stored> {
   const { to, name, payload } = content;
-  if ((payload.length ?? 0) > putBytesMax)
+  if ((payload.length ?? 0) > putBytesMax) {
     throw new S3Error('EntityTooLarge', 'An object of more than 5 GiB needs a multipart upload.');
+  }
   const replaced = put.keepsAll === true ? undefined : name;
   return s3.access.withinQuota(to.bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
 }
@@ -199,8 +200,9 @@ export async function lookUp(
 ): Promise<StoredVersion | undefined> {
   const name = nameOf({ bucket: bucket.name, key });
   if (isNewest(bucket, versionId)) return store.find(name, { isRead });
-  if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId))
+  if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId)) {
     throw new S3Error('InvalidArgument', 'The version id is not valid.');
+  }
   const version = numberOfId(versionId, bucket);
   const found = await store.find(name, { isRead, ...defined({ version }) });
   if (found !== undefined && version !== undefined && parseInfo(found).versionId === undefined) return found;
@@ -219,8 +221,9 @@ export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead 
   const { key, versionId } = wanted;
   const found = await lookUp(s3, bucket, wanted, isRead);
   if (found === undefined && versionId !== undefined) throw new S3Error('NoSuchVersion', `${key} has no such version.`);
-  if (found === undefined)
+  if (found === undefined) {
     throw new S3Error('NoSuchKey', `There is no object ${key}.`, { 'x-amz-delete-marker': 'false' });
+  }
   if (!found.isDeleted) return found;
   const headers = { 'x-amz-delete-marker': 'true', 'x-amz-version-id': versionIdOf(found, bucket) };
   if (versionId === undefined) throw new S3Error('NoSuchKey', `The object ${key} was removed.`, headers);
@@ -232,8 +235,9 @@ async function listParts(
   { store }: S3,
   version: StoredVersion,
 ): Promise<readonly (ObjectInfo & { readonly bytes: number })[]> {
-  if (version.parts !== undefined)
+  if (version.parts !== undefined) {
     return (await filesWith(store, version.parts.prefix)).map((part) => ({ ...parseInfo(part), bytes: part.bytes }));
+  }
   const { partBytes = [[version.bytes, 1]] } = parseInfo(version);
   return partBytes.flatMap(([bytes, count]) => Array.from({ length: count }, () => ({ bytes })));
 }
@@ -249,8 +253,9 @@ async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Pa
   const number = Number(text);
   if (!Number.isInteger(number) || number < 1) throw new S3Error('InvalidArgument', 'partNumber must be 1 to 10000.');
   const parts = await listParts(s3, version);
-  if (version.parts !== undefined && parts.length < (parseInfo(version).partCount ?? 0))
+  if (version.parts !== undefined && parts.length < (parseInfo(version).partCount ?? 0)) {
     throw new GrpError({ code: 'DFS_NOT_FOUND', kind: 'not-found', message: 'The object was replaced meanwhile.' });
+  }
   const part = parts[number - 1];
   if (part === undefined) throw new S3Error('InvalidPart', `The object has ${parts.length} parts.`);
   const offset = parts.slice(0, number - 1).reduce((sum, { bytes }) => sum + bytes, 0);
@@ -303,8 +308,9 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   const { bytes } = version;
   const info = parseInfo(version);
   const partNumber = query.get('partNumber');
-  if (partNumber !== undefined && call.headers.range !== undefined)
+  if (partNumber !== undefined && call.headers.range !== undefined) {
     throw new S3Error('InvalidRequest', 'A request has either Range or partNumber.');
+  }
   const part = partNumber === undefined ? undefined : await partFor(s3, version, partNumber);
   const range = part === undefined ? rangeFor(call, version) : { offset: part.offset, length: part.length };
   const checksum = part?.checksum ?? (range === undefined || range.length === bytes ? info.checksum : undefined);
@@ -388,8 +394,9 @@ export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
     Object: texts('Key', 'VersionId', 'ETag', 'LastModifiedTime', 'Size'),
   });
   const objects = document.children.filter(({ name }) => name === 'Object');
-  if (objects.length === 0 || objects.length > keysMax)
+  if (objects.length === 0 || objects.length > keysMax) {
     throw new S3Error('MalformedXML', `The request deletes 1 to ${keysMax} objects.`);
+  }
   const isQuiet = textIn(document, 'Quiet')?.toLowerCase() === 'true';
   const results: (readonly [name: string, fields: Record<string, string | boolean | undefined>])[] = [];
   const deleteOne = async (object: XmlElement, index: number): Promise<void> => {
@@ -412,8 +419,9 @@ export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
       results[index] = ['Error', { ...fields, Code: cause.code, Message: cause.message }];
     }
   };
-  for (let from = 0; from < objects.length; from += atOnce)
+  for (let from = 0; from < objects.length; from += atOnce) {
     await Promise.all(objects.slice(from, from + atOnce).map((object, index) => deleteOne(object, from + index)));
+  }
   const listed = (wanted: string) => results.filter(([name]) => name === wanted).map(([, fields]) => fields);
   const body = { ...(!isQuiet && { Deleted: listed('Deleted') }), Error: listed('Error') };
   return { body: xmlDocument('DeleteResult', body) };
@@ -433,8 +441,9 @@ export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
     ObjectSize: version.bytes,
   };
   const unknown = wanted.find((name) => !Object.hasOwn(all, name));
-  if (unknown !== undefined)
+  if (unknown !== undefined) {
     throw new S3Error('InvalidArgument', `x-amz-object-attributes takes ${Object.keys(all).join(', ')}.`);
+  }
   const fields = Object.fromEntries(Object.entries(all).filter(([name]) => wanted.includes(name)));
   const headers = {
     'last-modified': new Date(version.at).toUTCString(),
@@ -470,8 +479,9 @@ async function fetchParts(s3: S3, call: Call, version: StoredVersion) {
 export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, call.method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));
-  if (call.method === 'GET')
+  if (call.method === 'GET') {
     return { headers: foundHeader(bucket, version), body: aclDocument(bucket, parseInfo(version).acl) };
+  }
   await annotate(s3, call, { bucket, version }, { acl: await aclAsked(call, bucket) });
   return { status: 200 };
 }
@@ -550,8 +560,9 @@ export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl
   const policy = await readDocument(call, 'AccessControlPolicy', aclShape);
   const claimed = policy.children.find(({ name }) => name === 'Owner');
   const list = policy.children.find(({ name }) => name === 'AccessControlList');
-  if (((claimed && textIn(claimed, 'ID')) || owner) !== owner)
+  if (((claimed && textIn(claimed, 'ID')) || owner) !== owner) {
     throw new S3Error('AccessDenied', `An ACL cannot change the owner, who is ${owner}.`);
+  }
   const grants = (list?.children ?? []).flatMap((grant) => {
     const grantee = grant.children.find(({ name }) => name === 'Grantee');
     const id = grantee && textIn(grantee, 'ID');

@@ -92,8 +92,9 @@ export class Payload {
 
   /** For requests that take no content. @throws S3Error UnexpectedContent, and as `blocks` */
   async expectNothing(hasChecksum = false): Promise<void> {
-    for await (const _ of this.blocks(hasChecksum))
+    for await (const _ of this.blocks(hasChecksum)) {
       throw new S3Error('UnexpectedContent', 'This request takes no content.');
+    }
   }
 
   /**
@@ -146,16 +147,18 @@ export class Payload {
     } finally {
       digest = md5.digest();
     }
-    if (signed !== undefined && signed.digest('hex') !== payload)
+    if (signed !== undefined && signed.digest('hex') !== payload) {
       throw new S3Error('XAmzContentSHA256Mismatch', 'The content does not match x-amz-content-sha256.');
+    }
     this.#digests = { etag: this.#checkedMd5(await digest), checksum: this.#checked(checksums) };
   }
 
   #checkedMd5(md5: Buffer): string {
     const expected = this.#headers['content-md5'];
     if (expected === undefined) return md5.toString('hex');
-    if (Buffer.from(String(expected), 'base64').length !== md5.length)
+    if (Buffer.from(String(expected), 'base64').length !== md5.length) {
       throw new S3Error('InvalidDigest', 'Content-MD5 is not valid.');
+    }
     if (md5.toString('base64') === expected) return md5.toString('hex');
     throw new S3Error('BadDigest', 'The content does not match Content-MD5.');
   }
@@ -186,13 +189,16 @@ export class Payload {
     const values = [...checksums].map(([algorithm, checksum]) => [algorithm, checksum.digest()] as const);
     const missing = this.#announced.find((name) => !this.#trailers.has(name));
     if (missing !== undefined) throw new S3Error('IncompleteBody', `The trailing header ${missing} is missing.`);
-    for (const name of this.#trailers.keys())
-      if (!values.some(([algorithm]) => name === checksumPrefix + algorithm))
+    for (const name of this.#trailers.keys()) {
+      if (!values.some(([algorithm]) => name === checksumPrefix + algorithm)) {
         throw new S3Error('InvalidRequest', `x-amz-trailer does not announce the trailing header ${name}.`);
+      }
+    }
     for (const [algorithm, value] of values) {
       const name = checksumPrefix + algorithm;
-      if ([this.#headers[name], this.#trailers.get(name)].some((expected) => (expected ?? value) !== value))
+      if ([this.#headers[name], this.#trailers.get(name)].some((expected) => (expected ?? value) !== value)) {
         throw new S3Error('BadDigest', `The content does not match ${name}.`);
+      }
     }
     const [kept] = values;
     return kept && { algorithm: kept[0], value: kept[1], type: 'FULL_OBJECT' };
@@ -202,8 +208,9 @@ export class Payload {
   async *#unchunked(body: AsyncIterable<Buffer>, payload: string): AsyncGenerator<Buffer> {
     const { signer, authorization } = this.#options;
     const isSigned = payload.startsWith(`${streaming}AWS4-HMAC-SHA256`);
-    if (isSigned && signer === undefined)
+    if (isSigned && signer === undefined) {
       throw new S3Error('AccessDenied', 'The chunks are signed, the request is not.');
+    }
     const reader = new LineReader(body);
     let signature = authorization?.signature ?? '';
     for (;;) {
@@ -245,8 +252,9 @@ export class Payload {
       }
     }
     if (signer === undefined || (text === '' && signature === undefined)) return;
-    if (signature !== signer.sign('AWS4-HMAC-SHA256-TRAILER', before, sha256(text)))
+    if (signature !== signer.sign('AWS4-HMAC-SHA256-TRAILER', before, sha256(text))) {
       throw new S3Error('SignatureDoesNotMatch', 'The signature of the trailing headers is wrong.');
+    }
   }
 }
 
@@ -263,8 +271,9 @@ async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefin
   let bytes = 0;
   let filled = 0;
   for await (const piece of pieces) {
-    if (bytes + piece.length > (length ?? Infinity))
+    if (bytes + piece.length > (length ?? Infinity)) {
       throw new S3Error('IncompleteBody', `The content has more than ${length} bytes.`);
+    }
     for (let at = 0; at < piece.length;) {
       block ??= allocate(Math.min(blockBytes, (length ?? Infinity) - bytes));
       const count = piece.copy(block, filled, at);
@@ -277,8 +286,9 @@ async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefin
     }
     freeMemory(piece);
   }
-  if (length !== undefined && bytes !== length)
+  if (length !== undefined && bytes !== length) {
     throw new S3Error('IncompleteBody', `The content has ${bytes} bytes, and not ${length}.`);
+  }
   if (block !== undefined) yield block.subarray(0, filled);
 }
 

@@ -23,13 +23,15 @@ export function restoredAttributes(backedUp: BackedUpVersion): string | undefine
   checkValue('restoredAttributes', 'backedUp', backedUp, isVersion);
   const { name, version, sha256, attributes, id, partBytes } = backedUp;
   checkValue('restoredAttributes', 'name', name, is.string);
-  if (name.startsWith(bucketPrefix))
+  if (name.startsWith(bucketPrefix)) {
     return JSON.stringify({ ...parseAttributes(attributes), restored: randomBytes(4).toString('hex') });
+  }
   // A file that no S3 client has stored.
-  if (attributes === undefined)
+  if (attributes === undefined) {
     return (
       id && encodeAttributes({ isVersioned: true, versionId: id, etag: sha256 === '' ? undefined : etagOf(backedUp) })
     );
+  }
   const info = parseInfo(backedUp);
   // Older backups have no ids, and other programs can give their files other attributes.
   const isDeleteMarker = attributes === encodeAttributes({ isVersioned: true });

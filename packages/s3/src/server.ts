@@ -330,8 +330,9 @@ export class S3Server implements Closable, Listenable<S3Event> {
       }
     } catch (cause) {
       // A write can fail before the connection is closed.
-      if (!gone.signal.aborted && !request.socket.errored)
+      if (!gone.signal.aborted && !request.socket.errored) {
         await this.#refuse(request, response, this.#refusal(request, cause, id, gone.signal));
+      }
     } finally {
       this.#running--;
       this.#signed.delete(response);
@@ -402,8 +403,9 @@ export class S3Server implements Closable, Listenable<S3Event> {
 
   async #run(call: Call, accessKey: AccessKey | undefined): Promise<S3Response> {
     const operation = resolveOperation(call);
-    if (accessKey?.readOnly === true && !isRead(call))
+    if (accessKey?.readOnly === true && !isRead(call)) {
       throw new S3Error('AccessDenied', `The key ${accessKey.id} can only read.`);
+    }
     if (operation.hasContent !== true && !isRead(call)) await call.payload.expectNothing();
 
     const reply = await operation.run(this.#s3, call);
@@ -445,8 +447,9 @@ export class S3Server implements Closable, Listenable<S3Event> {
     if (status >= 500 && !gone.aborted) {
       const problem = cause instanceof Error ? (cause.stack ?? cause.message) : causeText(cause);
       this.#logger.log(code === 'InternalError' ? 'error' : 'debug', 's3.failed', { code, request: id, problem });
-      if (code === 'InternalError' && !(cause instanceof GrpError))
+      if (code === 'InternalError' && !(cause instanceof GrpError)) {
         this.#report(callbackError(`The S3 request ${id}`, cause));
+      }
     }
     const fields = { Code: code, Message: message, Resource: request.url, RequestId: id, HostId: 'grp' };
     return { status, headers, body: xmlDocument('Error', fields, true) };
@@ -455,8 +458,9 @@ export class S3Server implements Closable, Listenable<S3Event> {
   /** After the first byte of a response, an error can only end the connection. */
   async #refuse(request: IncomingMessage, response: ServerResponse, { status, headers, body }: Refusal): Promise<void> {
     if (response.headersSent) return void response.destroy();
-    if (request.complete || request.method === 'HEAD')
+    if (request.complete || request.method === 'HEAD') {
       return this.#send(response, { status, headers, ...(request.method !== 'HEAD' && { body }) });
+    }
     const length = String(Buffer.byteLength(body));
     const all = { ...headers, 'content-type': 'application/xml', 'content-length': length, connection: 'close' };
     response.writeHead(status, all).write(body);

@@ -54,8 +54,9 @@ export function parseAuthorization(request: SentRequest, nowMs: number): Authori
   const query = new Map(parseQuery(request.url));
   if (query.has('X-Amz-Signature') || query.has('X-Amz-Algorithm')) return presigned(query, headers, nowMs);
   if (query.has('Signature')) return oldLink(query, nowMs);
-  if (header?.startsWith('AWS ') === true)
+  if (header?.startsWith('AWS ') === true) {
     throw new S3Error('InvalidRequest', `Without a link, the signature must have version 4: use ${algorithm}.`);
+  }
   if (header === undefined) return undefined;
   const [, fields = ''] = /^AWS4-HMAC-SHA256\s+(.*)$/.exec(header) ?? [];
   const given = new Map(fields.split(',').map((field) => field.trim().split('=', 2) as [string, string]));
@@ -64,11 +65,12 @@ export function parseAuthorization(request: SentRequest, nowMs: number): Authori
   const signed = given.get('SignedHeaders');
   const found = authorization(credential, signed, given.get('Signature'), time);
   if (found === undefined) throw new S3Error('AuthorizationHeaderMalformed', 'The authorization header is not valid.');
-  if (Math.abs(parseTime(found.time) - nowMs) > skewMsMax)
+  if (Math.abs(parseTime(found.time) - nowMs) > skewMsMax) {
     throw new S3Error(
       'RequestTimeTooSkewed',
       `The clock of the client is wrong by more than 15 minutes. The server has ${new Date(nowMs).toISOString()}.`,
     );
+  }
   return { ...found, isPresigned: false, payload: headers.get('x-amz-content-sha256') ?? unsignedPayload };
 }
 
@@ -81,10 +83,12 @@ function presigned(
   const signed = query.get('X-Amz-SignedHeaders');
   const found = authorization(credential, signed, query.get('X-Amz-Signature'), query.get('X-Amz-Date'));
   const expires = Number(query.get('X-Amz-Expires'));
-  if (found === undefined || query.get('X-Amz-Algorithm') !== algorithm)
+  if (found === undefined || query.get('X-Amz-Algorithm') !== algorithm) {
     throw new S3Error('AuthorizationQueryParametersError', 'The signature in the URL is not complete.');
-  if (!Number.isInteger(expires) || expires < 1 || expires > expiresMax)
+  }
+  if (!Number.isInteger(expires) || expires < 1 || expires > expiresMax) {
     throw new S3Error('AccessDenied', `X-Amz-Expires must be 1 to ${expiresMax} seconds.`);
+  }
   const startMs = parseTime(found.time);
   if (nowMs > startMs + expires * 1_000) throw new S3Error('AccessDenied', 'Request has expired');
   if (nowMs < startMs - skewMsMax) throw new S3Error('AccessDenied', 'Request is not valid yet');
@@ -96,8 +100,9 @@ function oldLink(query: ReadonlyMap<string, string>, nowMs: number): OldLink {
   const keyId = query.get('AWSAccessKeyId');
   const signature = query.get('Signature');
   const expires = query.get('Expires') ?? '';
-  if (!keyId || !signature || !/^\d{1,12}$/.test(expires))
+  if (!keyId || !signature || !/^\d{1,12}$/.test(expires)) {
     throw new S3Error('AuthorizationQueryParametersError', 'The signature in the URL is not complete.');
+  }
   if (nowMs > Number(expires) * 1_000) throw new S3Error('AccessDenied', 'Request has expired');
   return { keyId, signature, expires, isPresigned: true, payload: unsignedPayload };
 }
@@ -140,8 +145,9 @@ export function checkSignature(
       : signer?.sign(algorithm, sha256(canonicalRequest(request, authorization)));
   const right = Buffer.from(expected ?? '');
   const given = Buffer.from(authorization.signature);
-  if (right.length !== given.length || !timingSafeEqual(right, given))
+  if (right.length !== given.length || !timingSafeEqual(right, given)) {
     throw new S3Error('SignatureDoesNotMatch', 'The signature is wrong. Check the secret, the clock and the URL.');
+  }
   return signer;
 }
 

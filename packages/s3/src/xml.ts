@@ -121,8 +121,9 @@ export function texts(...names: readonly string[]): XmlShape {
 export function checkShape({ name: parent, children }: XmlElement, shape: XmlShape): void {
   for (const child of children) {
     const known = Object.hasOwn(shape, child.name) ? shape[child.name] : undefined;
-    if (known === undefined)
+    if (known === undefined) {
       throw new S3Error('NotImplemented', `The element ${child.name.slice(0, 200)} in ${parent} is not supported.`);
+    }
     checkShape(child, known);
   }
 }

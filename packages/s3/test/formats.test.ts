@@ -157,8 +157,9 @@ test('the stored attributes keep their field names and values', () => {
 test('a change of attributes keeps the fields of other programs', () => {
   const before = '{"own":5,"c":"theirs","g":[["x","1"]]}';
   expect(encodeAttributes({ tags: undefined, acl: 'private' }, before)).toBe('{"own":5,"c":"theirs","a":"private"}');
-  for (const attributes of [before, 'null', '"text"', '[1]', '{'])
+  for (const attributes of [before, 'null', '"text"', '[1]', '{']) {
     expect(parseInfo({ attributes }).checksum).toBeUndefined();
+  }
 });
 
 test('headers of a put describe the object', () => {

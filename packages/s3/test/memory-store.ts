@@ -66,8 +66,9 @@ export class MemoryStore implements ObjectStore {
     if (partsOf !== undefined && parts !== undefined) this.files.delete(partsOf);
     const attributes = typeof put.attributes === 'function' ? put.attributes() : put.attributes;
     const sha256 = createHash('sha256').update(content).digest('hex');
-    if ((put.sha256 ?? sha256) !== sha256)
+    if ((put.sha256 ?? sha256) !== sha256) {
       throw new GrpError({ code: 'DFS_SOURCE_CHANGED', kind: 'failure', message: 'The SHA-256 differs.' });
+    }
     const version = ++this.#version;
     const { bytes } = parts ?? { bytes: content.length };
     const kept: Kept = { name, version, isDeleted: false, bytes, sha256, at: Date.now(), attributes, parts, content };
@@ -99,9 +100,11 @@ export class MemoryStore implements ObjectStore {
   #keep(name: string, versions: readonly Kept[], before: readonly Kept[]): void {
     if (versions.length === 0) this.files.delete(name);
     else this.files.set(name, versions);
-    for (const { parts } of before.filter((one) => !versions.includes(one)))
-      for (const one of Array.from(this.files.keys()))
+    for (const { parts } of before.filter((one) => !versions.includes(one))) {
+      for (const one of Array.from(this.files.keys())) {
         if (parts && one.startsWith(parts.prefix)) this.files.delete(one);
+      }
+    }
   }
 }
 

@@ -97,8 +97,9 @@ test('a read ignores words that S3 does not know', async () => {
   const bucket = await newBucket({ rights: { '*': 'read' } });
   await ann.send('PUT', `${bucket}/a`, { body: 'content' });
   const read = async (path: string) => (await fetch(`http://127.0.0.1:${port}${bucket}${path}`)).text();
-  for (const word of ['download', 'nocache', 'raw&v=3', 'session', 'torrent=1'])
+  for (const word of ['download', 'nocache', 'raw&v=3', 'session', 'torrent=1']) {
     expect(await read(`/a?${word}`)).toBe('content');
+  }
   expect(await read('?nocache')).toContain('<Key>a</Key>');
   for (const path of ['?policy', '/a?torrent', '/a?acl&tagging']) expect(await read(path)).toContain('NotImplemented');
 });
@@ -149,8 +150,9 @@ describe('a bucket', () => {
   ])('with the CORS origin %s responds with Access-Control-Allow-Credentials: %s', async (allowed, expected) => {
     const url = `http://127.0.0.1:${port}${await newBucket({ cors: [{ origins: [allowed], methods: ['GET'] }] })}/a`;
     const headers = { origin: 'https://app.example.org', 'access-control-request-method': 'GET' };
-    for (const method of ['OPTIONS', 'GET'])
+    for (const method of ['OPTIONS', 'GET']) {
       expect((await fetch(url, { method, headers })).headers.get('access-control-allow-credentials')).toBe(expected);
+    }
   });
 });
 

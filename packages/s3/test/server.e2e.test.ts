@@ -86,10 +86,11 @@ describe('an object', () => {
     expect(await codeOf(ann.send('PUT', key, { headers, body }))).toBe('400 BadDigest');
     await server.access.changeBucket(bucket.slice(1), () => ({ rights: { '*': 'write' } }));
     const other = { 'x-amz-content-sha256': '0'.repeat(64) };
-    for (const content of ['x', body])
+    for (const content of ['x', body]) {
       expect(await codeOf(nobody.send('PUT', key, { headers: other, body: content }))).toBe(
         '400 XAmzContentSHA256Mismatch',
       );
+    }
     expect((await ann.send('HEAD', key)).status).toBe(404);
   });
 
@@ -162,8 +163,9 @@ describe('a list', () => {
       [`${bucket}/a`, { uploadId }, 'part-number-marker'],
     ];
     for (const [path, query, name] of lists) {
-      for (const wrong of ['abc', '-1', '1.5', '1e3', '99999999999'])
+      for (const wrong of ['abc', '-1', '1.5', '1e3', '99999999999']) {
         expect(await codeOf(ann.send('GET', path, { query: { ...query, [name]: wrong } }))).toBe('400 InvalidArgument');
+      }
       const none = await ann.send('GET', path, { query: { ...query, [name]: '0' } });
       expect([none.status, none.all('IsTruncated')]).toEqual(name === 'max-buckets' ? [400, []] : [200, ['false']]);
     }
@@ -189,8 +191,9 @@ describe('a list', () => {
 
   test('of versions has no deletion marker after a conditional deletion of an object that has never existed', async () => {
     const bucket = await newBucket(true);
-    for (const tag of ['*', '"other"'])
+    for (const tag of ['*', '"other"']) {
       expect((await ann.send('DELETE', `${bucket}/a`, { headers: { 'if-match': tag } })).status).toBe(204);
+    }
     expect((await ann.send('GET', bucket, { query: { versions: '' } })).all('Key')).toEqual([]);
     expect((await ann.send('HEAD', `${bucket}/a`)).headers.get('x-amz-delete-marker')).toBe('false');
   });
@@ -261,14 +264,16 @@ describe('rights', () => {
   test('are needed for everything, and a key can be taken back', async () => {
     const bucket = await newBucket();
     await ann.send('PUT', `${bucket}/a`, { body: 'x' });
-    for (const client of [bob, nobody])
+    for (const client of [bob, nobody]) {
       for (const [method, path] of [
         ['GET', bucket],
         ['GET', `${bucket}/a`],
         ['GET', `${bucket}/none`],
         ['DELETE', `${bucket}/a`],
-      ] as const)
+      ] as const) {
         expect(await codeOf(client.send(method, path))).toBe('403 AccessDenied');
+      }
+    }
     await server.access.changeBucket(bucket.slice(1), () => ({ rights: { bob: 'read', '*': 'read' } }));
     expect((await nobody.send('GET', `${bucket}/a`)).text).toBe('x');
     expect(await codeOf(bob.send('PUT', `${bucket}/a`, { body: 'y' }))).toBe('403 AccessDenied');
@@ -301,11 +306,13 @@ describe('rights', () => {
     await ann.send('PUT', `${bucket}/secret`, { body: 'x' });
     const put = ann.link('PUT', `${bucket}/a`);
     const fetchStatus = async (url: string, init?: RequestInit): Promise<number> => (await fetch(url, init)).status;
-    for (const headers of [{ 'x-amz-copy-source': `${bucket}/secret` }, { 'x-amz-acl': 'public-read' }])
+    for (const headers of [{ 'x-amz-copy-source': `${bucket}/secret` }, { 'x-amz-acl': 'public-read' }]) {
       expect(await fetchStatus(put, { method: 'PUT', headers })).toBe(403);
+    }
     const open = { 'x-amz-acl': 'public-read', 'x-amz-meta-colour': 'blue' };
-    for (const headers of [{}, { 'x-amz-acl': 'public-read' }])
+    for (const headers of [{}, { 'x-amz-acl': 'public-read' }]) {
       expect(await fetchStatus(ann.link('PUT', `${bucket}/a`, open), { method: 'PUT', headers, body: 'y' })).toBe(200);
+    }
     const found = await nobody.send('GET', `${bucket}/a`);
     expect([found.text, found.headers.get('x-amz-meta-colour')]).toEqual(['y', 'blue']);
     const named = (name: string) => fetch(ann.link('GET', `${bucket}/a`, { 'response-content-disposition': name }));
@@ -328,8 +335,9 @@ describe('rights', () => {
     const everybody = '<URI>http://acs.amazonaws.com/groups/global/AllUsers</URI>';
     expect((await ann.send('PUT', `${bucket}/a`, { query, body: grant(everybody, 'READ') })).status).toBe(200);
     expect((await nobody.send('GET', `${bucket}/a`)).text).toBe('x');
-    for (const body of [grant('<ID>bob</ID>', 'READ'), grant(everybody, 'READ_ACP')])
+    for (const body of [grant('<ID>bob</ID>', 'READ'), grant(everybody, 'READ_ACP')]) {
       expect(await codeOf(ann.send('PUT', `${bucket}/a`, { query, body }))).toBe('501 NotImplemented');
+    }
     expect((await ann.send('PUT', `${bucket}/a`, { query, body: before })).status).toBe(200);
     expect(await codeOf(nobody.send('GET', `${bucket}/a`))).toBe('403 AccessDenied');
   });
@@ -410,8 +418,9 @@ test('a key that cannot be decoded is refused', async () => {
 
 test('what is not supported is refused, and never ignored', async () => {
   const bucket = await newBucket();
-  for (const name of ['policy', 'lifecycle', 'website', 'object-lock'])
+  for (const name of ['policy', 'lifecycle', 'website', 'object-lock']) {
     expect(await codeOf(ann.send('GET', bucket, { query: { [name]: '' } }))).toBe('501 NotImplemented');
+  }
   const headers = { 'x-amz-server-side-encryption': 'AES256' };
   expect(await codeOf(ann.send('PUT', `${bucket}/a`, { headers, body: 'x' }))).toBe('501 NotImplemented');
   expect(await codeOf(ann.send('PUT', `${bucket}/${'k'.repeat(1_025)}`, { body: 'x' }))).toBe('400 KeyTooLongError');
@@ -571,8 +580,9 @@ test.each([
 test('an object can be copied onto itself with a storage class or its version id', async () => {
   const key = `${await newBucket()}/a`;
   await ann.send('PUT', key, { body: 'x' });
-  for (const more of [{ 'x-amz-storage-class': 'STANDARD' }, { 'x-amz-copy-source': `${key}?versionId=null` }])
+  for (const more of [{ 'x-amz-storage-class': 'STANDARD' }, { 'x-amz-copy-source': `${key}?versionId=null` }]) {
     expect(await codeOf(ann.send('PUT', key, { headers: { 'x-amz-copy-source': key, ...more } }))).toBe('200 ');
+  }
 });
 
 test('a key that is too long fails only its own part of a deletion', async () => {

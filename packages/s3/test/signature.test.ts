@@ -78,8 +78,9 @@ describe('a signature in the header', () => {
   });
 
   test('is refused 15 minutes before and after its time', () => {
-    for (const ms of [-901_000, 901_000])
+    for (const ms of [-901_000, 901_000]) {
       expect(() => check(sent(getObject), now + ms)).toThrow(expect.objectContaining({ code: 'RequestTimeTooSkewed' }));
+    }
     expect(() => check(sent(getObject), now + 899_000)).not.toThrow();
   });
 
@@ -116,10 +117,11 @@ describe('a presigned link', () => {
     expect(() => check(request, 1_175_139_620_001)).toThrow(
       expect.objectContaining({ message: 'Request has expired' }),
     );
-    for (const wrong of [{ hostBucket: 'other' }, { method: 'PUT' }, { rawHeaders: ['x-amz-acl', 'public-read'] }])
+    for (const wrong of [{ hostBucket: 'other' }, { method: 'PUT' }, { rawHeaders: ['x-amz-acl', 'public-read'] }]) {
       expect(() => check({ ...request, ...wrong }, 0)).toThrow(
         expect.objectContaining({ code: 'SignatureDoesNotMatch' }),
       );
+    }
   });
 
   test.each(['0', '604801', '-1', 'x'])('with the time %s is refused', (seconds) => {

@@ -178,8 +178,9 @@ export class SimDisk implements DiskControl {
     const { engine, owner, random } = this.#options;
     const { readError = 0, writeError = 0 } = this.#faults;
     const context = { operation: name, file };
-    if (chance(random, kind === 'read' ? readError : kind === 'change' ? writeError : 0))
+    if (chance(random, kind === 'read' ? readError : kind === 'change' ? writeError : 0)) {
       throw this.#error('DISK_IO', context);
+    }
     if (growth !== undefined) {
       const more = growth();
       if (more > 0 && more > this.#freeBytes()) throw this.#error('DISK_FULL', context);
@@ -297,8 +298,9 @@ class FileImage {
   }
 
   rot(offset: number): void {
-    for (const bytes of [this.bytes, this.durable])
+    for (const bytes of [this.bytes, this.durable]) {
       if (offset < bytes.length) bytes[offset] = (bytes[offset] as number) ^ 1;
+    }
     this.#zerosFrom = Math.max(this.#zerosFrom, offset + 1);
   }
 

@@ -152,8 +152,9 @@ export class Links {
 
   #settingsOf(from: number, to: number): LinkSettings {
     let settings = this.#common;
-    for (const rule of this.#rules)
+    for (const rule of this.#rules) {
       if ((rule.from?.has(from) ?? true) && (rule.to?.has(to) ?? true)) settings = { ...settings, ...rule.settings };
+    }
     return settings;
   }
 }

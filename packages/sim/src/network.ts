@@ -296,8 +296,9 @@ export function networkControl(engine: Engine, network: Network): OwnControl {
   const setCuts = (pair: PairNames, isCut: boolean): void => {
     warnOfUnknown(isCut ? 'network.cut' : 'network.mend', pair, ['from', 'to']);
     const { from, to } = pair;
-    for (const source of select(from))
+    for (const source of select(from)) {
       for (const target of select(to)) if (source !== target) network.setCut({ from: source, to: target }, isCut);
+    }
   };
 
   return {
@@ -365,8 +366,9 @@ export function openTransport(
       if (!proc.blocked) return proc.post(datagram);
       const charge = datagram.payload.length + bookkeepingBytes;
       const { from, to, serial } = datagram;
-      if (bufferedBytes + charge > socketBufferBytes)
+      if (bufferedBytes + charge > socketBufferBytes) {
         return trace.datagram('drop.socket-buffer', engine.now, from, to, serial);
+      }
       bufferedBytes += charge;
       trace.datagram('backlog', engine.now, from, to, serial);
       datagram.charge = charge;
@@ -374,8 +376,9 @@ export function openTransport(
     },
     deliver({ from, to, serial, payload, charge }) {
       bufferedBytes -= charge;
-      if (listener === undefined)
+      if (listener === undefined) {
         return trace.datagram(isOpen ? 'drop.no-listener' : 'drop.closed-port', engine.now, from, to, serial);
+      }
       trace.datagram('deliver', engine.now, from, to, serial);
       return listener(from.address, payload);
     },

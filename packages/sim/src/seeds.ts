@@ -97,8 +97,9 @@ async function runSeed(
     const reasons = (outcome.violations ?? []).map(({ checker, message }) => `${checker}: ${message}`);
     if (isRepeated) {
       const again = await run(seed);
-      if (again.traceHash !== outcome.traceHash)
+      if (again.traceHash !== outcome.traceHash) {
         reasons.push(`not deterministic: ${outcome.traceHash.slice(0, 12)}, then ${again.traceHash.slice(0, 12)}`);
+      }
     }
     return reasons.length === 0 ? undefined : { seed, reasons, replay: replay(seed) };
   } catch (cause) {

@@ -149,8 +149,9 @@ export class Trace {
     this.#short(1, at, digest32(payload));
     this.#word(from.code);
     this.#word(to.code);
-    if (this.#recordMax > 0)
+    if (this.#recordMax > 0) {
       this.#keep({ at, kind: 'send', node: from.host.name, from: from.address, to: to.address, bytes: payload.length });
+    }
   }
 
   /** The arrival or loss of a datagram. */

@@ -43,8 +43,9 @@ export class TypedMessages<Message> {
         const { maxPayloadBytes } = transport;
         let bytes = this.#sizeOf?.(message) ?? 0;
         // The parts before the last have a half added to their serial.
-        for (; bytes > maxPayloadBytes; bytes -= maxPayloadBytes)
+        for (; bytes > maxPayloadBytes; bytes -= maxPayloadBytes) {
           transport.send(to, datagram(serial + 0.5, maxPayloadBytes));
+        }
         transport.send(to, datagram(serial, bytes));
       },
       onReceive: (listener, onProgress) =>

@@ -38,8 +38,9 @@ function scenario(seed: number): SeedOutcome {
   history.record({ type: 'calm', at: world.now });
   for (const name of nodes) world.node(name).heard.length = 0;
   world.runFor(500);
-  for (const node of nodes)
+  for (const node of nodes) {
     if (world.node(node).heard.length > 0) history.record({ type: 'progress', at: world.now, node });
+  }
   return { traceHash: world.traceHash(), violations: history.finish(), counts };
 }
 
@@ -73,8 +74,9 @@ describe('chaos', () => {
     world.calm();
     const before = world.counts();
     world.runFor(20_000);
-    for (const kind of ['crash', 'pause', 'host-crash', 'start'] as const)
+    for (const kind of ['crash', 'pause', 'host-crash', 'start'] as const) {
       expect(world.counts()[kind]).toBe(before[kind]);
+    }
   });
 });
 
@@ -232,8 +234,9 @@ test('typed messages cross the simulated network without a codec, and old ones a
       const heard: string[] = [];
       const transport = messages.over(host.transport(7_946));
       transport.onReceive((from, { text }) => heard.push(`${from} ${text}`));
-      for (let number = 0; host.name === 'a' && number < 4; number++)
+      for (let number = 0; host.name === 'a' && number < 4; number++) {
         transport.send(addressOf(2), { text: `m${number}` });
+      }
       return heard;
     },
   });

@@ -367,8 +367,9 @@ test('what is not claimed is shown with its reason, and skipped where the runner
   const skipping: TestFunction = Object.assign((name: string) => shown.push(name), {
     skip: (name: string) => shown.push(`skipped ${name}`),
   });
-  for (const test of [plain, skipping])
+  for (const test of [plain, skipping]) {
     loggerConformance({ name: 'silent', test, supports: { reads: 'it keeps nothing' }, open });
+  }
   expect(shown.filter((name) => name.includes('keeps nothing'))).toEqual([
     'silent: keeps what it was told, in order (not claimed: it keeps nothing)',
     'skipped silent: keeps what it was told, in order (not claimed: it keeps nothing)',

@@ -19,7 +19,7 @@ const faults = { loss: 0.02, duplication: 0.2, reorder: 0.3, delay: { medianMs: 
 for (const [name, network] of [
   ['simulated transport', {}],
   ['simulated transport in trouble', faults],
-] as const)
+] as const) {
   transportConformance({
     name,
     test,
@@ -33,11 +33,12 @@ for (const [name, network] of [
       };
     },
   });
+}
 
 for (const [name, network] of [
   ['simulated streams', {}],
   ['simulated streams on a slow line', { bandwidth: 4e6, delay: 20 }],
-] as const)
+] as const) {
   streamsConformance({
     name,
     test,
@@ -54,8 +55,9 @@ for (const [name, network] of [
       };
     },
   });
+}
 
-for (const rate of [1, 1.7, 0.3])
+for (const rate of [1, 1.7, 0.3]) {
   clockConformance({
     name: `simulated clock at rate ${rate}`,
     test,
@@ -68,6 +70,7 @@ for (const rate of [1, 1.7, 0.3])
       return { clock: w.host('a').clock, run: (ms) => w.run(ms), close() {} };
     },
   });
+}
 
 clockConformance({
   name: 'system clock',

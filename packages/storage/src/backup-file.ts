@@ -220,12 +220,14 @@ export class BackupDecoder {
   #checkPreamble(all: Uint8Array): void {
     const file = this.#file;
     const said = new TextDecoder().decode(all.subarray(0, magic.length));
-    if (all.length < preambleBytes && magic.startsWith(said))
+    if (all.length < preambleBytes && magic.startsWith(said)) {
       throw storageError('STORAGE_BACKUP_INCOMPLETE', { context: { file, bytes: all.length } });
+    }
     if (said !== magic) throw storageError('STORAGE_NO_BACKUP', { context: { file } });
     const version = all[magic.length] as number;
-    if (version > backupVersion)
+    if (version > backupVersion) {
       throw storageError('STORAGE_NEWER', { context: { file, version, known: backupVersion } });
+    }
   }
 
   #damaged(problem: string): Error {

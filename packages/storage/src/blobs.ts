@@ -71,8 +71,9 @@ export async function openBlobs(options: OpenBlobsOptions): Promise<Blobs> {
     },
     async open(name) {
       const file = resolveFile(name);
-      if (!(await disk.list(file)).includes(file))
+      if (!(await disk.list(file)).includes(file)) {
         throw storageError('STORAGE_NOT_FOUND', { context: { what: `blob ${name}` } });
+      }
       return openContainer(disk, file);
     },
     async remove(name) {

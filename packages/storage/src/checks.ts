@@ -15,13 +15,14 @@ const listCheck = is.such('an array', Array.isArray);
 
 /** Checks what depends on the state of the log. @throws GrpError ARGUMENT_INVALID */
 export function checkThat(call: string, name: string, value: number, holds: boolean, wanted: string): void {
-  if (!holds)
+  if (!holds) {
     checkValue(
       call,
       name,
       value,
       is.such(wanted, () => false),
     );
+  }
 }
 
 /** @throws GrpError ARGUMENT_INVALID */

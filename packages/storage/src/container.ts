@@ -48,10 +48,11 @@ export class ContainerWriter {
   /** @throws GrpError STORAGE_TOO_LONG for more than 64 KiB of metadata */
   constructor(disk: Disk, { file, draft }: { readonly file: string; readonly draft: string }, label: ContainerLabel) {
     const { length } = label.metadata;
-    if (length > containerMetadataBytesMax)
+    if (length > containerMetadataBytesMax) {
       throw storageError('STORAGE_TOO_LONG', {
         context: { what: 'Metadata', bytes: length, bytesMax: containerMetadataBytesMax },
       });
+    }
     this.#disk = disk;
     this.#file = file;
     this.#draft = draft;
@@ -194,8 +195,9 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
     },
     async verify() {
       let checksum = 0;
-      for (let number = 0; number * chunkSize < sizeBytes; number++)
+      for (let number = 0; number * chunkSize < sizeBytes; number++) {
         checksum = chain(checksum, (await readChunk(number)).crc);
+      }
       if (checksum !== wanted) throw damaged('The order of its chunks', file);
     },
   };
@@ -232,8 +234,9 @@ function decodeLayout(file: string, size: number, header: Uint8Array, footer: Ui
   const head = viewOf(header);
   if (head.getUint32(0, true) !== magic || head.getUint32(44, true) !== crc32(header, 0, 44)) return undefined;
   const version = head.getUint32(4, true);
-  if (version > formatVersion)
+  if (version > formatVersion) {
     throw storageError('STORAGE_NEWER', { context: { file, version, known: formatVersion } });
+  }
   const start = headerBytes + head.getUint32(12, true);
   if (start > header.length) return undefined;
   const metadata = header.slice(headerBytes, start);

@@ -73,8 +73,9 @@ export class EntryIndex {
 
   /** Removes the entries from `from` on. */
   truncate(from: number): void {
-    for (let index = Math.max(from, this.first); index <= this.last; index++)
+    for (let index = Math.max(from, this.first); index <= this.last; index++) {
       this.#countLive(this.position(index).segment, -1);
+    }
     this.#count = Math.max(0, Math.min(this.#count, from - this.first));
   }
 

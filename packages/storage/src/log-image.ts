@@ -75,8 +75,9 @@ export class LogImage {
   /** A truncation or repair may be lost, so entries after the commit hint may be outdated. */
   distrustUncommitted(): void {
     const { last, first } = this.index;
-    for (let index = Math.max(first, this.commitHint + 1); index <= last; index++)
+    for (let index = Math.max(first, this.commitHint + 1); index <= last; index++) {
       this.index.replace(index, 0, { segment: 0, offset: 0, bytes: 0 });
+    }
   }
 
   /** A hard state may be lost. The next valid one resolves this. */
@@ -109,12 +110,14 @@ export class LogImage {
     const { index, compacted } = this;
     if (index.first <= compacted.index + 1) return;
     const kept: { term: number; position: Position }[] = [];
-    for (let at = index.first; at <= index.last; at++)
+    for (let at = index.first; at <= index.last; at++) {
       kept.push({ term: index.term(at), position: index.position(at) });
+    }
     const missing = index.first - 1 - compacted.index;
     index.reset(compacted.index);
-    for (let count = 0; count < missing; count++)
+    for (let count = 0; count < missing; count++) {
       index.pushHole(index.last + 1 === this.#base.index ? this.#base.term : 0);
+    }
     for (const { term, position } of kept) index.push(term, position.segment, position.offset, position.bytes);
   }
 
@@ -178,8 +181,9 @@ export class LogImage {
     }
     if (this.index.last > index) this.index.truncate(index + 1);
     while (this.index.last < index) this.index.pushHole(this.index.last + 1 === index ? term : 0);
-    if (this.index.holeCount > 0 && this.index.has(index) && this.index.term(index) === 0)
+    if (this.index.holeCount > 0 && this.index.has(index) && this.index.term(index) === 0) {
       this.index.replace(index, term, this.index.position(index));
+    }
   }
 
   #settle(): void {

@@ -115,8 +115,9 @@ export class LogWriter {
     this.#put({ type: frameTypes.start, ...last, payload });
     for (const copy of copies) {
       const position = this.#put(copy);
-      if (copy.type === frameTypes.entry || copy.type === frameTypes.repair)
+      if (copy.type === frameTypes.entry || copy.type === frameTypes.repair) {
         image.index.replace(copy.index, copy.term, position);
+      }
     }
     this.#open = undefined;
     await disk.write(segment.file, batch.start, batch.finish());
@@ -238,8 +239,9 @@ export class LogWriter {
   // Entries above this index are replaced, so those in unfinished batches no longer count.
   #cutBack(last: number): void {
     this.#syncedIndex = Math.min(this.#syncedIndex, last);
-    for (const batch of [this.#inFlight, ...this.#full, this.#open])
+    for (const batch of [this.#inFlight, ...this.#full, this.#open]) {
       if (batch !== undefined) batch.lastIndex = Math.min(batch.lastIndex, last);
+    }
   }
 
   // Space for the terminator and a seal always stays free.
@@ -411,8 +413,9 @@ class Batch {
   add(fields: FrameFields): number {
     const bytes = frameBytes(fields.payload.length);
     // A terminator follows the last frame.
-    if (this.usedBytes + bytes + frameHeaderBytes > this.buffer.length)
+    if (this.usedBytes + bytes + frameHeaderBytes > this.buffer.length) {
       this.#grow(this.usedBytes + bytes + frameHeaderBytes);
+    }
     const at = this.usedBytes;
     this.usedBytes += bytes;
     return writeFrame(this.#view, this.buffer, at, this.segment.id, fields);

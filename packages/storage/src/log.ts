@@ -202,8 +202,9 @@ export class OpenLog implements Log, LogOwner {
     this.#segments = [...(isSound ? await shortened(this.#ground.disk, kept, found.ends) : kept), first];
     for (const vain of found.segments) if (isVain(vain.id)) await pool.recycle(vain);
     this.#planDrop(0); // segments that a snapshot has replaced
-    for (const { type, index, term, payload } of copies)
+    for (const { type, index, term, payload } of copies) {
       if (type === frameTypes.entry) this.#cache.push({ index, term, payload });
+    }
     this.#retrying.begin();
     pool.prepare();
   }
@@ -223,10 +224,12 @@ export class OpenLog implements Log, LogOwner {
     const { copy = true, cache = true } = checkOptions('log.append', options, appendChecks);
     const writer = this.#writer;
     let { last } = this.#image.index;
-    for (const { index } of entries)
+    for (const { index } of entries) {
       checkThat('log.append', 'index', index, index === ++last, 'such that the entries follow the last one');
-    if (hardState !== undefined && hardState.length > hardStateBytesMax)
+    }
+    if (hardState !== undefined && hardState.length > hardStateBytesMax) {
       throw tooLong('Hard state', hardState.length, hardStateBytesMax);
+    }
     if (entries.length > 0 || hardState === undefined) this.#admitEntries(entries);
     this.#mark();
     if (hardState !== undefined) this.#saveHardState(hardState);
@@ -278,8 +281,9 @@ export class OpenLog implements Log, LogOwner {
     this.#check();
     const writer = this.#writer;
     checkEntries('log.repair', entries);
-    for (const { index } of entries)
+    for (const { index } of entries) {
       checkThat('log.repair', 'index', index, this.#image.index.has(index), 'in the log');
+    }
     this.#admitEntries(entries);
     for (const entry of entries.map(copyOfEntry)) {
       writer.add({ type: frameTypes.repair, ...entry });
@@ -341,8 +345,9 @@ export class OpenLog implements Log, LogOwner {
     this.#cache.trim(lastIndex);
     if (ticket >= this.#repairedBy) this.#cache.unpin();
     const [superfluous] = this.#superfluous;
-    if (this.#dropping === undefined && superfluous !== undefined && superfluous.ticket <= ticket)
+    if (this.#dropping === undefined && superfluous !== undefined && superfluous.ticket <= ticket) {
       this.#dropping = this.#drop(ticket).finally(() => (this.#dropping = undefined));
+    }
     if (this.#settledBy !== undefined && ticket >= this.#settledBy) {
       this.#settledBy = undefined;
       this.#forgetDamage().catch((cause: unknown) => this.fail(cause));
@@ -376,8 +381,9 @@ export class OpenLog implements Log, LogOwner {
     const writer = this.#writer;
     const [state, snapshot] = [await this.#stateFile.lostFile(), await this.snapshots.lostFile()];
     const gone = new Set<SegmentFile>();
-    for (const segment of this.#segments.slice())
+    for (const segment of this.#segments.slice()) {
       if (await isLost(this.#ground.disk, segment.file, segment.sizeBytes)) gone.add(segment);
+    }
     await this.#pool.check();
     const segments = this.#segments.filter((segment) => gone.has(segment)).map(({ file }) => file);
     if (this.#state === 'open' && (segments.length > 0 || state !== undefined)) {
@@ -506,10 +512,11 @@ export class OpenLog implements Log, LogOwner {
     writer.stop();
     const { folder, logger } = this.#ground;
     // All entries are synced, so an older note is still true.
-    if (isSound)
+    if (isSound) {
       await writer
         .noteEnd()
         .catch((cause: unknown) => logger.log('warn', 'storage.state-unsaved', { folder, problem: causeText(cause) }));
+    }
     await this.#pool.close();
     await this.#dropping;
     await this.snapshots.close();
@@ -609,8 +616,9 @@ async function newest({ image, tail }: RecoveredLog, reader: LogReader): Promise
   while (from > index.first && isInBatch(from - 1)) from--;
   const copies: FrameContent[] = [];
   // Repaired entries can be anywhere. There are at most as many as fit into a batch.
-  for (let at = index.first; index.liveCount(tail.segment) > 0 && at < from; at++)
+  for (let at = index.first; index.liveCount(tail.segment) > 0 && at < from; at++) {
     if (isInBatch(at)) copies.push(...(await frames(reader, frameTypes.repair, at, at)));
+  }
   if (from <= index.last) copies.push(...(await frames(reader, frameTypes.entry, from, index.last)));
   return copies;
 }

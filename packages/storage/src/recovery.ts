@@ -105,8 +105,9 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
   const isEndMarked = files.includes(lostEndFile(folder));
   const sites = sitesOf(options, { scan, image, used, activeId, isShort, isEndMarked });
   noteLostLast(image, found, sites);
-  if (damageCount > 0 || isUncertain)
+  if (damageCount > 0 || isUncertain) {
     logger.log('warn', 'storage.damage', { folder, damageCount, isUncertain, files: sites.files.join(' ') });
+  }
 
   const spares = [...unused, ...(await readSpares(disk, folder, files))];
   const idMax = Math.max(activeId, ...candidates.map(({ id }) => id));
@@ -225,8 +226,9 @@ async function readCandidates(disk: Disk, folder: string, files: readonly string
     const headBytes = segmentHeaderBytes + frameHeaderBytes + startBytes + hardStateBytesMax;
     const bytes = await disk.read(file, 0, Math.min(sizeBytes, headBytes));
     const header = decodeSegmentHeader(bytes);
-    if (header !== undefined && header.version > formatVersion)
+    if (header !== undefined && header.version > formatVersion) {
       throw storageError('STORAGE_NEWER', { context: { file, version: header.version, known: formatVersion } });
+    }
     const isOwn = header?.id === id;
     const start = readStart(bytes, id);
     candidates.push({

@@ -114,9 +114,9 @@ export class Scan {
       }
       const bytes = frameHeaderBytes + header.paddedBytes;
       await window.cover(at, bytes);
-      if (window.isWhole(at, header))
+      if (window.isWhole(at, header)) {
         this.#take(source, { header, segment: id, at, payload: window.payload(at, header) });
-      else this.#lose({ segment: id, from: at, to: at + bytes }, header);
+      } else this.#lose({ segment: id, from: at, to: at + bytes }, header);
       at += bytes;
     }
     this.#finish(source, at);
@@ -149,8 +149,9 @@ export class Scan {
 
   #accept({ header, segment, at, payload }: WholeFrame): void {
     const { type, epoch, crc, batchStart } = header;
-    if (this.#chain !== undefined && header.previous !== this.#chain)
+    if (this.#chain !== undefined && header.previous !== this.#chain) {
       this.#cross({ from: at, segment, bytes: 0, lost: [], isUnknown: true, chain: undefined }, epoch);
+    }
     const bytes = frameHeaderBytes + header.paddedBytes;
     this.#image.apply({ ...header, payload }, { segment, offset: at, bytes });
     this.#chain = crc;
@@ -183,8 +184,9 @@ export class Scan {
     for (const header of lost) {
       if (header.type === frameTypes.entry) this.#image.applyLost(pointOf(header));
       else if (header.type === frameTypes.repair) this.#image.applyLostRepair(pointOf(header));
-      else if (header.type === frameTypes.truncate || header.type === frameTypes.reset)
+      else if (header.type === frameTypes.truncate || header.type === frameTypes.reset) {
         this.#image.apply({ ...header, payload: noPayload }, { segment: 0, offset: 0, bytes: 0 });
+      }
     }
     const isBegun = this.tail.segment > 0;
     const isRewriteLost = isUnknown && (bytes > epochGapBytes || (isBegun && this.tail.epoch !== epochAfter));

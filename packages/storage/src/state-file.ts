@@ -116,8 +116,9 @@ function decodeSlot(
   if (view.getUint32(0, true) !== magic) return undefined;
   if (view.getUint32(slotBytes - 4, true) !== crc32(bytes, 0, slotBytes - 4)) return undefined;
   const version = view.getUint32(4, true);
-  if (version > formatVersion)
+  if (version > formatVersion) {
     throw storageError('STORAGE_NEWER', { context: { file, version, known: formatVersion } });
+  }
   const sequence = getUint53(view, 40);
   const end = bodyBytes + view.getUint32(48, true);
   return {

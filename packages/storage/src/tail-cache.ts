@@ -32,8 +32,9 @@ export class TailCache {
   /** Removes the oldest entries up to `writtenTo` until the rest fits. */
   trim(writtenTo: number): void {
     const bytesMax = this.isSmall ? Math.min(this.#bytesMax, smallBytesMax) : this.#bytesMax;
-    while (this.bytes > bytesMax && this.#first + this.#removedCount <= writtenTo)
+    while (this.bytes > bytesMax && this.#first + this.#removedCount <= writtenTo) {
       this.#set(this.#removedCount++, undefined);
+    }
     if (2 * this.#removedCount <= this.#entries.length) return;
     this.#entries = this.#entries.slice(this.#removedCount);
     this.#first += this.#removedCount;
@@ -42,8 +43,9 @@ export class TailCache {
 
   truncate(from: number): void {
     for (const index of this.#pinned.keys()) if (index >= from) this.#pinned.delete(index);
-    for (const entry of this.#entries.splice(Math.max(from - this.#first, this.#removedCount)))
+    for (const entry of this.#entries.splice(Math.max(from - this.#first, this.#removedCount))) {
       this.bytes -= cost(entry);
+    }
   }
 
   /** Adds another entry for an index that is already in the log. It is kept until `unpin`. */

@@ -23,8 +23,9 @@ function backup(): Uint8Array {
 function read(bytes: Uint8Array, pieceBytes = bytes.length, Decoder = BackupDecoder): readonly BackupPart[] {
   const decoder = new Decoder('a.backup');
   const parts: BackupPart[] = [];
-  for (let at = 0; at < bytes.length; at += pieceBytes)
+  for (let at = 0; at < bytes.length; at += pieceBytes) {
     parts.push(...decoder.push(bytes.subarray(at, at + pieceBytes)));
+  }
   decoder.finish();
   return parts;
 }
@@ -44,9 +45,11 @@ describe('a backup file', () => {
     const readFacts = (given: Uint8Array) => read(given, pieceBytes, BackupFactsDecoder);
     expect(readFacts(bytes)).toEqual(read(bytes).filter(({ type }) => type === 'facts'));
 
-    for (const [at, byte] of bytes.entries())
-      for (const bad of [bytes.with(at, byte ^ 2), bytes.subarray(0, at)])
+    for (const [at, byte] of bytes.entries()) {
+      for (const bad of [bytes.with(at, byte ^ 2), bytes.subarray(0, at)]) {
         expect(codeOf(() => readFacts(bad))).toMatch(/^STORAGE_/);
+      }
+    }
   });
 
   test('gives back its parts, however its bytes are cut', () => {
@@ -63,8 +66,9 @@ describe('a backup file', () => {
 
   test('is incomplete wherever it is cut off', () => {
     const bytes = backup();
-    for (let length = 0; length < bytes.length; length++)
+    for (let length = 0; length < bytes.length; length++) {
       expect(codeOf(() => read(bytes.subarray(0, length)))).toBe('STORAGE_BACKUP_INCOMPLETE');
+    }
   });
 
   test('shows every flipped byte', () => {

@@ -173,9 +173,11 @@ async function judge(world: World<Host>, story: Story): Promise<Omit<Outcome, 'i
 // Entries that were on their way may be there or not; those that were being truncated, too.
 function withAttempts({ acknowledged, attempted }: Story, { entries: held }: Log): ReadonlyMap<number, Entry> {
   const expected = new Map(acknowledged);
-  for (const [index, entry] of attempted)
-    if (index <= held.lastIndex && (!expected.has(index) || held.term(index) === entry.term))
+  for (const [index, entry] of attempted) {
+    if (index <= held.lastIndex && (!expected.has(index) || held.term(index) === entry.term)) {
       expected.set(index, entry);
+    }
+  }
   if (held.lastIndex === 270 && attempted.has(280)) for (let index = 271; index <= 280; index++) expected.delete(index);
   return expected;
 }

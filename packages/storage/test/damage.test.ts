@@ -310,8 +310,9 @@ describe('zeros up to the end of the newest segment', () => {
   test.each(['close', 'wait'] as const)('are a lost end after a %s, wherever they begin', async (ending) => {
     const whole = await written(ending);
     const last = frameAt(whole.get(segment) as Uint8Array, 2, 20);
-    for (let from = 0; from <= last + 48; from += 8)
+    for (let from = 0; from <= last + 48; from += 8) {
       expect(await sitesOf(zeroed(whole, from)), `from ${from}`).toEqual({ files: [segment], isEndLost: true });
+    }
     expect(await sitesOf(whole)).toEqual({ files: [], isEndLost: false });
   });
 

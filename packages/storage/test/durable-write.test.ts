@@ -40,8 +40,9 @@ test('random runs on a disk that writes a part and then refuses or fails lose no
     const runs: RandomRuns = new RandomRuns(seed, {
       wrap: (disk, random) => halfWay(disk, random, () => runs.isWorking),
     });
-    for (let run = 0; run < 8 && failures.length === 0; run++)
+    for (let run = 0; run < 8 && failures.length === 0; run++) {
       for (const loss of await runs.runOnce()) failures.push(`seed ${seed}, run ${run}: ${loss}`);
+    }
   }
   expect(failures).toEqual([]);
 });

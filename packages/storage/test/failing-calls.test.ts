@@ -59,8 +59,9 @@ async function run(number: number, problem: string) {
   const reader = again.recovered.snapshot && (await done(world, again.snapshots.open()));
   expect(reader && (await done(world, reader.read(0, 100))), `call ${number}`).toEqual(reader && state);
   expect(again.recovered.damage?.snapshotLost, `call ${number}`).toBeUndefined();
-  for (let index = (again.recovered.snapshot?.index ?? 0) + 1; index <= seen.acknowledged; index++)
+  for (let index = (again.recovered.snapshot?.index ?? 0) + 1; index <= seen.acknowledged; index++) {
     expect(held.get(index)?.payload.length, `call ${number}, entry ${index}`).toBe(1_000);
+  }
   expect([again.recovered.damage?.corrupt ?? [], again.damageSites?.isEndLost], `call ${number}`).toEqual([[], false]);
   return { ...seen, isOpen: log !== undefined, callCount: calls.count };
 }

@@ -73,8 +73,9 @@ describe('a full disk', () => {
     expect(log.entries.lastIndex).toBe(last - 1);
     expect(events.filter(({ type }) => type === 'full').length).toBe(1);
     // Votes: more than the log has room for.
-    for (let count = 0; count < 200; count++)
+    for (let count = 0; count < 200; count++) {
       await durable(world, log, log.append([], bytes(`vote ${count} ${'x'.repeat(100)}`)));
+    }
     expect(() => log.append([entry(last)])).toThrow(failing('STORAGE_FULL'));
     world.crash('a', 'host');
     world.restart('a');

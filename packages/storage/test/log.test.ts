@@ -306,8 +306,9 @@ test('a large segment is filled in small steps, and at once when half of the act
   const log = await open(world, {}, slow);
   let index = 0;
   const append = async (count: number): Promise<void> => {
-    for (let left = count; left > 0; left--)
+    for (let left = count; left > 0; left--) {
       await durable(world, log, log.append([{ index: ++index, term: 1, payload: new Uint8Array(1_000_000) }]));
+    }
   };
   await world.run(1_000);
   sizes.length = 0;

@@ -18,8 +18,9 @@ test('a file in the way, and a link to a disk that is not mounted, give the erro
   await writeFile(join(root, 'file'), '');
   await symlink(join(root, 'disk/data'), join(root, 'link'));
   const codes = { file: 'EEXIST', 'file/a': 'ENOTDIR', link: 'ENOENT', 'link/a': 'ENOENT' };
-  for (const [path, code] of Object.entries(codes))
+  for (const [path, code] of Object.entries(codes)) {
     await expect(makeFolder(join(root, path))).rejects.toMatchObject({ code });
+  }
 });
 
 test.skipIf(!existsSync('/proc/self'))(

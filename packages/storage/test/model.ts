@@ -29,9 +29,11 @@ export async function silentLosses(expected: Expected, found: Found): Promise<re
     if (!isSame && !isReported(damage, index, kept !== undefined)) losses.push(`entry ${index}`);
   }
   const last = Math.max(0, ...expected.entries.keys());
-  for (const index of held.keys())
-    if (index > last && index > floor && !isReported(damage, index, true))
+  for (const index of held.keys()) {
+    if (index > last && index > floor && !isReported(damage, index, true)) {
       losses.push(`entry ${index} came from nowhere`);
+    }
+  }
   const state = recovered.hardState === undefined ? undefined : new TextDecoder().decode(recovered.hardState);
   if (state !== expected.hardState && damage?.hardState !== 'suspect') losses.push(`hard state ${state}`);
   const snapshot = recovered.snapshot?.index ?? 0;

@@ -8,7 +8,7 @@ import { openLog } from '../src/index.ts';
 import { nodeDisk } from '../src/nodejs/index.ts';
 import { entries } from './world.ts';
 
-for (const sync of ['background', 'inline'] as const)
+for (const sync of ['background', 'inline'] as const) {
   diskConformance({
     name: `real disk, ${sync} syncs`,
     test,
@@ -31,6 +31,7 @@ for (const sync of ['background', 'inline'] as const)
       };
     },
   });
+}
 
 async function inFolder(body: (folder: string) => Promise<void>): Promise<void> {
   const folder = mkdtempSync(join(tmpdir(), 'grp-disk-'));
@@ -47,8 +48,9 @@ test('names stay below the directory, and files are their owner’s alone', asyn
     await disk.write('log/1', 0, new Uint8Array(10));
     expect(statSync(join(folder, 'deep/er/log/1')).mode & 0o777).toBe(0o600);
     expect(statSync(join(folder, 'deep/er/log')).mode & 0o777).toBe(0o700);
-    for (const name of ['../x', '/etc/x', 'a/../../x', '.lock'])
+    for (const name of ['../x', '/etc/x', 'a/../../x', '.lock']) {
       await expect(disk.write(name, 0, new Uint8Array(1))).rejects.toThrow('below the directory');
+    }
     disk.close();
   });
 });

@@ -242,8 +242,9 @@ export class RandomRuns {
         this.retry(() => log.truncate(index));
         break;
       }
-      if (log.entries.term(index) !== wanted.term || isIn(damage.corrupt, index))
+      if (log.entries.term(index) !== wanted.term || isIn(damage.corrupt, index)) {
         this.retry(() => log.repair([wanted]));
+      }
       await world.run(5);
     }
     for (let index = log.entries.lastIndex + 1; index <= peerLast; index++) {

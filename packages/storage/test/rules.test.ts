@@ -11,9 +11,11 @@ import { entry } from './world.ts';
 
 test('the checksum is that of zlib, for every length and beginning', () => {
   const bytes = Uint8Array.from({ length: 300 }, (_, at) => (at * 37) & 255);
-  for (let from = 0; from < 20; from++)
-    for (let to = from; to <= 300; to += 7)
+  for (let from = 0; from < 20; from++) {
+    for (let to = from; to <= 300; to += 7) {
       expect(crc32(bytes, from, to, from * 99_991)).toBe(zlibCrc32(bytes.subarray(from, to), from * 99_991));
+    }
+  }
 });
 
 describe('a frame', () => {
@@ -91,8 +93,9 @@ test('the index is what a plain list is, whatever happens to it', () => {
     expect([index.first, index.last]).toEqual([first, first + list.length - 1]);
     const seen = list.map((_, at) => ({ term: index.term(first + at), ...index.position(first + at) }));
     expect(seen).toEqual(list);
-    for (const segment of [1, 2, 3])
+    for (const segment of [1, 2, 3]) {
       expect(index.liveCount(segment)).toBe(list.filter((item) => item.segment === segment).length);
+    }
     expect(index.holeCount).toBe(list.filter((item) => item.segment === 0).length);
   }
 });

@@ -81,8 +81,9 @@ describe('a snapshot', () => {
     await late.write(content(400_000));
     await log.close();
     const next = await openLog({ disk, clock });
-    for (const step of [() => late.write(content(10)), () => late.commit()])
+    for (const step of [() => late.write(content(10)), () => late.commit()]) {
       await expect(step()).rejects.toMatchObject({ code: 'STORAGE_CLOSED' });
+    }
     expect((await next.snapshots.open()).info.index).toBe(1);
     await next.close();
   });

@@ -72,11 +72,12 @@ export async function openSwimRole(context: RoleContext, own: SwimRoleOptions): 
 
 function notReady(swim: Swim, joiner: Joiner, seeds: readonly string[]): Unready | undefined {
   const { unreachedAt } = swim.health();
-  if (unreachedAt !== undefined)
+  if (unreachedAt !== undefined) {
     return {
       code: 'unreached',
       reason: `no other member reaches this node at the address that it advertises, ${unreachedAt}: it is down in their lists`,
     };
+  }
   if (joiner.ready) return undefined;
   return seeds.length === 0
     ? { code: 'starting', reason: 'the membership has not started' }
@@ -158,8 +159,9 @@ function rememberedSeeds(context: RoleContext, swim: Swim, stored: readonly Peer
 
 /** The error if swim has stopped by itself: the name is taken, or there is a bug. */
 function endOf(event: SwimEvent): GrpError | undefined {
-  if (event.type === 'conflict')
+  if (event.type === 'conflict') {
     return nodeError('SWIM_NAME_TAKEN', { context: { name: event.name, address: event.address } });
+  }
   if (event.type !== 'fault' || event.code !== 'SWIM_BUG') return undefined;
   return nodeError('NODE_FAILED', { context: { problem: event.message.split('\n', 1)[0] ?? '' } });
 }

@@ -103,8 +103,9 @@ export function swimEventBody(event: SwimEvent): NodeEventBody {
     const { type, name, payload, time, coalesce } = event;
     return { noun, type, name, ...payloadFields(payload), time, coalesce };
   }
-  if (event.type === 'query')
+  if (event.type === 'query') {
     return { noun, type: event.type, name: event.name, ...payloadFields(event.payload), from: event.from };
+  }
   if (event.type === 'conflict') return { noun, type: event.type, name: event.name, address: event.address };
   return { noun, type: event.type, code: event.code, message: event.message };
 }

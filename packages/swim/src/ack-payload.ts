@@ -22,8 +22,9 @@ export function encodeAckPayload({ digest, coordinate }: AckPayload): Uint8Array
     const view = new DataView(bytes.buffer);
     const { vector, error, adjustment, height } = coordinate;
     const numbers = [error, adjustment, height, ...vector];
-    for (const [index, value] of numbers.slice(0, dimensions + 3).entries())
+    for (const [index, value] of numbers.slice(0, dimensions + 3).entries()) {
       view.setFloat32(shortBytes + 4 * index, value);
+    }
   }
   return bytes;
 }

@@ -89,8 +89,9 @@ function holdEarlierStart(swim: SwimState, { name, address }: MemberRecord, fact
   const held = claims.earlierStarts.get(name);
   if (held === undefined) deadlines.set(`earlier:${name}`, now + config.probeIntervalMs);
   if (held === undefined || held.incarnation < facts.incarnation) claims.earlierStarts.set(name, facts);
-  if (address !== swim.self.address)
+  if (address !== swim.self.address) {
     sendDatagram(swim, address, [encodeAlive({ facts, incarnation: facts.incarnation })], { piggyback: false });
+  }
 }
 
 /** The time of `holdEarlierStart` is over. After a refutation, the data is stale. */
@@ -187,8 +188,9 @@ function isLateLeave(record: MemberRecord, { node, from, incarnation, startedAt 
 function onEndOfOtherStart(swim: SwimState, record: MemberRecord, { incarnation, from, startedAt }: Accusation): void {
   const { name, address, status } = record;
   if (!isLive(status)) return;
-  if (address !== swim.self.address)
+  if (address !== swim.self.address) {
     sendDatagram(swim, address, [encodeDead({ name, incarnation, startedAt }, from)], { piggyback: false });
+  }
   if ((startedAt ?? 0) < (record.startedAt ?? 0)) return;
 
   record.isSuperseded = true;
@@ -250,8 +252,9 @@ export function expireSuspicion(swim: SwimState, name: string): void {
   const suspicion = swim.claims.suspicions.get(name);
   invariant(suspicion !== undefined, 'a deadline ends with its suspicion');
   // An outage ends later if one of its members was heard in the meantime.
-  if (suspicion.wasInOutage && swim.now < suspicionDeadline(swim, suspicion))
+  if (suspicion.wasInOutage && swim.now < suspicionDeadline(swim, suspicion)) {
     return scheduleSuspicion(swim, record, suspicion);
+  }
   const { name: node, incarnation } = record;
   onDead(swim, { node, incarnation, from: swim.self.name }, { origin: true });
 }

@@ -422,8 +422,9 @@ export class SwimNode implements OpenedSwim {
         'This member responds only over TCP, so events and queries do not reach it. Allow UDP to its port, both ways.';
       return this.#ports.logger.log('warn', 'swim.udp-silent', { name, address, hint });
     }
-    if (effect.type === 'reached')
+    if (effect.type === 'reached') {
       return this.#ports.logger.log('info', 'swim.reached', { address: this.self.address });
+    }
     if (effect.type === 'drop') return this.#ports.meter.drop(effect.reason);
   }
 

@@ -60,8 +60,9 @@ export function pushPullRound(swim: SwimState): void {
   const { config, deadlines, now, list } = swim;
   // The name guard can ask for a round even if there are no periodic ones. With an interval of 0, that round would
   // never end.
-  if (config.pushPullIntervalMs > 0)
+  if (config.pushPullIntervalMs > 0) {
     deadlines.set('push-pull', now + pushPullIntervalMs(config.pushPullIntervalMs, list.liveCount));
+  }
   const [peer] = list.sampleLive(1, (record) => record.status === 'alive');
   if (peer !== undefined) exchangeLists(swim, peer.address);
 }

@@ -60,8 +60,9 @@ export function spreadJoin(
   if (!isKnown && !(isRush && liveCount > gossipMembersMax)) spreadAlive(swim, record, urgent);
   if (!isRush) return;
   swim.gossip.rushAt = now;
-  if (deadlines.get('compare') === undefined)
+  if (deadlines.get('compare') === undefined) {
     deadlines.set('compare', now + config.gossipIntervalMs * (1 + fraction(swim.random)));
+  }
 }
 
 /** Passes on that another member is alive, unless this node has only old news of it. */
@@ -130,8 +131,9 @@ function sendNews(swim: SwimState, to: Address, counted: boolean): void {
 /** Ends a step: sends its urgent messages, packed into few datagrams. */
 export function sendUrgent(swim: SwimState): void {
   const everyone = new Set<Address>();
-  if (swim.list.liveCount <= swim.config.broadcastMembersMax)
+  if (swim.list.liveCount <= swim.config.broadcastMembersMax) {
     for (const { address } of swim.list.live()) everyone.add(address);
+  }
   const whole = swim.gossip.urgent.map(({ part }) => part);
   for (const to of everyone) sendPacked(swim, to, whole);
   for (const { part, alsoTo } of swim.gossip.urgent) {

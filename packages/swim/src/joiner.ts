@@ -220,8 +220,9 @@ export class Joiner {
 
   /** Forgets addresses that are no seeds any more, and aliases whose member may have ended. */
   #forgetOutdated(seeds: ReadonlySet<Address>): void {
-    for (const table of [this.#triedAt, this.#aliases])
+    for (const table of [this.#triedAt, this.#aliases]) {
       for (const address of table.keys()) if (!seeds.has(address)) table.delete(address);
+    }
     if (this.#aliases.size === 0) return;
 
     const live = new Set<string>(this.#alive().map(({ id }) => id));

@@ -78,8 +78,9 @@ export function readMeta(meta: Uint8Array): Meta {
 
 function decodeMeta(meta: Uint8Array): Meta {
   const decoded = decodeTags(meta);
-  if ('malformed' in decoded && typeof decoded.malformed === 'string' && !(startTag in decoded))
+  if ('malformed' in decoded && typeof decoded.malformed === 'string' && !(startTag in decoded)) {
     return { tags: {}, startedAt: undefined };
+  }
   const { [startTag]: stamp, ...tags } = decoded as Record<string, string>;
   const startedAt = stamp === undefined ? undefined : Number.parseInt(stamp, 36);
   return { tags, startedAt: Number.isSafeInteger(startedAt) ? startedAt : undefined };

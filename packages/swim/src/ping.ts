@@ -77,8 +77,9 @@ export function probeTimeoutMs(swim: SwimState, target: MemberRecord): Millis {
 export function newSequence(swim: SwimState): number {
   for (;;) {
     const sequence = swim.random.nextU32();
-    if (sequence !== 0 && !swim.probing.bySequence.has(sequence) && !swim.probing.relayed.has(sequence))
+    if (sequence !== 0 && !swim.probing.bySequence.has(sequence) && !swim.probing.relayed.has(sequence)) {
       return sequence;
+    }
   }
 }
 

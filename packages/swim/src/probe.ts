@@ -189,8 +189,9 @@ export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMes
   if (probe === undefined) return false;
   if (typeof outcome === 'object') {
     if (outcome.type === 'ack' && outcome.sequence === probe.sequence) {
-      if (probe.isWide && ++probe.target.streamAcks === streamAcksMax)
+      if (probe.isWide && ++probe.target.streamAcks === streamAcksMax) {
         emit(swim, { type: 'stream-only', member: probe.target });
+      }
       succeed(swim, probe, outcome.payload, undefined);
       return true;
     }
@@ -359,8 +360,9 @@ function onResponse(swim: SwimState, target: MemberRecord, payload: Uint8Array, 
   if (exchanges) exchangeLists(swim, target.address);
   if (target.startedAt === undefined) {
     const coordinate = decodeCoordinatePayload(payload);
-    if (coordinate !== undefined && roundTripMs !== undefined)
+    if (coordinate !== undefined && roundTripMs !== undefined) {
       swim.coordinates.observe(target.name, coordinate, roundTripMs);
+    }
     return;
   }
   // A member that has restarted without seeds knows nobody, so it sends no digest. Its acks over UDP are empty. Those over
@@ -373,8 +375,9 @@ function onResponse(swim: SwimState, target: MemberRecord, payload: Uint8Array, 
   target.needsName = roundTripMs === undefined || (doesNotKnowUs && !target.needsName);
   const said = decodeAckPayload(payload);
   if (said === undefined) return;
-  if (said.coordinate !== undefined && roundTripMs !== undefined)
+  if (said.coordinate !== undefined && roundTripMs !== undefined) {
     swim.coordinates.observe(target.name, said.coordinate, roundTripMs);
+  }
   onDigest(swim, target, said.digest);
 }
 

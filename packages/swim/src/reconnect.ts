@@ -71,6 +71,7 @@ export function noteHeardFailures(swim: SwimState, failures: readonly Failure[])
 
 function trimHeardFailures({ reconnect: { heard }, now, config }: SwimState): void {
   const latest = [...heard.values()].toSorted((a, b) => b.changedAt - a.changedAt);
-  for (const [index, { node, changedAt }] of latest.entries())
+  for (const [index, { node, changedAt }] of latest.entries()) {
     if (index >= heardFailuresMax || now - changedAt >= config.forgetDownMs) heard.delete(node.name);
+  }
 }

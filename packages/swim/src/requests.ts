@@ -203,8 +203,9 @@ export class Requests {
 export function checkJoined(result: JoinResult): JoinResult {
   const { contacted, failed } = result;
   // A list of seeds that names only this node itself is fine: the first node of a cluster has no one to contact.
-  if (contacted.length === 0 && failed.length > 0)
+  if (contacted.length === 0 && failed.length > 0) {
     throw joinFailed(failed.map(({ seed, message }) => `${seed} (${message})`));
+  }
   return result;
 }
 

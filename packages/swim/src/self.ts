@@ -56,8 +56,9 @@ export function leaveRound(swim: SwimState): void {
   const { config, deadlines, now, gossip } = swim;
   swim.leaveRounds++;
   const said = swim.leaveRounds >= config.leaveRounds;
-  if (said && (gossip.queue.size === 0 || swim.leaveRounds >= 4 * config.leaveRounds))
+  if (said && (gossip.queue.size === 0 || swim.leaveRounds >= 4 * config.leaveRounds)) {
     return emit(swim, { type: 'left' });
+  }
   if (!said) sayLeave(swim);
   deadlines.set('leave', now + config.gossipIntervalMs);
 }
@@ -72,6 +73,7 @@ function sayLeaveToFailed(swim: SwimState): void {
   const { self, list, config } = swim;
   // A Serf agent needs the intent first.
   const failed = [...list.down.values()].filter(({ startedAt }) => startedAt !== undefined);
-  for (const { address } of failed.toReversed().slice(0, config.broadcastMembersMax))
+  for (const { address } of failed.toReversed().slice(0, config.broadcastMembersMax)) {
     if (address !== self.address) sendDatagram(swim, address, [encodeDead(self, self.name)], { piggyback: false });
+  }
 }

@@ -17,8 +17,9 @@ export function startJoin(swim: SwimState, ticket: number, addresses: readonly A
   const isRejoin = isBackground && swim.sync.newUntil < Infinity; // it has known other members
   const join: Join = { ticket, open: new Map(), contacted: [], failed: [] };
   swim.sync.joins.add(join);
-  for (const address of new Set(addresses))
+  for (const address of new Set(addresses)) {
     if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, true, isRejoin), address);
+  }
 }
 
 /** The application no longer waits, so seeds without a response count as failed. */
@@ -94,8 +95,9 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
     const reason = `its list is full: raise membersMax, which is ${swim.config.membersMax}`;
     return emit(swim, { type: 'answer', ticket, message: { type: 'error', message: reason } });
   }
-  if (message.join && sender !== undefined && swim.list.get(sender.name)?.address === sender.address)
+  if (message.join && sender !== undefined && swim.list.get(sender.name)?.address === sender.address) {
     noteJoiner(swim, sender.name, sender.address, from);
+  }
   const { known, join } = message;
   const response = known === undefined ? localList(swim, join) : differences(swim.list.missingIn(known));
   emit(swim, { type: 'answer', ticket, message: response });
@@ -192,8 +194,9 @@ function mergeAccusation(swim: SwimState, { name, incarnation, state, meta }: No
   const record = swim.list.get(name);
   if (record === undefined) {
     const heard = swim.reconnect.heard.get(name);
-    if (state === 'left' && heard !== undefined && heard.node.incarnation <= incarnation)
+    if (state === 'left' && heard !== undefined && heard.node.incarnation <= incarnation) {
       swim.reconnect.heard.delete(name);
+    }
     return;
   }
 

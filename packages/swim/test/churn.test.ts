@@ -13,11 +13,12 @@ test('members come and go beside one that stays, and every fifth ends without a 
   stayer.on('user-event', ({ name }) => heard.add(name));
   const live = new Set<string>();
   stayer.on('join', ({ member }) => live.add(member.name));
-  for (const type of ['down', 'leave'] as const)
+  for (const type of ['down', 'leave'] as const) {
     stayer.on(type, ({ member }) => {
       ends[type]++;
       live.delete(member.name);
     });
+  }
 
   await churn({
     world,

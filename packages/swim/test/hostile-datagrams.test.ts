@@ -119,8 +119,9 @@ test('with a key: 60,000 altered, random, forged and replayed datagrams change n
   expect(cluster.eventsOf('down', 'leave', 'join', 'forget')).toEqual([]);
   expect(cluster.names.map((name) => listOf(cluster, name))).toEqual(before);
   const drops = cluster.allDrops();
-  for (const reason of ['decrypt', 'plaintext', 'stale', 'unknown-sequence'])
+  for (const reason of ['decrypt', 'plaintext', 'stale', 'unknown-sequence']) {
     expect(drops[reason]).toBeGreaterThan(100);
+  }
   // What opens with the key was said by a member once: it is never malformed.
   for (const reason of ['unknown-type', 'type', 'out-of-range', 'crc', 'nested']) expect(drops[reason]).toBeUndefined();
 });

@@ -99,12 +99,14 @@ test.runIf(isLong).each([
   const drops = cluster.allDrops();
   const expected =
     clusterKey === undefined ? ['stream: truncated', 'stream: type'] : ['stream: decrypt', 'stream: plaintext'];
-  for (const reason of ['stream-timeout', 'stream: too-long', 'stream: label', ...expected.slice(clusterKey ? 0 : 1)])
+  for (const reason of ['stream-timeout', 'stream: too-long', 'stream: label', ...expected.slice(clusterKey ? 0 : 1)]) {
     expect([reason, (drops[reason] ?? 0) > 0]).toEqual([reason, true]);
+  }
   // Only who holds the key can say anything about anybody.
   expect(clusterKey === undefined ? [] : cluster.eventsOf('down', 'leave', 'join')).toEqual([]);
-  for (const name of ['n1', 'n2', 'n3', 'n4', 'n5'])
+  for (const name of ['n1', 'n2', 'n3', 'n4', 'n5']) {
     expect(cluster.node(name).members().length).toBeLessThanOrEqual(300);
+  }
   world.runUntilSync(() => wholeAmong(cluster, ['n1', 'n2', 'n3', 'n4', 'n5']), { withinMs: 60_000 });
 });
 

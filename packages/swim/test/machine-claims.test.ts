@@ -60,8 +60,9 @@ describe('a suspicion', () => {
     );
     solo.datagram('c', accuse('suspect', 'b', 10, 'c'));
     ackPing(solo, 'b');
-    for (const accuser of ['d', 'e', 'f', 'g'].slice(0, confirmations))
+    for (const accuser of ['d', 'e', 'f', 'g'].slice(0, confirmations)) {
       solo.datagram('d', accuse('suspect', 'b', 10, accuser));
+    }
     expect(untilEvent(solo, 'down', 20_000)).toBe(afterMs);
   });
 
@@ -162,8 +163,9 @@ function pingsTo(solo: Solo, name: string): number[] {
 
 /** The suspect acks, and refutes nothing: so this node's own probe is no accuser besides. */
 function ackPing(solo: Solo, name: string): void {
-  for (const sequence of pingsTo(solo, name))
+  for (const sequence of pingsTo(solo, name)) {
     solo.datagram(name, { type: 'ack', sequence, payload: new Uint8Array(0) });
+  }
 }
 
 describe('this member refutes', () => {
@@ -296,8 +298,9 @@ describe('messages of an earlier run', () => {
     const solo = five();
     solo.datagram('b', accuse('dead', 'b', 10, 'b'));
     expect(solo.status('b')).toBe('left@10');
-    for (const message of [alive('b'), accuse('suspect', 'b', 10, 'c'), accuse('dead', 'b', 10, 'c')])
+    for (const message of [alive('b'), accuse('suspect', 'b', 10, 'c'), accuse('dead', 'b', 10, 'c')]) {
       solo.datagram('c', message);
+    }
     expect(solo.status('b')).toBe('left@10');
     // Whoever still holds it for a member is notified, and nobody else.
     const reported = solo

@@ -193,8 +193,9 @@ describe('a probe', () => {
       solo.take();
     }
     expect(solo.now).toBeLessThan(10_000 + 17_000);
-    for (let lap = 0; lap < 4; lap++)
+    for (let lap = 0; lap < 4; lap++) {
       expect(probed.slice(4 * lap, 4 * lap + 4).toSorted()).toEqual(['b', 'c', 'd', 'e']);
+    }
   });
 });
 

@@ -61,8 +61,9 @@ export class SerfCluster {
     for (let index = 0; index < (options.count ?? 5); index++) {
       this.#add(options.names?.(index) ?? `n${index}`, `10.0.0.${index + 1}:7946` as Address);
     }
-    for (const node of this.nodes)
+    for (const node of this.nodes) {
       for (const other of this.nodes) if (other !== node) node.swim.list.add(other.swim.self.facts, 'alive', 0);
+    }
     this.#setTime(1_000);
   }
 

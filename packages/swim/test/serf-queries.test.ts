@@ -59,8 +59,9 @@ describe('a query', () => {
       answers: ['n0<now', 'n1<now', 'n2<now', 'n3<now', 'n4<now'],
     });
     expect(asker.swim.queries.deadlines.earliest()).toBeUndefined();
-    for (const node of cluster.nodes)
+    for (const node of cluster.nodes) {
       expect(outputsOf(node, 'query').map(({ name, from }) => [name, from])).toEqual([['load', 'n0']]);
+    }
   });
 
   test('ends at its deadline when somebody is silent', () => {
@@ -333,8 +334,9 @@ describe('limits of queries', () => {
   test('1,024 queries wait for a response of this node; the oldest gives way, those past their deadline first', () => {
     const cluster = new SerfCluster({ count: 2, loss: 1 });
     const node = cluster.node(1);
-    for (let time = 1; time <= 1_024; time++)
+    for (let time = 1; time <= 1_024; time++) {
       receiveSerf(node.swim, query({ time, timeoutMs: time === 7 ? 1 : 60_000 }), node.address);
+    }
     cluster.run(10);
     receiveSerf(node.swim, query({ time: 1_025 }), node.address);
     expect(dropsOf(node)).toEqual({});

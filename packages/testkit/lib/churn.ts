@@ -52,8 +52,9 @@ export async function churn(row: Churn): Promise<void> {
   for (let count = 0; count < guests; count += wave) {
     const names = Array.from({ length: wave }, (_, index) => `guest${count + index + 1}`);
     joinMs.push(await visit(row, names));
-    for (const [table, { size, max }] of Object.entries(row.tables()))
+    for (const [table, { size, max }] of Object.entries(row.tables())) {
       assert.ok(size <= max, `After ${count + wave} guests, ${table} has the size ${size}; the limit is ${max}.`);
+    }
   }
 
   const [firstMs = 0, lastMs = 0] = [joinMs[0], joinMs.at(-1)];

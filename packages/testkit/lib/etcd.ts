@@ -59,8 +59,9 @@ export async function startEtcd(size: number, { isSecure = false, streamsMax = 1
       await killAll(processes);
       for (const at of ports.keys()) {
         await rm(memberOf(at)['data-dir'], { recursive: true });
-        if (snapshot !== undefined)
+        if (snapshot !== undefined) {
           await promisify(execFile)('etcdctl', ['snapshot', 'restore', snapshot, ...argsOf(memberOf(at))]);
+        }
         processes[at] = start(at);
       }
     },

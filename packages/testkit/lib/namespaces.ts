@@ -144,8 +144,9 @@ export class Hosts {
   }
 
   async tearDown(): Promise<void> {
-    for (const space of [`${this.#lab}-sw`, ...this.numbers.map((host) => this.#space(host))])
-      await run('ip', 'netns', 'del', space).catch(() => {}); // it was never made
+    for (const space of [`${this.#lab}-sw`, ...this.numbers.map((host) => this.#space(host))]) {
+      await run('ip', 'netns', 'del', space).catch(() => {});
+    } // it was never made
   }
 
   #space(host: number): string {

@@ -80,8 +80,9 @@ export class Connection {
       if (/\r\ntransfer-encoding:/i.test(this.#head)) return this.close();
       this.#length = Number(/\r\ncontent-length: (\d+)/i.exec(this.#head)?.[1] ?? 0);
     }
-    if (this.#bytes < this.#keptBytesMax)
+    if (this.#bytes < this.#keptBytesMax) {
       this.#kept.push(Buffer.from(content.subarray(0, this.#keptBytesMax - this.#bytes)));
+    }
     this.#bytes += content.length;
     if (this.#bytes < this.#length) return;
     const response = {

@@ -10,11 +10,12 @@ const pieceBytes = 2_048;
 /** Passes connections on to a port of 127.0.0.1 until the test ends. While `isSlow`, each carries at most 100 kB/s. */
 export async function slowProxy(port: number): Promise<{ readonly address: string; isSlow: boolean }> {
   async function* paced(chunks: AsyncIterable<Buffer>): AsyncGenerator<Buffer> {
-    for await (const chunk of chunks)
+    for await (const chunk of chunks) {
       for (let at = 0; at < chunk.length; at += pieceBytes) {
         yield chunk.subarray(at, at + pieceBytes);
         if (line.isSlow) await setTimeout(20);
       }
+    }
   }
 
   const sockets: Socket[] = [];

@@ -43,10 +43,11 @@ export async function msUntil(...given: Parameters<typeof until>): Promise<numbe
  * @throws the error of the last attempt
  */
 export async function eventually<Result>(attempt: () => Promise<Result>): Promise<Result> {
-  for (const deadline = performance.now() + 120_000; ; await sleep(250))
+  for (const deadline = performance.now() + 120_000; ; await sleep(250)) {
     try {
       return await attempt();
     } catch (cause) {
       if (cause instanceof AssertionError || performance.now() > deadline) throw cause;
     }
+  }
 }

@@ -61,10 +61,12 @@ export function openTrackerRole(context: RoleContext, config: Partial<TrackerCon
 function streamsOf({ options, clock, logger }: RoleContext, network: Network): Streams | RenewableStreams {
   const { tls } = options;
   const { streams } = network;
-  if (tls !== undefined)
+  if (tls !== undefined) {
     return tlsStreams({ streams, server: { cert: String(tls.cert), key: String(tls.key) }, clock, logger });
-  if (!isLoopback(parseAddress(network.bound).host))
+  }
+  if (!isLoopback(parseAddress(network.bound).host)) {
     logger.log('warn', 'tracker.plain', { address: network.self, hint: 'Give --tls-cert and --tls-key.' });
+  }
   return streams;
 }
 

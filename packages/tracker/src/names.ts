@@ -27,8 +27,9 @@ export function checkName(given: string): Name | NameProblem {
   if (given.length > nameLengthMax * 8) return 'shape';
   const name = given.normalize('NFC');
   const length = Array.from(name).length;
-  if (length < 1 || length > nameLengthMax || !shape.test(name) || stacked.test(name) || hidden.test(name))
+  if (length < 1 || length > nameLengthMax || !shape.test(name) || stacked.test(name) || hidden.test(name)) {
     return 'shape';
+  }
   const folded = foldName(name);
   if (folded === '' || folded.length > nameLengthMax * 8) return 'shape';
   const plain = name.normalize('NFKC');

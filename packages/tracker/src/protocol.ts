@@ -245,8 +245,9 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     lead.promises.set(from, accepted);
     if (lead.promises.size < majorityOf(this.#view.members.length)) return;
     let last: Accepted | undefined;
-    for (const other of lead.promises.values())
+    for (const other of lead.promises.values()) {
       if (other !== undefined && other.round > (last?.round ?? -1)) last = other;
+    }
     // A value that may already be decided must be proposed again, even if this member now suspects others.
     const removed = last?.removed ?? this.#view.members.flatMap(({ id }) => (this.#suspects.has(id) ? [id] : []));
     if (removed.length === 0) return; // all members respond again

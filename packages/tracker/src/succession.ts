@@ -69,8 +69,9 @@ export function checkSuccession(
   if (signers.size !== signatures.length || signers.size < majority) return { problem: 'majority' };
   for (const [id, signature] of signatures.slice(0, majority)) {
     const key = keys.get(id);
-    if (key === undefined || !isSigned(crypto, key, successionBytes(succession), signature))
+    if (key === undefined || !isSigned(crypto, key, successionBytes(succession), signature)) {
       return { problem: 'signature' };
+    }
   }
   return 'valid';
 }

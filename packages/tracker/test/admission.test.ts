@@ -230,8 +230,9 @@ describe('after a restart without a disk', () => {
       for (const nick of ['ann', 'bob']) await ask(eve, 'invite', { nick });
     });
     expect(nicks(eve, 'tea')).toEqual(['eve']);
-    for (const { events } of [ann, bob])
+    for (const { events } of [ann, bob]) {
       expect(events.at(-1)).toMatchObject({ type: 'removed', text: expect.stringContaining('Strangers may be in it') });
+    }
   });
 
   test.each([
@@ -347,8 +348,9 @@ test.each([
 ])('with room for %i departures, those of people who have left go first', async (departuresMax, members) => {
   const { bob, ask, add, execute, cutBob } = await meet({ config: { departuresMax } });
   await cutBob(70_000, async () => {
-    for (const guest of [await add('eve'), await add('joe')])
+    for (const guest of [await add('eve'), await add('joe')]) {
       for (const name of ['join', 'leave'] as const) await ask(guest, name);
+    }
     await execute('policy', { access: 'invite' });
   });
   expect(nicks(bob, 'tea')).toEqual(members);
@@ -392,8 +394,9 @@ test('long lists come whole and as typed, with the nicks that are not reserved',
   await cutPower();
 
   const pages: ResultOf<'policy'>[] = [];
-  for (let after: number | undefined = 0; after !== undefined; after = pages.at(-1)?.next)
+  for (let after: number | undefined = 0; after !== undefined; after = pages.at(-1)?.next) {
     pages.push(await settle(ann.client.request('policy', { group: 'tea', after }, { timeoutMs: 20_000 })));
+  }
   expect(pages.flatMap((page) => page.allow)).toEqual(allow);
   expect(pages.flatMap((page) => page.unreserved)).toEqual(allow.slice(2));
 });

@@ -268,8 +268,9 @@ test('a member that has accepted removals tells later proposers, and refuses ear
 test('a member responds only to members, and signs only removals that all understand in the same way', () => {
   const { send } = annOfThree();
   expect(send('mallory', { type: 'prepare', base, round: 7 })).toEqual([]);
-  for (const removed of [[], ['mallory'], ['eve', 'bob'], ['eve', 'eve']])
+  for (const removed of [[], ['mallory'], ['eve', 'bob'], ['eve', 'eve']]) {
     expect(send('bob', { type: 'accept', base, round: 7, removed: removed as NodeId[] })).toEqual([]);
+  }
 });
 
 test('a decision of another group changes nothing', () => {

@@ -214,8 +214,9 @@ test('20,000 random chunks: the reader cuts the same lines however they arrive, 
     const length = 1 + (random.nextU32() % 6);
     reader.push(bytes.slice(at, at + length));
     at += length;
-    for (let line = reader.next(); typeof line === 'object'; line = reader.next())
+    for (let line = reader.next(); typeof line === 'object'; line = reader.next()) {
       lines.push(new TextDecoder().decode(line.bytes));
+    }
     expect(reader.heldBytes).toBeLessThanOrEqual(64);
   }
   expect(`${lines.join('\n')}\n`).toBe(whole);

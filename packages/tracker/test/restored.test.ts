@@ -60,7 +60,7 @@ class Replica {
     const own = signerOf(nick);
     const proofOf = (...said: string[]) =>
       toBase64(own.sign(statement(helloDomain, [signer.publicKey, nonce, ...said])));
-    if (welcome === undefined)
+    if (welcome === undefined) {
       return this.ask(nick, {
         do: 'hello',
         nick,
@@ -69,6 +69,7 @@ class Replica {
         reserve: true,
         proof: proofOf(nick, address),
       });
+    }
 
     const { session, token } = welcome;
     return this.ask(nick, { do: 'resume', session, token, seen: 0, proof: proofOf(String(session)) });
@@ -144,8 +145,9 @@ test('a tracker that is restored from its journal gives the same responses and w
     original.stop();
     const copy = new Replica(original);
     expect(copy.machine.refusedKeys, `seed ${seed}`).toEqual([]);
-    for (const replica of [original, copy])
+    for (const replica of [original, copy]) {
       for (const [at, nick] of nicks.entries()) expect(replica.connect(nick, welcomes[at])).toMatchObject({ nick });
+    }
     for (let count = 0; count < 40; count++) {
       const step = anyStep(random);
       expect(copy.ask(...step), `seed ${seed}`).toEqual(original.ask(...step));

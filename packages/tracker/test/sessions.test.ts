@@ -208,8 +208,9 @@ describe('a tracker that restarts', () => {
   test('without a disk is told everything anew by its members, with higher view numbers', async () => {
     const party = await trackerWorld({ hasDisk: false });
     const { world, chatter, settle } = party;
-    for (const name of ['ann', 'bob'])
+    for (const name of ['ann', 'bob']) {
       await settle((await party.add(name)).client.join('tea', { create: true, order: 'total' }));
+    }
     await world.run(200);
     const before = chatter('ann').client.group('tea')?.view.number ?? 0;
     world.restart('tracker');

@@ -184,8 +184,9 @@ function judge(weather: Weather): void {
     for (const name of wanted) {
       const view = (world.node(name) as TrackerClient).group(group)?.view;
       const seen = view?.members.map(({ nick }) => nick).toSorted() ?? [];
-      if (seen.join() !== wanted.join())
+      if (seen.join() !== wanted.join()) {
         violate(weather, 'convergence', `${name} ${group}: ${seen.join()} for ${wanted.join()}`);
+      }
       if (view !== undefined) noteView(weather, group, view);
     }
   }

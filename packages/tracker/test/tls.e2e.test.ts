@@ -16,7 +16,7 @@ const kinds = {
   mTLS: { server: { cert, key, clientCa: cert }, client: { ca: cert, cert, key } },
 };
 
-for (const [name, tls] of Object.entries(kinds))
+for (const [name, tls] of Object.entries(kinds)) {
   streamsConformance({
     name,
     test,
@@ -33,6 +33,7 @@ for (const [name, tls] of Object.entries(kinds))
       return { a, b, close };
     },
   });
+}
 
 test('a renewed certificate is shown from the next connection on, and open streams stay', async () => {
   const home = await openNetwork({ bind: '127.0.0.1:0' });

@@ -202,8 +202,9 @@ export class UdpTransport implements RefusingTransport {
     }
     if (traffic.socket !== undefined || ++traffic.sends < settings.connectedSends) return;
     traffic.sends = 0;
-    if (this.#socketCount < settings.connectedPeersMax || this.#makeRoom())
+    if (this.#socketCount < settings.connectedPeersMax || this.#makeRoom()) {
       this.#connect(peer, traffic, endpoint, connected.local);
+    }
   }
 
   #connect(peer: Address, traffic: Traffic, endpoint: Endpoint, local: Endpoint): void {

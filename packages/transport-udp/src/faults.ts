@@ -142,11 +142,12 @@ export function injectFaults<Parts extends FaultyParts>(
       for (const address of addresses) {
         blocked.add(address as Address);
         // A network of the program or of the simulator may have any kind of address.
-        if (ownReport !== undefined)
+        if (ownReport !== undefined) {
           blockResolved(blocked, address).then(
             () => streams.review(),
             (cause: unknown) => report(cause as GrpError),
           );
+        }
       }
       streams.review();
     },

@@ -83,7 +83,7 @@ for (const { family, host, bind } of hosts) {
   }
 }
 
-for (const [name, settings] of faults.filter(([kind]) => kind !== 'without faults'))
+for (const [name, settings] of faults.filter(([kind]) => kind !== 'without faults')) {
   streamsConformance({
     name: `sealed streams, ${name}`,
     test,
@@ -94,6 +94,7 @@ for (const [name, settings] of faults.filter(([kind]) => kind !== 'without fault
       return { a: seal(a), b: seal(b), close: async () => void (await Promise.all([a.close(), b.close()])) };
     },
   });
+}
 
 async function openNode(
   bind: string,

@@ -43,12 +43,13 @@ describe.skipIf(!isLinux)('connected sockets', () => {
     const peers = await Promise.all(Array.from({ length: 6 }, () => networks.open()));
     let [heard, sent] = [0, 0];
     near.transport.onReceive((from) => void (heard += from === flooder.self ? 1 : 0));
-    for (const peer of peers)
+    for (const peer of peers) {
       for (let round = 0; round < 20; round++) {
         near.transport.send(peer.self, bytesOf('hello')); // the fourth opens the peer's socket
         for (let count = 0; count < 5; count++, sent++) flooder.transport.send(near.self, bytesOf('x'));
         await pass(1);
       }
+    }
     await until(() => heard >= sent, `all ${sent} datagrams of the flood arrive`);
     expect(heard).toBe(sent);
   });
@@ -100,8 +101,9 @@ describe.skipIf(!isLinux)('connected sockets', () => {
   test('do not hide that a port is taken', async () => {
     await using networks = new Networks();
     const { self } = await networks.open(connect);
-    for (const options of [{}, connect])
+    for (const options of [{}, connect]) {
       await expect(openNetwork({ bind: self, ...options })).rejects.toMatchObject({ code: 'NETWORK_PORT_IN_USE' });
+    }
     const unknownPeer = createSocket('udp4').bind(0, '127.0.0.1');
     await once(unknownPeer, 'listening');
     const taken = `127.0.0.1:${unknownPeer.address().port}`;

@@ -77,8 +77,9 @@ describe('sending', () => {
   test('counts what the system refuses, at once or later, and throws nothing', () => {
     const { socket, meter, transport } = rig();
     transport.send(to, bytesOf('x'));
-    for (const code of ['ENOBUFS', 'ENETUNREACH', 'ECONNREFUSED', 'EMSGSIZE'])
+    for (const code of ['ENOBUFS', 'ENETUNREACH', 'ECONNREFUSED', 'EMSGSIZE']) {
       socket.sent[0]?.callback(systemError(code));
+    }
     socket.throws = systemError('ERR_SOCKET_DGRAM_NOT_RUNNING');
     transport.send(to, bytesOf('x'));
     socket.throws = new Error('without a code');

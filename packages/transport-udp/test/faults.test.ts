@@ -170,8 +170,9 @@ describe('streams', () => {
     end().handlers.onOpen?.();
     end().room = false;
     let free = 0;
-    for (const text of ['one', 'two', 'three'])
+    for (const text of ['one', 'two', 'three']) {
       expect(heard.stream?.give?.(bytesOf(text), () => void free++)).toBe(false);
+    }
     heard.stream?.write(bytesOf('four'));
     await flush();
     expect([end().written, free]).toEqual([['one'], 1]);

@@ -43,8 +43,9 @@ describe('the handshake of TLS has forward secrecy:', () => {
       streams.dial(far, heard.handlers);
       await heard.until(6);
       const { sent, received } = recording();
-      for (const bytes of [sent.subarray(5), received])
+      for (const bytes of [sent.subarray(5), received]) {
         publicKeys.add(publicKeyIn(tlsRecords(bytes)[0] as Buffer).toString('hex'));
+      }
       expect(() => finish({ sent, received }, keyA, noExchange)).toThrow('unable to authenticate data');
     }
     expect([...publicKeys].map((key) => key.length)).toEqual([64, 64, 64, 64, 64, 64]);

@@ -86,8 +86,9 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
       if (store !== undefined && request.routeOptions.url !== '/v1/dfs/files') await checkFile(store, visit, request);
       return confirmUploadWith(request, async () => {
         const [before, now] = [visit.room.incarnation, (await enter()).room];
-        if (before !== undefined && now.createdAt !== undefined && now.incarnation !== before)
+        if (before !== undefined && now.createdAt !== undefined && now.incarnation !== before) {
           throw chatError('CHAT_ROOM_DENIED');
+        }
       });
     });
     scope.addHook('preSerialization', async (request, _reply, payload) => {
@@ -97,8 +98,9 @@ export function fileScope(app: FastifyInstance, parts: FileScopeParts): void {
     });
     scope.addHook('onSend', async (request, reply) => {
       const [, type, jpeg] = pictureType.exec(request.url.split('?', 1)[0] ?? '') ?? [];
-      if (request.method === 'GET' && reply.statusCode < 300 && (type ?? jpeg) !== undefined)
+      if (request.method === 'GET' && reply.statusCode < 300 && (type ?? jpeg) !== undefined) {
         reply.header('content-type', `image/${type?.toLowerCase() ?? 'jpeg'}`);
+      }
     });
     routes(scope, (request) => authors.get(request) ?? '');
   });
@@ -142,8 +144,9 @@ async function resolveName(
   if (other !== undefined) return `@${other}`;
 
   // The other person has left the conversation, or their account is closed.
-  for (const { name, members: count } of await client.rooms(changeOptions))
+  for (const { name, members: count } of await client.rooms(changeOptions)) {
     if (name.startsWith('@') && count < 2 && (await client.describeRoom(name, changeOptions)).id === id) return name;
+  }
   return undefined;
 }
 
@@ -156,8 +159,9 @@ async function checkFile(store: Store, visit: RoomVisit, request: FastifyRequest
   const versions = await fetchVersions(store, fileIn(request), wanted === undefined ? 1 : versionsMax);
 
   // For a version beyond this list, the oldest one in it says nothing.
-  if (versions.length === versionsMax && Number(wanted) < (versions.at(-1)?.version ?? 0))
+  if (versions.length === versionsMax && Number(wanted) < (versions.at(-1)?.version ?? 0)) {
     throw chatError('CHAT_FILE_DENIED');
+  }
   for (const [at, one] of versions.entries()) {
     const isUsed = one.version === Number(wanted) || (at === 0 && !(isRead && wanted));
     if (isUsed && one.blob !== undefined && !(await isOpen(visit, one))) throw chatError('CHAT_FILE_DENIED');
@@ -186,8 +190,9 @@ async function withoutClosed(store: Store, visit: RoomVisit, name: string, paylo
   if (next === undefined || next === shown.at(-1)?.name) return { ...payload, files: shown };
 
   // `next` would name a closed file, so the page continues up to an open one.
-  for await (const file of filesAfter(store, name, next))
+  for await (const file of filesAfter(store, name, next)) {
     if (await isListed(store, visit, file)) return { ...rest, files: [...shown, file], next: file.name };
+  }
   return { ...rest, files: shown };
 }
 
@@ -200,8 +205,9 @@ async function isListed(store: Store, visit: RoomVisit, { name, at }: ListedFile
 async function* filesAfter(store: Store, prefix: string, first: string): AsyncGenerator<ListedFile, void, void> {
   for (let after = first, isMore = true; isMore;) {
     const { files, more } = await store.list(prefix, { after, timeoutMs });
-    for (const { name, version, bytes, holders, at } of files)
+    for (const { name, version, bytes, holders, at } of files) {
       yield { name, version, bytes, replicas: holders, at: isoTime(at) };
+    }
     [after, isMore] = [files.at(-1)?.name ?? after, more];
   }
 }

@@ -23,8 +23,9 @@ export const webPage = defineRole<WebPageOptions>({
     const at = tryParseAddress(address);
     if (at === undefined) throw invalidOption('web', `${JSON.stringify(address)} is not host:port`);
     if (page === '') throw invalidOption('web', 'the files of the page are missing: say where they are with `console`');
-    if (tls === undefined && !behindProxy && !isLoopback(at.host))
+    if (tls === undefined && !behindProxy && !isLoopback(at.host)) {
       throw nodeError('NODE_WEB_PLAIN', { context: { host: at.host } });
+    }
   },
   module: import.meta.url,
   open: async (context, options) => (await import('./role.ts')).openWebRole(context, options),

@@ -31,8 +31,9 @@ export function messageStream(app: FastifyInstance, chat: ChatAccess): void {
 
 async function* streamEvents(messages: AsyncIterable<ChatMessage>): AsyncGenerator<string, void, void> {
   try {
-    for await (const message of messages)
+    for await (const message of messages) {
       yield `id: ${message.sequence}\n${format.frame(JSON.stringify(pageMessage(message)))}`;
+    }
   } catch (cause) {
     const { code = 'NODE_INTERNAL', message } = cause as { readonly code?: string; readonly message: string };
     yield `event: ended\n${format.frame(JSON.stringify({ code, message }))}`;

@@ -49,10 +49,11 @@ export function roomRoutes(server: FastifyInstance, chat: ChatAccess): void {
   app.post('/api/rooms/create', { room }, (client, body) => client.createRoom(body.room, changeOptions));
   app.post('/api/rooms/delete', { room }, (client, body) => client.deleteRoom(body.room, changeOptions));
   app.post('/api/rooms/read', { room, sequence }, (client, body) => client.markRead(body.room, body.sequence));
-  for (const [change, method] of Object.entries({ add: 'addMember', remove: 'removeMember' } as const))
+  for (const [change, method] of Object.entries({ add: 'addMember', remove: 'removeMember' } as const)) {
     app.post(`/api/rooms/${change}`, { room, name }, (client, body) =>
       client[method](body.room, body.name, changeOptions),
     );
+  }
 
   const days = { type: 'integer', minimum: 1, maximum: 365 } as const;
   app.post('/api/invitations', { room, days }, async (client, body) => {

@@ -47,7 +47,8 @@ export function proofOf(token: string): string {
 export function requireSession(request: FastifyRequest): PageSession {
   const session = parseSession(request);
   const meant = headerOf(request, 'grp-session');
-  if (session === undefined || (meant !== undefined && meant !== proofOf(session.token)))
+  if (session === undefined || (meant !== undefined && meant !== proofOf(session.token))) {
     throw chatError('CHAT_NOT_LOGGED_IN');
+  }
   return session;
 }

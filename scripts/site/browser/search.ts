@@ -69,8 +69,9 @@ export function createSearch({ pages, names }: Searched): (query: string) => rea
     const guess = { prefix: isLast, fuzzy: term.length > 4 && 0.2 };
     const spelled = spelling === undefined ? [] : find(spelling, termWeights.spelling, isUnknown ? guess : {});
     for (const [entry, score] of spelled) scores.set(entry, (scores.get(entry) ?? 0) + score);
-    for (const [entry, score] of synonyms.flatMap((synonym) => find(synonym, termWeights.synonym)))
+    for (const [entry, score] of synonyms.flatMap((synonym) => find(synonym, termWeights.synonym))) {
       scores.set(entry, Math.max(scores.get(entry) ?? 0, score));
+    }
     return { weight, scores, terms };
   }
 
@@ -101,10 +102,11 @@ function bestSections(matches: readonly Matches[]): readonly Entry[] {
   });
   const scoreOf = (entry: Entry): number => {
     let sum = 0;
-    for (const { weight, scores, ofPages } of topics)
+    for (const { weight, scores, ofPages } of topics) {
       sum +=
         weight *
         ((scores.get(entry) ?? 0) ** scoreExponent + contextWeight * (ofPages.get(entry.page) ?? 0) ** scoreExponent);
+    }
     return sum * entry.page.weight;
   };
   const ranked = [...new Set(matches.flatMap(({ scores }) => [...scores.keys()]))]

@@ -83,9 +83,9 @@ function setUpSearch(): void {
     const isShortcut = event.key === '/' || (event.key === 'k' && (event.ctrlKey || event.metaKey));
     if (!dialog.open && isShortcut) open();
     else if (dialog.open && event.key === 'Escape') dialog.close();
-    else if (dialog.open && step !== undefined)
+    else if (dialog.open && step !== undefined) {
       stops[stops.findIndex((stop) => stop === document.activeElement) + step]?.focus();
-    else return;
+    } else return;
     event.preventDefault();
   });
 }
@@ -130,8 +130,9 @@ async function drawDiagrams(): Promise<void> {
 }
 
 function setUpArticle(): void {
-  for (const heading of document.querySelectorAll('article :is(h2, h3, h4)[id]'))
+  for (const heading of document.querySelectorAll('article :is(h2, h3, h4)[id]')) {
     heading.append(element('a', { href: `#${heading.id}`, className: 'anchor', ariaLabel: 'Link to this section' }));
+  }
   for (const block of isSecureContext ? document.querySelectorAll('.code') : []) {
     const button = element('button', {}, 'Copy');
     const say = (text: string): void => void (button.textContent = text);

@@ -27,9 +27,11 @@ const isStopWord = (word: string): boolean => stopWords.has(word.toLowerCase());
 const spellingOf = (word: string): string => `=${word.toLowerCase()}`;
 
 const meanings = new Map<string, readonly string[]>();
-for (const [typed, manual] of synonyms)
-  for (const key of new Set(typed.split(',').map(keyOf)))
+for (const [typed, manual] of synonyms) {
+  for (const key of new Set(typed.split(',').map(keyOf))) {
     meanings.set(key, [...(meanings.get(key) ?? []), ...manual.split(',').map(keyOf)]);
+  }
+}
 const phrases = new Set([...meanings].flat(2).filter((key) => key.includes(' ')));
 const phraseStarts = new Set([...phrases].map((phrase) => phrase.split(' ')[0]));
 

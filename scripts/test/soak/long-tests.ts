@@ -12,5 +12,6 @@ const options = { stdio: 'inherit', env: { ...process.env, GRP_LONG: '1', TEST_B
 // As in `npm test`, the tests start the installed command.
 if (spawnSync('turbo', ['run', 'build'], { stdio: 'inherit' }).status !== 0) process.exit(1);
 // 50 nodes need both cores: beside four other files, they are not all ready in time.
-for (const some of Map.groupBy(files, (file) => file.includes('many-nodes')).values())
+for (const some of Map.groupBy(files, (file) => file.includes('many-nodes')).values()) {
   if (spawnSync('vitest', ['run', ...some], options).status !== 0) process.exitCode = 1;
+}

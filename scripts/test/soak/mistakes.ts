@@ -118,8 +118,9 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   const project = ['unit', 'slow-unit', 'long-unit', 'e2e'];
   const vitest = await createVitest({ root, project, reporters: [{}], ...run });
   // A thread refuses the flags for the size of the heap.
-  for (const { config } of vitest.projects)
+  for (const { config } of vitest.projects) {
     config.execArgv = config.execArgv.filter((flag) => !flag.includes('-space-size'));
+  }
   const { testModules, unhandledErrors } = await vitest.start([...files]);
   await vitest.close();
   clearInterval(timer);
@@ -136,10 +137,12 @@ function copyTree(copy: string): void {
   });
   const links = [...globSync('packages/*/node_modules'), 'node_modules/@grp'];
   // Git also lists files that were deleted since.
-  for (const file of [...listed.split('\0').filter((name) => name !== '' && existsSync(name)), ...links])
+  for (const file of [...listed.split('\0').filter((name) => name !== '' && existsSync(name)), ...links]) {
     cpSync(file, join(copy, file), { recursive: true, verbatimSymlinks: true });
+  }
   // The helpers of tests in `@grp` must see the packages of the copy.
-  for (const name of readdirSync('node_modules'))
+  for (const name of readdirSync('node_modules')) {
     if (name !== '@grp') symlinkSync(resolve('node_modules', name), join(copy, 'node_modules', name));
+  }
   execFileSync('git', ['init', '--quiet'], { cwd: copy }); // so that no repository around it matters
 }

@@ -189,8 +189,9 @@ const releaseSteps = {
     const left = globSync('.changeset/*.md', { cwd: work }).filter((file) => !file.endsWith('README.md'));
     if (left.length > 0) throw new Error(`These notes were not applied: ${left.join(', ')}`);
     const versions = [...new Set(publicPackages(work).map(({ manifest }) => manifest.version))];
-    if (versions.length > 1 || versions[0] === readManifest(root).version)
+    if (versions.length > 1 || versions[0] === readManifest(root).version) {
       throw new Error(`All packages must get one new version, but they have ${versions.join(', ')}.`);
+    }
     return `${await publishTrial(machine, root)} packages of version ${versions[0]}`;
   },
 };
@@ -209,8 +210,9 @@ function shareDownloads({ work, home }: Machine, root: string): void {
 async function publishTrial({ work, home, run }: Machine, root: string): Promise<number> {
   // In a release, `.ci/run` installs again and builds at this point.
   await run('npm', ['run', 'changeset', '--', '--version']);
-  for (const built of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
+  for (const built of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root })) {
     cpSync(join(root, built), join(work, built), { recursive: true });
+  }
   await using registry = await openTrialRegistry();
   const url = `http://${registry.address}/`;
   writeFileSync(
@@ -223,8 +225,9 @@ async function publishTrial({ work, home, run }: Machine, root: string): Promise
   const problems = publicPackages(work).flatMap(({ manifest: { name, version } }) => {
     const sent = registry.published.find((one) => one.name === name && one.version === version);
     if (sent === undefined) return `${name} has not reached the registry.`;
-    if (Object.values(sent.dependencies ?? {}).some((range) => /^(?:workspace|catalog):/.test(range)))
+    if (Object.values(sent.dependencies ?? {}).some((range) => /^(?:workspace|catalog):/.test(range))) {
       return `${name} has a dependency that only this workspace can resolve.`;
+    }
     const files = execFileSync('tar', ['-tzf', '-'], { input: sent.tarball, encoding: 'utf8' });
     if (!files.includes('package/dist/index.js\n')) return `${name} has no built files.`;
     return tags.includes(`${name}@${version}`) ? [] : `${name} has no tag.`;
@@ -245,7 +248,7 @@ async function runReadmes(machine: Machine, root: string, source: string): Promi
   await machine.run('npm', ['install', ...listLibraries(root), ...new Set(others)]);
   const problems: string[] = [];
   let count = 0;
-  for (const file of [...files, ...pages])
+  for (const file of [...files, ...pages]) {
     for (const { line, code } of /\/(?:cli|configuration)[/.]/.test(file) ? [] : readPrograms(file)) {
       const name = `${basename(dirname(file))}-${basename(file, '.md')}-${line}`;
       const folder = join(machine.work, name); // programs may write files
@@ -258,6 +261,7 @@ async function runReadmes(machine: Machine, root: string, source: string): Promi
         .catch((error: Error) => problems.push(`${name}: ${error.message}`));
       count++;
     }
+  }
   if (problems.length > 0) throw new Error(problems.join('\n'));
   return `${count} programs`;
 }
@@ -341,8 +345,9 @@ function linkTools(node: string, npm: string, tools: string): void {
     npx: join(brought(`npm ${npm}`), 'bin', 'npx-cli.js'),
   };
   for (const [name, file] of Object.entries(own)) symlinkSync(file, join(tools, name));
-  for (const name of readdirSync('/usr/bin').filter((one) => !foreign.test(one)))
+  for (const name of readdirSync('/usr/bin').filter((one) => !foreign.test(one))) {
     symlinkSync(join('/usr/bin', name), join(tools, name));
+  }
 }
 
 /** The path of a version that npm brings once: of the program `node`, or the directory of another package. */

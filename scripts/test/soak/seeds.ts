@@ -126,8 +126,9 @@ interface Outcome {
 
 function add(sum: Outcome, { runs, figures, counts, violations }: Outcome): void {
   sum.runs += runs;
-  for (const [figure, value] of Object.entries(figures))
+  for (const [figure, value] of Object.entries(figures)) {
     sum.figures[figure] = Math.max(sum.figures[figure] ?? 0, value);
+  }
   for (const [what, count] of Object.entries(counts)) if (count > 0) sum.counts[what] = (sum.counts[what] ?? 0) + count;
   sum.violations.push(...violations.slice(0, violationsMax - sum.violations.length));
 }
@@ -141,8 +142,9 @@ async function runSeed(name: string, seed: number): Promise<Outcome> {
     traceHash,
   } = await run().catch((cause: unknown): Run => ({ violations: [String(cause)] }));
   const lines = violations.map((one) => (typeof one === 'string' ? one : `${one.checker}: ${one.message}`));
-  if (traceHash !== undefined && seed % 20 < shards && (await run()).traceHash !== traceHash)
+  if (traceHash !== undefined && seed % 20 < shards && (await run()).traceHash !== traceHash) {
     lines.push('not deterministic');
+  }
   const replay = ['npm run soak -- seeds', name, ...scenarioFlags, `--first ${seed} --seeds 1`].join(' ');
   return {
     runs: 1,
@@ -195,7 +197,7 @@ if (problem !== undefined) {
 } else if (values.shard !== undefined) {
   process.once('disconnect', () => process.exit()).channel?.unref();
   process.send?.(await work(names[0] as string, Number(values.shard)));
-} else
+} else {
   for (const name of names) {
     const startedAt = performance.now();
     const [outcome, other] = await Promise.all([inProcess(name, 0), inProcess(name, 1)]);
@@ -206,3 +208,4 @@ if (problem !== undefined) {
     process.stdout.write(`${JSON.stringify({ ...head, ...outcome })}\n`);
     if (!ok) process.exitCode = 8;
   }
+}

@@ -82,16 +82,19 @@ export async function run(subject: Subject, options?: object, starts = true): Pr
 export function methodNames(handle: unknown): readonly string[] {
   const names = new Set<string>();
   if (typeof handle !== 'object' || Array.isArray(handle) || ArrayBuffer.isView(handle)) return [];
-  for (let one = handle; one !== null && one !== Object.prototype; one = Object.getPrototypeOf(one) as object | null)
-    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(one)))
+  for (let one = handle; one !== null && one !== Object.prototype; one = Object.getPrototypeOf(one) as object | null) {
+    for (const [name, { value }] of Object.entries(Object.getOwnPropertyDescriptors(one))) {
       if (typeof value === 'function' && name !== 'constructor') names.add(name);
+    }
+  }
   return [...names].toSorted();
 }
 
 export async function methodArgs(subject: Subject, name: string, { handle, peer }: Running): Promise<Args> {
   const given = typeof subject.methods === 'object' ? subject.methods[name] : undefined;
-  if (given !== undefined && typeof given !== 'string')
+  if (given !== undefined && typeof given !== 'string') {
     return typeof given === 'function' ? given(handle, peer) : given;
+  }
   if (name === 'on') return [subject.event, nothing];
   if (name === 'events') return [{}];
   throw new Error(`The table has no valid call of the method ${name}.`);

@@ -86,8 +86,9 @@ export async function visitSites(subject: Subject, visit: (site: Site) => Promis
   const shared = { running: await run(subject) };
   const names = methodNames(shared.running.handle);
   const isIterator = Symbol.asyncIterator in Object(shared.running.handle);
-  for (const name of isIterator ? [] : names)
+  for (const name of isIterator ? [] : names) {
     if (typeof subject.methods?.[name] !== 'string') await visit(methodSite(subject, name, shared));
+  }
   await shared.running.scene.end();
   return Object.keys(subject.methods ?? {}).filter((name) => !names.includes(name));
 }
@@ -134,8 +135,9 @@ function methodSite(subject: Subject, method: string, shared: { running: Running
       let hasEnded = false;
       const args = await methodArgs(subject, method, running);
       // An older form of a call may take a signal after the place of the options.
-      if ((handle[method]?.length ?? 0) > args.length + Number(args.at(-1) === wait))
+      if ((handle[method]?.length ?? 0) > args.length + Number(args.at(-1) === wait)) {
         throw new Error('The table leaves out an argument.');
+      }
       return {
         args,
         async call(given) {
@@ -224,8 +226,9 @@ class Sweeper {
       await this.#value(site, path, 'text', 'abc', false);
       await this.#value(site, path, 'huge', new Uint8Array(hugeText.length), false);
     }
-    if (typeof valid === 'function' || wanted === 'a function')
+    if (typeof valid === 'function' || wanted === 'a function') {
       for (const fault of ['throws', 'rejects', 'stays pending'] as const) await this.#callback(site, path, fault);
+    }
     if (hasParts(valid) || wanted === 'an object with options') await this.#parts(site, path, valid ?? {});
   }
 
@@ -263,10 +266,15 @@ class Sweeper {
       else if (isWrong && this.#watch.warnings.length === warningCount) this.#lax(place, `takes ${label}`);
     }
     // The system has the last word on the length of a path.
-    if ('error' in outcome && !(outcome.error instanceof GrpError) && systemErrorCode(outcome.error) !== 'ENAMETOOLONG')
+    if (
+      'error' in outcome &&
+      !(outcome.error instanceof GrpError) &&
+      systemErrorCode(outcome.error) !== 'ENAMETOOLONG'
+    ) {
       this.#note(place, `${label} gives ${textOf(outcome.error)}`);
-    else if ('error' in outcome && isWrong && !isUsage(outcome.error))
+    } else if ('error' in outcome && isWrong && !isUsage(outcome.error)) {
       this.#lax(place, `${label} gives ${textOf(outcome.error)}`);
+    }
     await this.#end(trial, place);
     return 'error' in outcome && outcome.error instanceof Error ? outcome.error.message : '';
   }
@@ -297,18 +305,21 @@ class Sweeper {
     await Promise.race([used, called.promise.then(() => setTimeout(20))]);
     const check = async (when: string): Promise<void> => {
       const after = await outcomeOf(() => trial.works());
-      if ('error' in after && trial.stopped() === undefined)
+      if ('error' in after && trial.stopped() === undefined) {
         this.#note(place, `${fault}, and ${when}: ${textOf(after.error)}`);
+      }
     };
     if (fault === 'stays pending' && site.method !== '') await check('meanwhile');
     state.isFaulty = false;
     released.resolve();
     const outcome: Outcome = await used;
-    if ('error' in outcome && outcome.error !== mistake && !(outcome.error instanceof GrpError))
+    if ('error' in outcome && outcome.error !== mistake && !(outcome.error instanceof GrpError)) {
       this.#note(place, `${fault}, which gives ${textOf(outcome.error)}`);
+    }
     const isReported = (): boolean => 'error' in outcome || this.#watch.warnings.length > warningCount;
-    if (state.wasCalled && fault !== 'stays pending' && !(await eventually(isReported)))
+    if (state.wasCalled && fault !== 'stays pending' && !(await eventually(isReported))) {
       this.#note(place, `${fault} in silence`);
+    }
     if (isOpen && state.wasCalled) await check('afterwards');
     await this.#end(trial, place);
   }

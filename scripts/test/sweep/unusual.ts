@@ -15,8 +15,9 @@ function asSettings(options: Record<string, unknown>): object {
       throw new Error('DATABASE_URL is not set');
     }
   }
-  for (const [name, value] of Object.entries(options))
+  for (const [name, value] of Object.entries(options)) {
     Object.defineProperty(Settings.prototype, name, { get: () => value });
+  }
   return new Settings();
 }
 
@@ -73,9 +74,11 @@ export async function callUnusually(subject: Subject, isRelease: boolean): Promi
   const visiting = visitSites(subject, async (site) => {
     let valid: Args = [];
     if ((await attempt(site, (args) => (valid = args))) !== undefined && isRelease) return;
-    for (const [name, form] of Object.entries(forms))
-      if (form(valid, site).some((one, at) => one !== valid[at]))
+    for (const [name, form] of Object.entries(forms)) {
+      if (form(valid, site).some((one, at) => one !== valid[at])) {
         results.set(`${site.method} ${name}`.trim(), await attempt(site, (args) => form(args, site)));
+      }
+    }
   });
   await (isRelease ? outcomeOf(() => visiting, releaseLimitsMs.subject) : visiting);
   return results;

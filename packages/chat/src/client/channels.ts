@@ -460,8 +460,9 @@ export function setbackOrError(error: ServiceError, server: string): Setback | G
     return { type: 'setback', outcome: 'unknown', problem, isLasting };
   }
   if (code === 'CHAT_OTHER_STORE') return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };
-  if (error.code === status.UNIMPLEMENTED)
+  if (error.code === status.UNIMPLEMENTED) {
     return { type: 'setback', outcome: 'refused', problem: `${server} has an older release that does not know this` };
+  }
   if (retryable.includes(error.code)) {
     const noQuorum = noQuorumCodes.includes(code ?? '');
     const isCause = code === 'CHAT_UPGRADE_NEEDED';

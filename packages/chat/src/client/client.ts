@@ -150,8 +150,9 @@ function checked<Options extends CallOptions>(
   more?: Readonly<Record<string, Check>>,
 ): Options {
   const call = `ChatClient.${method}`;
-  for (const [name, value] of Object.entries(values))
+  for (const [name, value] of Object.entries(values)) {
     checkValue(call, name, value, argumentChecks[name as keyof typeof argumentChecks]);
+  }
   return checkOptions(call, options, { ...waitChecks, ...more } as OptionChecks<Options>);
 }
 
@@ -195,11 +196,12 @@ export class ChatClient {
   as(token: string | undefined, visitor?: ChatVisitor): ChatClient {
     const client = new ChatClient({ servers: [], token }, this);
     // As a callback of `map`, this method gets an index here.
-    if (visitor !== undefined && !Number.isInteger(visitor))
+    if (visitor !== undefined && !Number.isInteger(visitor)) {
       client.#visitor = checkOptions('ChatClient.as', visitor, {
         address: required(wordCheck),
         proof: secret(wordCheck),
       });
+    }
     return client;
   }
 

@@ -67,8 +67,9 @@ export class SendWindow {
   #recent(): { bytes: number; readonly bytesBefore: number } {
     const last = this.#responded;
     const period = Math.floor(this.#clock.now() / periodMs);
-    if (period !== last.period)
+    if (period !== last.period) {
       this.#responded = { period, bytes: 0, bytesBefore: period === last.period + 1 ? last.bytes : 0 };
+    }
     return this.#responded;
   }
 }

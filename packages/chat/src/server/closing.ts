@@ -130,8 +130,9 @@ async function retried(work: () => Promise<void>): Promise<void> {
     try {
       return await work();
     } catch (cause) {
-      if (!(cause instanceof GrpError) || !['CHAT_NOT_LOGGED_IN', 'CHAT_PASSWORD_CHANGED'].includes(cause.code))
+      if (!(cause instanceof GrpError) || !['CHAT_NOT_LOGGED_IN', 'CHAT_PASSWORD_CHANGED'].includes(cause.code)) {
         throw cause;
+      }
     }
   }
   throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });

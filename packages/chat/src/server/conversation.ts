@@ -94,7 +94,7 @@ export class Conversation {
   take(request: ConverseRequest | AskedSend): void {
     this.#open++;
     if (request instanceof AskedSend) this.#send(request);
-    else
+    else {
       this.#take(request).then(
         () => this.#closed(),
         (cause: unknown) => {
@@ -102,6 +102,7 @@ export class Conversation {
           this.#closed();
         },
       );
+    }
   }
 
   /** A request has got its response. */
@@ -166,8 +167,9 @@ export class Conversation {
     await log.readBarrier(caller); // afterwards, the replica contains all earlier messages, so none is missed
     const account = operations.account(caller);
     const name = operations.canonicalRoom(account, wanted);
-    if (afterSequence > 0 && isDeletedPrivate(this.#options.machine.view, name))
+    if (afterSequence > 0 && isDeletedPrivate(this.#options.machine.view, name)) {
       throw new GrpError(specialErrors.roomDeleted);
+    }
     if (this.#followed.size >= followsMax && !this.#followed.has(name)) {
       throw chatError('CHAT_BUSY', { context: { retryAfterMs: 1_000 } });
     }
@@ -246,9 +248,12 @@ export class Conversation {
     const { machine, fail } = this.#options;
     if (room?.invitedOnly === true) followed.incarnation ??= incarnationOf(machine.view, room.name);
 
-    if (followed.incarnation !== undefined && followed.incarnation !== (room && incarnationOf(machine.view, room.name)))
+    if (
+      followed.incarnation !== undefined &&
+      followed.incarnation !== (room && incarnationOf(machine.view, room.name))
+    ) {
       fail(new GrpError(specialErrors.roomDeleted));
-    else if (room !== undefined && !isGranted('read', grantsIn(room, account))) fail(chatError('CHAT_ROOM_DENIED'));
+    } else if (room !== undefined && !isGranted('read', grantsIn(room, account))) fail(chatError('CHAT_ROOM_DENIED'));
     else return true;
     return false;
   }

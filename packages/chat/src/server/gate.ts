@@ -139,7 +139,8 @@ export class Gate {
   }
 
   #settle(intent: Intent): void {
-    for (const key of [intent.room ?? '', membersKey(intent.room ?? ''), intent.tokenHash ?? ''])
+    for (const key of [intent.room ?? '', membersKey(intent.room ?? ''), intent.tokenHash ?? '']) {
       if (this.#pending.get(key) === intent) this.#pending.delete(key);
+    }
   }
 }

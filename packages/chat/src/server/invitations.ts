@@ -35,8 +35,9 @@ async function endExpired(proposer: Proposer, { tokenHash, expiresAtMs }: Invite
   // Below the limit, a clock that has jumped ends nothing.
   const nowMs = isAtLimit ? proposer.nowMs() : Math.min(proposer.nowMs(), proposer.upkeep.steadyMs());
   const expired = own.filter((one) => one.expiresAtMs <= nowMs);
-  if (isAtLimit && expired.length === 0 && expiresAtMs <= nowMs)
+  if (isAtLimit && expired.length === 0 && expiresAtMs <= nowMs) {
     throw invalid('the invitation ends in the past, and would replace an open one');
+  }
 
   await Promise.all(expired.map(({ hash }) => uninvite(proposer, { tokenHash, invitation: bytesOfKey(hash) }, caller)));
   for (const { room } of expired) await proposer.upkeep.freeName(room);

@@ -41,7 +41,8 @@ export function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): num
 }
 
 function authorBeside({ messages }: Room, { name }: Account): string | undefined {
-  for (const { from } of messages.between(1, messages.forgotten + authorsMax + 1))
+  for (const { from } of messages.between(1, messages.forgotten + authorsMax + 1)) {
     if (foldName(from) !== foldName(name)) return from;
+  }
   return undefined;
 }

@@ -57,8 +57,9 @@ export class LoginLimits {
     try {
       return await work();
     } catch (cause) {
-      if ((cause as { readonly code?: unknown }).code === 'CHAT_LOGIN_REFUSED')
+      if ((cause as { readonly code?: unknown }).code === 'CHAT_LOGIN_REFUSED') {
         for (const key of keys) this.#failures.add(key);
+      }
       throw cause;
     } finally {
       for (const key of keys) {
@@ -75,8 +76,9 @@ export class LoginLimits {
       const seconds = Math.ceil(waitMs / 1_000);
       throw chatError('CHAT_TOO_MANY_GUESSES', { context: { seconds } });
     }
-    if (count + (this.#open.get(key) ?? 0) >= max)
+    if (count + (this.#open.get(key) ?? 0) >= max) {
       throw chatError('CHAT_BUSY', { context: { retryAfterMs: judgingMs } });
+    }
   }
 }
 

@@ -337,8 +337,9 @@ export class ChatOperations {
     const { view } = this.#options;
     // A request that is refused must not end the chance to downgrade, or make the room's messages wait at the gate.
     const { account } = await this.#authenticate(caller);
-    if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index)
+    if (!this.#hasTakenEffect(requestId) && view().ownerOf(this.#namedRoom(room)) !== account.index) {
       throw chatError('CHAT_ROOM_NOT_YOURS');
+    }
     await this.#raiseLevel(newestVersion, 'Rooms cannot be deleted');
     await this.change(requestId, { case: 'deleteRoom', value: { room } }, caller);
   }
@@ -582,8 +583,9 @@ export class ChatOperations {
     if (room.length === 0 || room.bytes[room.from] !== atSign) return;
     const view = this.#options.view();
     const recipient = view.account((decodeText(room) ?? '').slice(1));
-    if (recipient !== undefined && isDeleted(recipient) && !view.hasTakenEffect(keyOf(requestId)))
+    if (recipient !== undefined && isDeleted(recipient) && !view.hasTakenEffect(keyOf(requestId))) {
       throw chatError('CHAT_USER_UNKNOWN');
+    }
   }
 
   /** The hash of the caller's token. It is cached, because a stream has one caller for all messages. */
@@ -653,7 +655,8 @@ export async function isRightPassword(
   password: string,
   hash: string | undefined,
 ): Promise<boolean> {
-  for (const form of new Set([normalised(password), password, password.normalize('NFD')]))
+  for (const form of new Set([normalised(password), password, password.normalize('NFD')])) {
     if (await hasher.verify(form, hash)) return true;
+  }
   return false;
 }

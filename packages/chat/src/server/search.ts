@@ -84,8 +84,9 @@ function* newestFirst(rooms: Iterable<SearchedRoom>): Generator<Found, void, voi
     const { label, name, messages } = room;
     const otherIndex = -(waiting.earliest() ?? 0);
     let record = messages.record(room.sequence);
-    for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1))
+    for (; record !== undefined && record.index >= otherIndex; record = messages.record(record.sequence - 1)) {
       yield { label, name, record };
+    }
     if (record !== undefined) waiting.set({ ...room, sequence: record.sequence, index: record.index }, -record.index);
   }
 }

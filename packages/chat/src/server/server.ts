@@ -421,8 +421,9 @@ function streamMethod(
     if (!log.serving) throw chatError('CHAT_RECOVERING');
     const address = addressKey(call.peer);
     const count = streamsOf.get(address) ?? 0;
-    if (streams.size >= streamsMax || count >= streamsPerAddressMax)
+    if (streams.size >= streamsMax || count >= streamsPerAddressMax) {
       throw chatError('CHAT_BUSY', { context: { retryAfterMs: 5_000 } });
+    }
     streams.add(call);
     streamsOf.set(address, count + 1);
     const gone = new AbortController();
@@ -554,11 +555,12 @@ function registration(operations: ChatOperations, config: HandlerConfig, now: ()
 
     // An open chat ignores an invitation that has ended. One that ends meanwhile counts, because the page relies on it.
     let isInvited = invitation !== '';
-    if (isInvited)
+    if (isInvited) {
       await operations.admitGuest(requestId, invitation, caller).catch((cause: GrpError) => {
         if (config.invitedOnly || cause.code !== 'CHAT_INVITATION_ENDED') throw cause;
         isInvited = false;
       });
+    }
 
     const { count, waitMs } = registrations.of(peer);
     const seconds = Math.ceil(waitMs / 1_000);

@@ -129,8 +129,9 @@ export class Upkeep {
 
   /** Deletes a room that nobody can enter any more, so that its name is free. */
   async freeName(wanted: string): Promise<void> {
-    if (this.isAbandoned(wanted) && (await this.#reachNewest()))
+    if (this.isAbandoned(wanted) && (await this.#reachNewest())) {
       await this.#propose({ case: 'purgeRoom', value: { room: wanted, ifAbandoned: true } });
+    }
   }
 
   isAbandoned(wanted: string): boolean {

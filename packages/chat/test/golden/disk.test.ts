@@ -24,8 +24,9 @@ function scripted(version: number): Script {
   const room = 'ours';
   script.do({ case: 'createRoom', value: { tokenHash, room } });
   script.do({ case: 'setMember', value: { tokenHash, room, name: 'bob', isRemoved: false } });
-  for (const name of ['kept', 'back'])
+  for (const name of ['kept', 'back']) {
     script.do({ case: 'invite', value: { tokenHash, room, invitation: tokenOf(name), expiresAtMs: 1_000_000 } });
+  }
   script.do({ case: 'uninvite', value: { tokenHash, invitation: tokenOf('back') } });
   if (version === 2) return script;
   for (const name of ['gone', 'purged']) script.send('ann', name, 'soon gone');
@@ -48,14 +49,16 @@ function written({ log, state }: Script): Golden {
 describe.each([1, 2, 4])('version %i', (version) => {
   const file = new URL(`./disk-v${version}.json`, import.meta.url);
   const now = scripted(version);
-  if (process.env['GRP_GOLDEN'] === 'write' && version === newestVersion)
+  if (process.env['GRP_GOLDEN'] === 'write' && version === newestVersion) {
     writeFileSync(file, `${JSON.stringify(written(now), undefined, 2)}\n`);
+  }
   const { log, snapshot } = JSON.parse(readFileSync(file, 'utf8')) as Golden;
 
   test('a log gives the same state', () => {
     const state = new ChatState();
-    for (const [index, command] of log.entries())
+    for (const [index, command] of log.entries()) {
       state.apply(index + 1, Uint8Array.from(Buffer.from(command, 'base64')));
+    }
     expect(factsOf(state)).toEqual(factsOf(now.state));
     expect(state.version).toBe(version);
   });

@@ -355,8 +355,9 @@ export async function resolveNode(
   // Until `cluster down`, a cluster whose nodes were all killed is still meant. A write must not go to another one.
   const isKilled = nodes.every(({ intended }) => intended === 'killed');
   const first = nodes.find((one) => isAlive(one)) ?? (isKilled ? nodes[0] : undefined);
-  if (node === undefined && first === undefined)
+  if (node === undefined && first === undefined) {
     return { url: parseNodeUrl('127.0.0.1'), isInstead: nodes.some(({ intended }) => intended !== 'stopped') };
+  }
   if (state === undefined) throw cliError('CLUSTER_NONE', { context: { dir } });
   const meant = node === undefined && first !== undefined ? first : requireNode(state, node ?? '');
   if (isAlive(meant)) return { url: meant.http, isInstead: false };

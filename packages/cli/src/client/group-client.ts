@@ -175,8 +175,9 @@ export class GroupClient {
         // The leader's reason says more than a follower that only points to it.
         const isPointer = last instanceof GrpError && last.code === 'RAFT_NOT_LEADER';
         const cause = (reason === 'no-quorum' && noLeader) || (isPointer && exhausted) || last;
-        if (cause instanceof GrpError && otherStore !== undefined)
+        if (cause instanceof GrpError && otherStore !== undefined) {
           return reworded(cause, { message: `${cause.message} ${otherStore}.`, hint: cause.hint });
+        }
         return cause instanceof Error
           ? cause
           : cliError('CLI_NODE_TIMEOUT', { context: { url: this.#first.url, timeoutMs } });

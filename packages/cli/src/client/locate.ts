@@ -37,8 +37,9 @@ export async function locateNode(
   const found = await listenerAt(given, hostTimeoutMs);
   const isDown = found === 'silent' || (found instanceof Error && systemErrorCode(found) !== 'ECONNREFUSED');
   if (found === 'http' || isDown) return named;
-  if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false)))
+  if (found === 'other' && files['tls-ca'] !== undefined && (await isNode(named.url, files).catch(() => false))) {
     return named;
+  }
   const url = `http://${formatAddress(given.host, port)}`;
   const isBase = (given.port === defaultBasePort && found === 'other') || (await hasBasePort(url, given.port, files));
   return isBase ? { url, isInstead: false } : named;

@@ -30,8 +30,9 @@ export async function withWaitingNote<Value>(
   const poll = async (): Promise<void> => {
     const found = await Promise.all(servers.map(async (server) => listenerAt(parsePlace(server))));
     const [first] = found;
-    if (!isOver && first instanceof Error && found.every((one) => one instanceof Error))
+    if (!isOver && first instanceof Error && found.every((one) => one instanceof Error)) {
       say(waitingText(`${what} at ${[...new Set(servers)].join(' or ')} (${reasonOf(first)})`, timeoutMs));
+    }
   };
   // The client itself reports an address that is invalid.
   const timer = process.stderr.isTTY ? setTimeout(() => void poll().catch(() => {}), slowMs) : undefined;
@@ -62,8 +63,9 @@ export function watchTransport(
   let isConnected = false;
   const onConnect = (): void => void (isConnected = true);
   const fail = (server: string, reason: string): void => {
-    if (!isConnected && untried.delete(server) && untried.size === 0)
+    if (!isConnected && untried.delete(server) && untried.size === 0) {
       onWait(`a node at ${servers.join(' or ')} (${reason})`);
+    }
   };
 
   const watch = async <Response>(server: string, response: Promise<Response>): Promise<Response> => {

@@ -121,8 +121,9 @@ export abstract class GrpCommand extends Command {
     this.#typed ??= [...argv];
     const config = await readConfigFile(argv, process.env);
     // A later call must not load roles: the node is running by then.
-    if (this.#isStart && isFirst)
+    if (this.#isStart && isFirst) {
       this.#given = await loadGivenRoles(otherRolesIn(argv, process.env, config?.table['role']), this.config);
+    }
     const { flags: own, args, strict, baseFlags, enableJsonFlag } = this.ctor;
     const sharing = { flags: own, shared: this.#traits.shared };
     // All flags of a command without an id take shared values.
@@ -175,8 +176,9 @@ export abstract class GrpCommand extends Command {
       this.#warnOnce(`grp: ${flag} in ${config?.file} is not used. This command takes only --${flag}.`);
     }
     this.#sources = sourcesOf(missing, environment, { name: config?.file, values: file });
-    if (isFirst)
+    if (isFirst) {
       for (const line of misspeltVariables(process.env, Object.keys(table), () => this.#allFlags())) this.say(line);
+    }
     const switches = missing.filter((name) => table[name]?.type === 'boolean');
     // Any switch of another person's role may protect.
     const strict = [...protections, ...Object.keys(this.#given.flags)];
@@ -224,8 +226,9 @@ export abstract class GrpCommand extends Command {
       starts: startCommands(this.config),
     });
     const unset = missing.filter((flag) => !process.env[envName(flag)]);
-    for (const flag of droppedFlags(unset, flags, taken))
+    for (const flag of droppedFlags(unset, flags, taken)) {
       this.#warnOnce(`grp: ${flag} in ${config.file} is a setting of a node. This command takes only --${flag}.`);
+    }
     return taken;
   }
 
@@ -435,12 +438,14 @@ export abstract class GrpCommand extends Command {
     if (error.kind === 'denied') return withTokenFile(error, this.#tokenFile);
     const client = this.#asked.find(({ url }) => url === error.context['url']) ?? this.#asked[0];
     const [noun = ''] = (this.id ?? '').split(':');
-    if (error.hint?.includes(noNodeHint()) === true)
+    if (error.hint?.includes(noNodeHint()) === true) {
       return reworded(error, { hint: error.hint.replace(noNodeHint(), () => noNodeHint(noun)) });
+    }
     const isOfRole = ['dfs', 'chat', 'gms'].includes(noun);
     const needsQuorum = isOfRole || noun === 'raft' || noun === 'backup';
-    if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code))
+    if (client === undefined || !needsQuorum || !['CLI_NODE_TIMEOUT', 'RAFT_NOT_VERIFIED'].includes(error.code)) {
       return error;
+    }
     const status = await nodeStatus(client, AbortSignal.timeout(probeMs)).catch(() => undefined);
     const found = quorumFailure(client.url, status?.notReady ?? [], isOfRole ? noun : undefined);
     if (found === undefined) return error;

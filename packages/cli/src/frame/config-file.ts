@@ -86,8 +86,9 @@ export function parseSettings({ file, table }: ConfigTable, known: readonly stri
     if (flagNames !== undefined && value === null) continue; // an empty section
     if (flagNames !== undefined && isRecord(value)) {
       const settings = Object.entries(value).filter(([option]) => !Object.hasOwn(flagNames, option));
-      for (const [option, flag] of Object.entries(flagNames))
+      for (const [option, flag] of Object.entries(flagNames)) {
         if (Object.hasOwn(value, option)) setFlag(flag, `${key}.${option}`, value[option]);
+      }
       if (settings.length > 0) sections[key] = parseNumbers(key, settings, problems) as Section;
     } else if (key !== 'config' && known.includes(key)) {
       setFlag(key, key, value);

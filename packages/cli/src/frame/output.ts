@@ -133,11 +133,13 @@ function fit<Row>(all: readonly FittedColumn<Row>[], width: number): readonly Fi
   const kept = new Set(all);
   const excess = (key: 'width' | 'widthMin'): number =>
     [...kept].reduce((sum, column) => sum + column[key] + gap.length, -gap.length) - width;
-  for (const column of all.toReversed().toSorted((a, b) => (b.spare ?? 0) - (a.spare ?? 0)))
+  for (const column of all.toReversed().toSorted((a, b) => (b.spare ?? 0) - (a.spare ?? 0))) {
     if (column.spare && excess('width') > 0) kept.delete(column);
+  }
   const optional = all.slice(1).filter(({ title }) => !namingTitle.test(title));
-  for (const column of optional.toReversed().toSorted((a, b) => b.widthMin - a.widthMin))
+  for (const column of optional.toReversed().toSorted((a, b) => b.widthMin - a.widthMin)) {
     if (excess('widthMin') > 0) kept.delete(column);
+  }
   for (let left = excess('width'); left > 0; left--) {
     const [longest] = [...kept].filter((one) => one.width > one.widthMin).toSorted((a, b) => b.width - a.width);
     if (longest === undefined) break;
@@ -173,9 +175,9 @@ export function wrap(prose: string, width: number, at = ' '): string {
   const lines: string[] = [];
   for (const word of prose.split(at)) {
     const last = lines.at(-1);
-    if (last !== undefined && last.length + at.length + word.length <= width)
+    if (last !== undefined && last.length + at.length + word.length <= width) {
       lines[lines.length - 1] = `${last}${at}${word}`;
-    else lines.push(word);
+    } else lines.push(word);
   }
   return lines.join('\n');
 }

@@ -102,8 +102,9 @@ function resolvePlace(given: string, name: string): string {
   // Only the last part of the name is used, so the file is always in this directory.
   const last = name.split(/[/\\]/).at(-1) ?? '';
   // On Windows, `D:a` is on another drive.
-  if (last === '' || last === '.' || last === '..' || dirname(resolve(given, last)) !== resolve(given))
+  if (last === '' || last === '.' || last === '..' || dirname(resolve(given, last)) !== resolve(given)) {
     throw cliError('DFS_TARGET_NAME', { context: { folder: given, name } });
+  }
   return resolve(given, last);
 }
 
@@ -177,8 +178,9 @@ async function resembleOld({ there, mode, handle }: Replacement): Promise<boolea
 /** For files that a new one cannot replace, such as those of another user. */
 async function copyInto({ path, file, draft, there, mode }: Replacement): Promise<void> {
   try {
-    if (there !== undefined && there.uid === process.getuid?.() && (there.mode & 0o777) !== mode)
+    if (there !== undefined && there.uid === process.getuid?.() && (there.mode & 0o777) !== mode) {
       await chmod(file, mode);
+    }
     await pipeline(createReadStream(draft), createWriteStream(file, { flush: true }));
     await rm(draft, { force: true });
   } catch (cause) {

@@ -152,11 +152,11 @@ export function completeArgv(
     if (flag.type === 'boolean') {
       const isYes = readSwitch(String(value) || 'no');
       if (isYes === true) added.push(`--${name}`);
-      else if (isYes === undefined && isFromFile)
+      else if (isYes === undefined && isFromFile) {
         throw cliError('CLI_FLAG_VALUE', {
           context: { flag: name, what: `"${String(value)}" is neither true nor false.` },
         });
-      else if (flag.allowNo === true) added.push(`--no-${name}`);
+      } else if (flag.allowNo === true) added.push(`--no-${name}`);
       continue;
     }
     for (const one of Array.isArray(value) ? value : [value]) added.push(`--${name}=${String(one)}`);
@@ -192,8 +192,9 @@ export function parseDuration(text: string): number {
   const ms = match === null ? Number.NaN : Number(match[1]) * (unitsMs[match[2] as string] as number);
   if (text.trim() === '0') return 0;
   // 2³¹ − 1 ms is the longest time of a timer.
-  if (Number.isNaN(ms) || ms > 2_147_483_647)
+  if (Number.isNaN(ms) || ms > 2_147_483_647) {
     throw valueError(`"${text}" is not a duration.`, 'Write a number and a unit, at most 24 days: 500ms, 5s, 2m, 1h.');
+  }
   return Math.round(ms);
 }
 

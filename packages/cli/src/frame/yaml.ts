@@ -35,10 +35,11 @@ export async function readSettings(
       if (typeof node.value !== 'string' || node.type !== 'PLAIN') return;
       const { line } = lineCounter.linePos(node.range?.[0] ?? 0);
       if (plainNull.test(node.source ?? '')) node.value = null;
-      else if (curlyQuotes.test(node.value))
+      else if (curlyQuotes.test(node.value)) {
         problems.set(`line ${line} has typographic quotes: write " or '`, { line, mayNeedQuotes: false });
-      else if (/(?:^|\s)\/\//.test(node.value))
+      } else if (/(?:^|\s)\/\//.test(node.value)) {
         problems.set(`line ${line} has a comment after //: write # instead`, { line, mayNeedQuotes: true });
+      }
     },
   });
   if (problems.size > 0) throw invalid([...problems.keys()].join('; '), [...problems.values()][0]);

@@ -71,14 +71,16 @@ export function ownRoleFlags(roles: readonly OwnRole[], taken: readonly string[]
     const { name: role, flags: fields = {} } = factory.definition;
     for (const [option, field] of Object.entries(fields)) {
       const problem = problemOfField(option, field);
-      if (problem !== undefined)
+      if (problem !== undefined) {
         throw cliError('CLI_ROLE_BROKEN', { context: { role: given, problem }, hint: fieldHint });
+      }
     }
     for (const { name } of typedFields(fields)) {
       const owner = owners.get(name);
       const hint = `Give the flag another name, such as typedAs: '${role}-${name}'.`;
-      if (owner !== undefined)
+      if (owner !== undefined) {
         throw cliError('CLI_ROLE_CLASH', { context: { role: given, what: `the flag --${name}`, owner }, hint });
+      }
       owners.set(name, given);
     }
     Object.assign(all, withVariables(flagsOfRole(`role ${role}`, fields)));
@@ -99,8 +101,9 @@ export function checkOwnFlags({ factory }: OwnRole, values: FlagValues): void {
 const fieldHint = 'Make each flag with text, whole, toggle, choice, texts or pairs of @grp/host.';
 
 function problemOfField(option: string, field: unknown): string | undefined {
-  if (!isRecord(field) || !isRecord(field['schema']) || typeof field['help'] !== 'string')
+  if (!isRecord(field) || !isRecord(field['schema']) || typeof field['help'] !== 'string') {
     return `flags.${option} is not a flag`;
+  }
   const name = flagName(option, field);
   return /^[a-z][a-z\d-]*$/.test(name) ? undefined : `the name of its flag --${name} may only have a-z, 0-9 and "-"`;
 }
@@ -108,10 +111,12 @@ function problemOfField(option: string, field: unknown): string | undefined {
 function problemOfValue({ schema }: Field<unknown>, value: unknown): string | undefined {
   const { minLength = 0, maxLength = Infinity, minItems = 0 } = schema as Readonly<Record<string, number>>;
   const maxItems = Number(schema['maxItems'] ?? schema['maxProperties'] ?? Infinity);
-  if (typeof value === 'string' && (value.length < minLength || value.length > maxLength))
+  if (typeof value === 'string' && (value.length < minLength || value.length > maxLength)) {
     return `it takes ${minLength} to ${maxLength} characters, not ${value.length}.`;
-  if (Array.isArray(value) && (value.length < minItems || value.length > maxItems))
+  }
+  if (Array.isArray(value) && (value.length < minItems || value.length > maxItems)) {
     return `it takes ${minItems} to ${maxItems} values, not ${value.length}.`;
+  }
   return undefined;
 }
 

@@ -84,8 +84,9 @@ export async function writeObjects(ports: {
       later('GetObject', { Bucket, Key: 'removed.txt', VersionId });
     }
     await send('DeleteObject', { Bucket, Key: 'removed.txt' });
-    for (const Key of ['notes/Фото 🗻.txt', 'empty', 'medium.bin', 'copy.bin', 'parts.bin', 'removed.txt'])
+    for (const Key of ['notes/Фото 🗻.txt', 'empty', 'medium.bin', 'copy.bin', 'parts.bin', 'removed.txt']) {
       later('GetObject', { Bucket, Key });
+    }
     for (const Key of ['notes/Фото 🗻.txt', 'copy.bin']) later('GetObjectTagging', { Bucket, Key });
     later('GetObject', { Bucket, Key: 'parts.bin', Range: 'bytes=5242000-5243000' });
     for (const key of [bob, eve, revoked]) later('GetObject', { Bucket, Key: 'medium.bin' }, key);

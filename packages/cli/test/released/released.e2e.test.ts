@@ -88,8 +88,9 @@ describe.each(releases)('the data folders of three nodes of release %s', (releas
       loggedIn.add(account);
       const response = await ask(asked, asIs, accounts).catch((cause: unknown) => ({ failed: String(cause) }));
       const what = JSON.stringify({ ...read, answer: undefined, key: undefined });
-      for (const difference of differences(expectedResponse(read, recorded, release), response))
+      for (const difference of differences(expectedResponse(read, recorded, release), response)) {
         found.push(`${what}: ${difference}`);
+      }
     }
     expect(found).toEqual([]);
     expect(recorded.length).toBeGreaterThan(30);

@@ -49,8 +49,9 @@ export async function ask(cluster: Asked, read: ReadRequest, accounts: readonly 
   if ('s3' in read) return askS3(await fetchS3Url(cluster.http), read);
   const { argv, account, mustFail } = read;
   if (account !== undefined) await logIn(cluster, account, accounts);
-  if (mustFail === true)
+  if (mustFail === true) {
     return cluster.grp(argv).catch((cause: unknown) => ({ refused: /"code":"(\w+)"/.exec(String(cause))?.[1] }));
+  }
   // Its response has the digest of the bytes that arrived.
   const isCopy = argv[0] === 'dfs' && argv[1] === 'get';
   return stable(await cluster.grp(isCopy ? [...argv, cluster.scratch] : argv)) as Document;
@@ -76,8 +77,9 @@ async function readMap(http: string, key: string, triesLeft = 100): Promise<unkn
   });
   const reply = await response.text();
   if (response.ok) return JSON.parse(reply);
-  if (triesLeft === 0 || !/RAFT_NOT?_LEADER|RAFT_TRANSFERRING/.test(reply))
+  if (triesLeft === 0 || !/RAFT_NOT?_LEADER|RAFT_TRANSFERRING/.test(reply)) {
     throw new Error(`${response.status}: ${reply}`);
+  }
   await sleep(200);
   return readMap(http, key, triesLeft - 1);
 }

@@ -82,8 +82,9 @@ for (let at = 0; at < sampleCount; at++) {
 
   samples.push(await takeSample());
   process.stderr.write(`${(100 * (at + 1)) / sampleCount} % ${JSON.stringify(samples.at(-1))}\n`);
-  if (values.snapshots !== undefined && [firstSample, sampleCount - 1].includes(at))
+  if (values.snapshots !== undefined && [firstSample, sampleCount - 1].includes(at)) {
     writeHeapSnapshot(join(values.snapshots, `${at}.heapsnapshot`));
+  }
 }
 
 // A handle that has ended does not grow either.

@@ -112,8 +112,9 @@ async function compareTimes(period: Period, schedules: readonly string[]): Promi
   for (const [index, cron] of schedules.entries()) {
     const { next } = parseSchedule({ cron, timeZone: period.zone });
     const times: string[] = [];
-    for (let at = next(Date.parse(period.from) - 1); at !== undefined && at < Date.parse(period.to); at = next(at))
+    for (let at = next(Date.parse(period.from) - 1); at !== undefined && at < Date.parse(period.to); at = next(at)) {
       times.push(minuteOf(at));
+    }
     // For several times that the clocks skip, cron starts a line several times in one minute. They are one run.
     compare(cron, period, [...new Set(startsOf(`line${index}`))], times);
     counts.schedules++;

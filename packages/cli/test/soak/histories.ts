@@ -238,11 +238,12 @@ async function failHalves(): Promise<void> {
   }
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     cluster.killAll();
     void Promise.resolve(hosts?.tearDown()).finally(() => process.exit(130));
   });
+}
 
 if (hosts === undefined) process.stderr.write('Without root, `ip` and `nft`, the network is not cut.\n');
 try {
@@ -259,8 +260,9 @@ try {
 }
 problems.push(...history.problems());
 const figures = { ...history.figures(), ...claims };
-for (const [what, count] of Object.entries(chosen.includes('crashes') ? figures : history.figures()))
+for (const [what, count] of Object.entries(chosen.includes('crashes') ? figures : history.figures())) {
   if (count === 0) problems.push(`${what}: none, so nothing was judged`);
+}
 const report = {
   schema: 'grp.soak.histories/1',
   faults,

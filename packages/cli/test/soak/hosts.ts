@@ -95,8 +95,9 @@ async function measured({ history }: Scene, step: string, run: () => Promise<unk
   const pauses = history.pauses(from, now());
   figures[step] = pauses;
   say(`${step}: ${JSON.stringify(pauses)}`);
-  for (const [kind, ms] of Object.entries(pauses))
+  for (const [kind, ms] of Object.entries(pauses)) {
     if (hasLimit && ms > pauseMsMax) problems.push(`${step}: ${kind} paused for ${ms / 1_000} s`);
+  }
 }
 
 /** The kernel's monotonic clock, which all processes share, in ms. */
@@ -176,8 +177,9 @@ const steps: Readonly<Record<string, (scene: Scene, name: string) => Promise<voi
       await stop(scene, hosts, 'SIGKILL');
       for (const host of [2, 3]) servers.machines.emptyDisk(host);
       const [command = ''] = commandsOf('recover');
-      for (const [role, group] of Object.entries(raftGroups))
+      for (const [role, group] of Object.entries(raftGroups)) {
         if (allRoles.includes(role)) await servers.command(1, command.replace('--group chat', `--group ${group}`));
+      }
     });
     // The clients still read messages of the old group that arrived while they were held.
     await sleep(settleMs);
@@ -234,8 +236,9 @@ type Part = (servers: Servers) => Promise<void>;
 
 const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
   async page(servers) {
-    for (const host of hosts)
+    for (const host of hosts) {
       for (const rules of [requireBlock('firewall'), firewallOfTable()]) await servers.command(host, `nft '${rules}'`);
+    }
     for (const host of [3, 1, 2]) servers.start(host, startCommand('unit', allRoles.join()));
     figures['firstGroupMs'] = await allReady(servers);
     // What the page tells its readers to try, and to back up.
@@ -246,11 +249,12 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
     }
     await whileWriting(servers, allRoles, async (scene) => {
       const wanted = Object.entries(steps).filter(([name]) => new RegExp(values.step).test(name));
-      for (let round = 1; round <= Number(values.rounds); round++)
+      for (let round = 1; round <= Number(values.rounds); round++) {
         for (const [name, step] of wanted) {
           say(name);
           await step(scene, round === 1 ? name : `${name} (${round})`);
         }
+      }
     });
   },
 
@@ -278,10 +282,11 @@ const parts: Readonly<Record<'page' | 'forms' | 'upgrade', Part>> = {
 
 /** The nodes of the parts that run. */
 const running = new Set<Servers>();
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     void Promise.all([...running].map((servers) => servers.close())).then(() => process.exit(130));
   });
+}
 
 // One after the other, because the nodes that one part starts would take the CPU while another part measures pauses.
 await runParts(['page', 'forms', 'upgrade']);

@@ -186,12 +186,13 @@ function lastSign(lines: readonly Line[], { at, attempt }: Line): number {
 }
 
 async function causeAll(causes: Readonly<Record<string, () => Promise<void>>>): Promise<void> {
-  for (let round = 0; round < Number(values.rounds); round++)
+  for (let round = 0; round < Number(values.rounds); round++) {
     for (const [name, cause] of Object.entries(causes)) {
       await cause();
       faults[name] = (faults[name] ?? 0) + 1;
       await sleep(20_000);
     }
+  }
   await sleep(40_000); // until the runs that were missed have been made up for
 }
 

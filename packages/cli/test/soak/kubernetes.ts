@@ -182,11 +182,12 @@ async function run(): Promise<void> {
     const spec = { capacity: { storage: '10Gi' }, accessModes: ['ReadWriteOnce'], csi };
     await plane.create('persistentvolumes', { metadata: { name: `disk-${number}` }, spec });
   }
-  for (const recipe of recipes)
+  for (const recipe of recipes) {
     await installed(recipe, async () => {
       await onThreeHosts(recipe);
       await onFourHosts(recipe);
     });
+  }
   await installed(mistake, async () => {
     await drain('a');
     await settled(mistake);
@@ -194,8 +195,9 @@ async function run(): Promise<void> {
   if (!found.delete(mistake.name)) problems.push('the planted mistake was not noticed');
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void plane.stop().then(() => process.exit(130)));
+}
 try {
   await plane.start();
   await Promise.race([run(), playKubelets()]);

@@ -99,8 +99,9 @@ async function measure(): Promise<void> {
     until.abort();
     await Promise.race([Promise.all(loads), sleep(10_000)]);
     for (const child of embedded) child.kill();
-    for (const role of roles.filter((one) => one !== 'embedded'))
+    for (const role of roles.filter((one) => one !== 'embedded')) {
       execFileSync(process.execPath, [...process.execArgv, entry, 'cluster', 'down', '--dir', join(dir, role)]);
+    }
     rmSync(dir, { recursive: true, force: true, maxRetries: 5 });
   }
   const processes = watched.map(({ name, bytes }) => {
@@ -197,8 +198,9 @@ async function openLoad(
 async function responded(asked: Promise<Response>, expected?: number): Promise<void> {
   const response = await asked;
   const body = await response.arrayBuffer();
-  if (!response.ok && response.status !== expected)
+  if (!response.ok && response.status !== expected) {
     throw new Error(`${response.status} ${Buffer.from(body).toString()}`);
+  }
 }
 
 /** Puts, gets, transactions, a watch, leases and locks. */

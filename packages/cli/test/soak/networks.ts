@@ -97,8 +97,9 @@ async function tryNetwork(servers: Servers, { flags, advertised, fails, oldHost,
   const key = hasKey === true ? keyFlag : '';
   const roles = `--role ${Object.keys(roleChecks).join()}`;
   await servers.openDoors(all);
-  for (const host of all)
+  for (const host of all) {
     start(servers, host, `${roles} ${key} ${flags(host)}`, host === oldHost ? values.old : undefined);
+  }
   const hosts = all.filter((host) => host !== fails?.host);
   for (const host of hosts) await ready(servers, host);
   const row: Row = {};
@@ -148,14 +149,16 @@ async function tryClosed(servers: Servers, { role, protocol, port }: (typeof clo
   const hosts = [1, 2];
   const addresses = hosts.map((host) => `10.98.0.${host}:7946`);
   await servers.openDoors(hosts);
-  for (const host of hosts)
+  for (const host of hosts) {
     start(
       servers,
       host,
       `--role ${[...new Set(['swim', role])].join()} --bind 0.0.0.0${host === 1 ? '' : ' --join server1'}`,
     );
-  for (const host of hosts)
+  }
+  for (const host of hosts) {
     await until(async () => Boolean(await fetchStatus(servers, host)), `server${host} runs`, startMs);
+  }
   const found = await doctor(servers, 'server1');
   const cause = new RegExp(`\\b${port}\\b`);
   const reported = async (): Promise<string> => {

@@ -100,8 +100,9 @@ async function poll(host: number): Promise<void> {
   while (!over.signal.aborted) {
     const askedAt = Date.now();
     const findings = (await fetchOverview(host))?.findings;
-    if (findings !== undefined)
+    if (findings !== undefined) {
       headlines.push({ host, askedAt, at: Date.now(), ...claimOf(findings, machines.nameOf(host)) });
+    }
     await sleep(pollIntervalMs);
   }
 }
@@ -162,8 +163,9 @@ async function run(): Promise<void> {
   figures['headlinesThatDoNotKnow'] = judged.filter(({ claim }) => claim === 'unknown').length;
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => void servers.close().then(() => process.exit(130)));
+}
 try {
   await run();
 } catch (cause) {

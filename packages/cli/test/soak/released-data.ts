@@ -165,13 +165,15 @@ try {
   killClusterNow(folder);
   await grp(['cluster', 'down']);
   // The locks name processes of this machine.
-  for (const name of globSync(['logs', 'chat-login*.json', 'nodes/*/data/lock*'], { cwd: folder }))
+  for (const name of globSync(['logs', 'chat-login*.json', 'nodes/*/data/lock*'], { cwd: folder })) {
     rmSync(join(folder, name), { recursive: true });
+  }
   await packFolder(folder, `${target}.tar.br`);
   await start();
   const recorded: Recorded[] = [];
-  for (const request of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await readRequests())
+  for (const request of aboutObjects ? [...aboutObjects, { argv: ['dfs', 'keys'] }] : await readRequests()) {
     recorded.push({ ...request, answer: await ask(cluster, request, accounts) });
+  }
   const fields = await readFields(http);
   packJson({ roles, accounts, recorded, fields }, `${target}.json.br`);
   process.stdout.write(`${JSON.stringify({ archive: `${target}.tar.br`, answers: recorded.length })}\n`);
@@ -212,8 +214,9 @@ async function stay(argv: readonly string[], input: string, printed: string): Pr
   const child = run(argv);
   others.push(child);
   child.stdin.write(input);
-  for await (const chunk of child.stdout.iterator({ destroyOnReturn: false }))
+  for await (const chunk of child.stdout.iterator({ destroyOnReturn: false })) {
     if ((chunk as Buffer).includes(printed)) return child;
+  }
   throw new Error(`grp ${argv.join(' ')} ended too early`);
 }
 
@@ -315,8 +318,9 @@ async function readRequests(): Promise<readonly ReadRequest[]> {
     // The versions of a removed file are kept for an hour, but the tests run for years.
     if (versions[0]?.deleted === true) continue;
     contents.push({ argv: ['dfs', 'versions', name] });
-    for (const { version, deleted } of versions)
+    for (const { version, deleted } of versions) {
       if (deleted !== true) contents.push({ argv: ['dfs', 'get', name, '--version', String(version)] });
+    }
   }
   const rooms = new Map(messages.map(([from, room]) => [`${from} ${room}`, { from, room }]));
   return [

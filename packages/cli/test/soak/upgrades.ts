@@ -51,12 +51,13 @@ class Data {
     for (const use of [
       () => this.#ann.createRoom('board', { timeoutMs: 3_000 }),
       () => ask('a', '/v1/dfs/key', { user: 'ann' }),
-    ])
+    ]) {
       await eventually(async () => {
         const said = await use().then(() => undefined, String);
         assert.notEqual(said, undefined, 'a feature was used before all servers could read it');
         if (!words.test(said ?? '')) throw new Error(said);
       });
+    }
   }
 
   /** Gives the bucket a quota, which needs level 3. */
@@ -143,8 +144,9 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     const refusal = needsPlaintext ? /c does not respond: start it with this release/ : /has an older release/;
     if (newer.name === 'today' && isOlderOut) await data.expectRefusal(refusal);
     await cluster.stop('c');
-    if (newer.name === 'today' && beginsAtLevelOne)
+    if (newer.name === 'today' && beginsAtLevelOne) {
       await data.expectRefusal(/c does not respond.*grp raft remove c --group/);
+    }
     await data.write('while one node was down');
     await cluster.roll(['c'], older);
     await step('late: the third node returned with the older release');
@@ -187,12 +189,13 @@ async function tryPair(older: Release, newer: Release, today: () => Release): Pr
     if (isOlderOut) {
       for (const group of groups) await eventually(() => ask('c', `/v1/raft/status?group=${group}`));
       await sleep(keptOutMs);
-      for (const group of groups)
+      for (const group of groups) {
         assert.equal(
           (await ask('c', `/v1/raft/status?group=${group}`))['lastIndex'],
           0,
           `the older release has ${group}`,
         );
+      }
       // The first release calls itself ready without a leader.
       if (older.name !== 'ea23c49') await assert.rejects(http('c', '/readyz'));
       await data.expectNothingFrom('c');

@@ -29,11 +29,12 @@ export async function fakeNode(): Promise<FakeNode> {
       seen.push({ method, url, authorization: headers.authorization, body });
       const handle = responses.get(`${method} ${url.split('?')[0]}`);
       if (typeof handle === 'function') handle(response);
-      else
+      else {
         respond(
           response,
           handle ?? { status: 404, body: { error: { code: 'NODE_ROUTE_UNKNOWN', message: 'There is nothing here.' } } },
         );
+      }
     });
   });
   const [port] = await freePorts(1);

@@ -70,8 +70,9 @@ export async function installed(): Promise<Installed> {
       const ports = { GRP_BASE_PORT: '0', GRP_FREE_PORTS: process.env['GRP_FREE_PORTS'] };
       const child = spawn('sh', ['-c', line], { cwd, env: { ...env, ...ports, HOME: cwd, ...more } });
       const printed = { stdout: '', stderr: '' };
-      for (const name of ['stdout', 'stderr'] as const)
+      for (const name of ['stdout', 'stderr'] as const) {
         child[name].setEncoding('utf8').on('data', (text: string) => (printed[name] += text));
+      }
       child.stdin.on('error', () => {}); // it has ended without reading
       const ended = once(child, 'close').then(([code, signal]) => ({ code: (code ?? signal) as number, ...printed }));
       return { child, printed, ended };

@@ -125,8 +125,9 @@ export async function rotRound({ dir, ids, victims, all, draw }: RotRound): Prom
     await restartNode(dir, id, { empty: false, timeoutMs: 60_000 });
   };
   const starts = await Promise.allSettled(dead.map(start));
-  for (const [index, outcome] of starts.entries())
+  for (const [index, outcome] of starts.entries()) {
     if (outcome.status === 'rejected') problems.push(`${dead[index]} did not come back: ${String(outcome.reason)}`);
+  }
   return { rotten, problems };
 }
 

@@ -19,6 +19,7 @@ async function read(Key: string): Promise<Uint8Array> {
 }
 
 await s3.send(new CreateBucketCommand({ Bucket }));
-for (const Key of readdirSync(from))
+for (const Key of readdirSync(from)) {
   await s3.send(new PutObjectCommand({ Bucket, Key, Body: readFileSync(join(from, Key)) }));
+}
 for (const Key of readdirSync(from)) writeFileSync(join(to, Key), await read(Key));

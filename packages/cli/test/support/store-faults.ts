@@ -151,8 +151,9 @@ export async function runFault(store: Store, fault: Fault): Promise<void> {
       for await (const [entry] of kv.observe(key)) mine.observed.push(entry?.value);
     });
     follow(mine.watched, async () => {
-      for await (const { changes } of kv.watch(key, { fromRevision }))
+      for await (const { changes } of kv.watch(key, { fromRevision })) {
         for (const change of changes) mine.watched.push(change.type === 'put' ? change.entry.value : 'deleted');
+      }
     });
     await until(() => mine.observed.length > 0 && mine.watched.length > 0, 'the program has begun');
     return mine;

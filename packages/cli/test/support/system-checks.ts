@@ -53,8 +53,9 @@ async function grp(args: readonly string[], { code = 0 } = {}): Promise<string> 
 }
 
 async function until(what: string, holds: () => boolean | Promise<boolean>): Promise<void> {
-  for (const deadline = Date.now() + timeoutMs; !(await holds()); await sleep(200))
+  for (const deadline = Date.now() + timeoutMs; !(await holds()); await sleep(200)) {
     assert.ok(Date.now() < deadline, `${what} has not happened. The node says: ${readText('node.log').slice(-1_000)}`);
+  }
 }
 
 let node: ChildProcess | undefined;

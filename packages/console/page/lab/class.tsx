@@ -178,12 +178,13 @@ function OwnAnswers({ store }: PageProps): JSX.Element {
       () => url, // without the right to copy, it can be copied by hand
     );
   };
-  if (answers.length === 0)
+  if (answers.length === 0) {
     return (
       <p class="question">
         You have answered no question yet. <a href={linkTo('')}>Choose a lesson.</a>
       </p>
     );
+  }
   return (
     <Panel id="answers" title="Your answers" note={`${scoreText(answers)} right`}>
       <div class="choose">

@@ -149,8 +149,9 @@ export function paintMessageWords(
   for (const { line, x0, y0, x1, y1 } of drawn) {
     // A multicast needs its label only once.
     const multicast = `${line.from} ${line.kind} ${line.label} ${Math.floor(line.sentAt)}`;
-    if (line.kind === 'ack' || line.kind === 'append-response' || multicast === last || isOutside(scene, line))
+    if (line.kind === 'ack' || line.kind === 'append-response' || multicast === last || isOutside(scene, line)) {
       continue;
+    }
     last = multicast;
     const width = context.measureText(line.label).width;
     const places = [0.42, 0.55, 0.3].map((share) => [between(x0, x1, share), between(y0, y1, share) + 3] as const);

@@ -121,8 +121,9 @@ function paintCone(context: CanvasRenderingContext2D, scene: Scene): void {
     context.fillStyle = colourOf(ink);
     for (const life of diagram.lives) {
       const [begin, end] = [Math.max(from, life.from), Math.min(until, life.until)];
-      if (life.lane === lane && end > begin)
+      if (life.lane === lane && end > begin) {
         context.fillRect(xAt(view, begin), y - 2.5, xAt(view, end) - xAt(view, begin), 5);
+      }
     }
   };
   for (const [lane, until] of cone.past) stretch(lane, 0, until, '--blue');
@@ -341,8 +342,9 @@ function pointMark(
     kind === 'receive' ||
     kind === 'view' ||
     (kind === 'send' && view.pxPerMs < 3)
-  )
+  ) {
     return;
+  }
   context.font = font(10.5);
   const words = kind === 'crash' ? '' : kind === 'send' ? `new ${label}` : label;
   const width = context.measureText(words).width;

@@ -69,8 +69,9 @@ export function crown(context: CanvasRenderingContext2D, x: number, y: number, s
     [11, 2],
     [10.3, 9],
     [0.7, 9],
-  ] as const)
+  ] as const) {
     context.lineTo(x + dx * s, y + dy * s);
+  }
   context.closePath();
   context.fill();
 }

@@ -359,8 +359,9 @@ export class LabStore {
   async #askNodes(stretch: Parameters<Recorded>[0]): Promise<Texts> {
     if (this.#recorded === undefined) throw new Error('No node serves this page, so there is no recording.');
     const timer = setTimeout(() => {
-      if (this.#stretch === stretch)
+      if (this.#stretch === stretch) {
         this.problem.value = 'The node has not sent the recordings yet. The page still waits.';
+      }
     }, lateMs);
     try {
       return await this.#recorded(stretch);

@@ -139,8 +139,9 @@ function paintOutages(plot: uPlot, { stretch, outages }: Marks, colour: string):
   const place = (at: number): number => plot.valToPos(Math.max(at, stretch.from) / 1_000, 'x', true);
   // One path, so that outages of several services at the same time are not darker.
   ctx.beginPath();
-  for (const { from, to = stretch.to } of spansIn({ spans: outages }, stretch))
+  for (const { from, to = stretch.to } of spansIn({ spans: outages }, stretch)) {
     ctx.rect(place(from), bbox.top, Math.max(2, place(to) - place(from)), bbox.height);
+  }
   ctx.save();
   ctx.fillStyle = colour;
   ctx.globalAlpha = 0.2;

@@ -29,7 +29,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
   const isStale = store.connection.value !== 'live';
   const state = last !== undefined && isStale ? withoutPresent(last) : last;
   if (store.connection.value === 'denied') return <Gate store={store} />;
-  if (store.connection.value === 'none')
+  if (store.connection.value === 'none') {
     return (
       <div class="gate panel">
         <h2>No node serves this page</h2>
@@ -38,6 +38,7 @@ export function LivePage({ store, theme, job }: LiveProps & { readonly job: stri
         </p>
       </div>
     );
+  }
   return (
     <>
       <FailoverNote store={store} />

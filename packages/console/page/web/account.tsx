@@ -93,7 +93,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
   }, [token]);
   const session = store.session.value;
   if (found === undefined) return <p class="empty">One moment …</p>;
-  if (found instanceof Error)
+  if (found instanceof Error) {
     return (
       <section class="login panel">
         <p role="alert">
@@ -102,6 +102,7 @@ export function Invited({ store, token }: { readonly store: SessionStore; readon
         <a href={hashOf({ part: 'chat', room: undefined })}>To the chat</a>
       </section>
     );
+  }
   const { room, from } = found;
   const enter = (): void => void (location.hash = hashOf({ part: 'chat', room }));
   const join = async (): Promise<void> => {

@@ -279,7 +279,7 @@ function moveInLog(event: KeyboardEvent): void {
 }
 
 function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: string }): JSX.Element {
-  if (chat.isLoaded.value && chat.hasRooms.value && chat.listed === undefined && !room.startsWith('@'))
+  if (chat.isLoaded.value && chat.hasRooms.value && chat.listed === undefined && !room.startsWith('@')) {
     return (
       <div class="refusal">
         <p>There is no room {room}. Do you want to create it?</p>
@@ -289,5 +289,6 @@ function NoMessages({ chat, room }: { readonly chat: ChatStore; readonly room: s
         <p class="faint">If you write a message here, it creates the room for everybody.</p>
       </div>
     );
+  }
   return <p class="empty">{chat.isLoaded.value ? 'No messages yet.' : 'Waiting for the messages …'}</p>;
 }

@@ -140,10 +140,11 @@ export class ChatStore {
   async earlier(): Promise<void> {
     const first = this.messages.value[0]?.sequence ?? 1;
     const from = Math.max((this.listed?.forgotten ?? 0) + 1, first - pageSize);
-    if (first > from)
+    if (first > from) {
       await this.#load(from, first - from, (_room, messages) => {
         this.messages.value = merged(messages, this.messages.value);
       });
+    }
   }
 
   /** Brings the newest message into view. */
@@ -215,8 +216,9 @@ export class ChatStore {
   /** Leaves a room. False: it was refused, and the page says why. */
   async leave(room: string): Promise<boolean> {
     const known = this.rooms.value.find(({ name }) => isSameRoom(name, room));
-    if (known !== undefined && known.invitedOnly !== true)
+    if (known !== undefined && known.invitedOnly !== true) {
       forgetOrRemember(this.#leftKey(known.name), String(known.lastSequence));
+    }
     return (await this.change('/api/rooms/leave', { room })) !== undefined;
   }
 

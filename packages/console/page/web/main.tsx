@@ -100,8 +100,9 @@ function Content(): JSX.Element {
   if (value.part === 'invitation') return <Invited store={sessions} token={value.token} />;
   if (session === null) return <Login store={sessions} />;
   const storesFiles = session.roomFiles === true;
-  if (value.part === 'files' && (value.room === undefined ? session.files : storesFiles))
+  if (value.part === 'files' && (value.room === undefined ? session.files : storesFiles)) {
     return <FilePanel key={value.room} store={files} room={value.room} />;
+  }
   const { room, at } = value.part === 'chat' ? value : { room: undefined, at: undefined };
   const searched = value.part === 'search' ? value.text : undefined;
   return <ChatPanel {...{ chat, room, at, searched, self: session.name }} files={storesFiles ? files : undefined} />;
@@ -163,12 +164,13 @@ effect(() => {
   if (isUnchosen && room !== undefined) location.replace(hashOf({ part: 'chat', room }));
 });
 // Otherwise the browser opens a file that is dropped beside the list of files, instead of this page.
-for (const type of ['dragover', 'drop'] as const)
+for (const type of ['dragover', 'drop'] as const) {
   addEventListener(type, (event) => {
     if (event.defaultPrevented || event.dataTransfer?.types.includes('Files') !== true) return;
     event.preventDefault();
     event.dataTransfer.dropEffect = 'none';
   });
+}
 effect(() => {
   const unread = chat.rooms.value.reduce((sum, room) => sum + room.unread, 0);
   document.title = unread > 0 && sessions.session.value ? `(${unread}) grp` : 'grp';

@@ -171,12 +171,13 @@ function Shared({ file, tabIndex }: { readonly file: SharedFile; readonly tabInd
   const [isMissing, setMissing] = useState(false);
   const url = fileUrl(path, version);
   if (isMissing) return <span class="file-card faint">The picture {name} cannot be loaded.</span>;
-  if (size === undefined || !pictureName.test(name))
+  if (size === undefined || !pictureName.test(name)) {
     return (
       <a class="file-card" href={url} download={name} tabIndex={tabIndex}>
         <FileFacts name={name} bytes={bytes} />
       </a>
     );
+  }
   const scale = isLarge ? 1 : Math.min(1, 420 / size.width, 300 / size.height);
   const [width, height] = [size.width, size.height].map((pixels) => Math.max(1, Math.round(pixels * scale)));
   return (

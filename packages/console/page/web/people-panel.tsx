@@ -78,8 +78,9 @@ function WaysOut({ chat, room, self, details: { members, invitedOnly } }: People
     if (!invitedOnly || members.length > 1 || confirm(warning)) void chat.leave(room).then(close);
   };
   const remove = (): void => {
-    if (confirm(`Delete the room ${room} with all its messages, for everybody?`))
+    if (confirm(`Delete the room ${room} with all its messages, for everybody?`)) {
       void chat.deleteRoom(room).then(close);
+    }
   };
   return (
     <p class="row">

@@ -14,8 +14,9 @@ export function differenceOf(one: Diagram, other: Diagram): Difference {
   const isSame = ({ at, words }: Line, other: Line | undefined): boolean => at === other?.at && words === other.words;
   while (before[index] !== undefined && isSame(before[index] as Line, now[index])) index++;
   const [first, second] = [before[index], now[index]];
-  if (first === undefined && second === undefined)
+  if (first === undefined && second === undefined) {
     return { at: undefined, sentence: 'Both runs are the same, event by event.' };
+  }
   const at = Math.min(first?.at ?? Infinity, second?.at ?? Infinity);
   // The run with the earlier event is described first.
   const words = (line: typeof first): string =>

@@ -150,15 +150,18 @@ function pointsOf(
   messages: readonly MessageLine[],
 ): readonly Point[] {
   const points: Point[] = [];
-  for (const event of events)
+  for (const event of events) {
     if (event.type === 'mark') {
       const { at, lane, mark: kind, label } = event;
       const colour = event.worker?.colour;
       addPoint(points, { at, lane: lane === '' ? -1 : laneOf(lane), kind, label, ...defined({ colour }) });
     }
-  for (const { to, receivedAt, kind, label } of messages)
-    if (receivedAt !== undefined && kind !== 'ack')
+  }
+  for (const { to, receivedAt, kind, label } of messages) {
+    if (receivedAt !== undefined && kind !== 'ack') {
       points.push({ at: receivedAt, lane: to, kind: 'receive', label, message: kind });
+    }
+  }
   // At one instant a message is first received and then delivered.
   const late = ({ kind }: Point): number => (kind === 'receive' ? 0 : 1);
   return points.toSorted((a, b) => a.at - b.at || late(a) - late(b));
@@ -199,8 +202,9 @@ function heldOf(points: readonly Point[], lives: readonly Life[]): readonly Held
   for (const { at, lane, kind, label } of points) {
     const key = `${lane} ${label}`;
     // Messages that are never delivered under their own name, such as requests and heartbeats, are not held back.
-    if (kind === 'receive' && delivered.has(label) && !done.has(key) && !waiting.has(key))
+    if (kind === 'receive' && delivered.has(label) && !done.has(key) && !waiting.has(key)) {
       waiting.set(key, { lane, from: at, until: Infinity, label });
+    }
     if (kind !== 'deliver') continue;
     done.add(key);
     const since = waiting.get(key);
@@ -240,8 +244,9 @@ function bandsOf(events: readonly SpaceTimeEvent[], laneOf: (name: string) => nu
 
 /** The view or the term that begins with a mark. */
 function bandBegunBy({ lane, label, view }: Mark): Pick<Band, 'number' | 'word' | 'leads' | 'members'> | undefined {
-  if (view !== undefined)
+  if (view !== undefined) {
     return { number: view.id, word: 'view', leads: view.members[0] === lane, members: view.members };
+  }
   const role = /^(\S+) t(\d+)$/.exec(label);
   if (role !== null) return { number: Number(role[2]), word: 'term', leads: role[1] === 'leader', members: [] };
   const plain = /^view (\d+)/.exec(label);
@@ -274,13 +279,16 @@ export interface Cone {
 export function coneOf({ messages }: Pick<Diagram, 'messages'>, lane: number, at: number): Cone {
   const future = new Map([[lane, at]]);
   // In order of departure: a message that is caused by another one leaves after the other one has arrived.
-  for (const { from, to, sentAt, receivedAt } of messages)
-    if (receivedAt !== undefined && sentAt >= (future.get(from) ?? Infinity))
+  for (const { from, to, sentAt, receivedAt } of messages) {
+    if (receivedAt !== undefined && sentAt >= (future.get(from) ?? Infinity)) {
       future.set(to, Math.min(future.get(to) ?? Infinity, receivedAt));
+    }
+  }
   const past = new Map([[lane, at]]);
   const arrived = messages.filter((line): line is Arrived => line.receivedAt !== undefined);
-  for (const { from, to, sentAt, receivedAt } of arrived.toSorted((a, b) => b.receivedAt - a.receivedAt))
+  for (const { from, to, sentAt, receivedAt } of arrived.toSorted((a, b) => b.receivedAt - a.receivedAt)) {
     if (receivedAt <= (past.get(to) ?? -Infinity)) past.set(from, Math.max(past.get(from) ?? -Infinity, sentAt));
+  }
   return { past, future };
 }
 

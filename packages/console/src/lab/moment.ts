@@ -94,9 +94,9 @@ function mark(track: Track | undefined, event: SpaceTimeEvent & { readonly type:
   const { at, view, worker, label } = event;
   if (event.mark === 'crash') track.change(at, { state: 'crashed', leads: false });
   else if (event.mark === 'deliver') track.deliver(label, at, worker);
-  else if (view !== undefined)
+  else if (view !== undefined) {
     track.change(at, { view: view.id, leads: view.members[0] === event.lane, state: 'running' });
-  else if (worker !== undefined) track.change(at, worker);
+  } else if (worker !== undefined) track.change(at, worker);
 }
 
 /** One worker through time. */
@@ -189,12 +189,13 @@ function firstDifference(rows: readonly Row[], length: number): number | undefin
 
 function lastWords(rows: readonly Row[]): Orders['lastWords'] {
   const living = rows.filter(({ isCrashed }) => !isCrashed);
-  for (const row of rows.filter(({ isCrashed }) => isCrashed))
+  for (const row of rows.filter(({ isCrashed }) => isCrashed)) {
     for (const [index, { label }] of row.deliveries.entries()) {
       const place = row.base + index + 1;
       const others = living.flatMap((one) => atPlace(one, place)?.label ?? []);
       if (others.length > 0 && !others.includes(label)) return { node: row.node, place, label };
     }
+  }
   return undefined;
 }
 
@@ -222,10 +223,11 @@ function explain(before: ServerState, now: ServerState): readonly string[] {
   if (before.role === 'stopped') return [`${node} starts again as a follower, with what is on its disk (§5.2).`];
   const rules: string[] = [];
   if (now.role !== before.role || (now.role === 'candidate' && term > before.term)) rules.push(roleRule(before, now));
-  if (now.vote !== before.vote && now.vote !== undefined && now.vote !== node)
+  if (now.vote !== before.vote && now.vote !== undefined && now.vote !== node) {
     rules.push(
       `${node} votes for ${now.vote}: it has not voted in term ${term} yet, and the log of ${now.vote} is at least as up-to-date as its own (§5.4.1).`,
     );
+  }
   return [...rules, ...logRules(before, now)];
 }
 
@@ -251,16 +253,18 @@ function logRules(before: ServerState, now: ServerState): readonly string[] {
     log.some((entry) => entry.index === index && entry.term === term);
   const first = log[0]?.index ?? commit + 1; // entries before it are in a snapshot
   const removed = before.log.filter((entry) => entry.index >= first && !isKept(entry));
-  if (removed.length > 0)
+  if (removed.length > 0) {
     rules.push(`${node} removes ${entries(removed)}, because its log must become equal to the leader's (§5.3).`);
+  }
   const lastKept = before.log.findLast(isKept)?.index ?? 0;
   const added = log.filter(({ index }) => index > lastKept);
-  if (added.length > 0)
+  if (added.length > 0) {
     rules.push(
       now.role === 'leader'
         ? `${node} appends ${entries(added)} to its log and sends it to the others (§5.3).`
         : `${node} appends ${entries(added)}: the entry before is the same as in the leader's log (§5.3).`,
     );
+  }
   if (commit > before.commit) rules.push(commitRule(now));
   return rules;
 }

@@ -134,10 +134,13 @@ export async function shrink(request: LabRequest & { readonly plan: Plan }, chec
 function* smaller(plan: Plan): Generator<Plan> {
   const { steps } = plan;
   for (let index = steps.length - 1; index >= 0; index--) yield { ...plan, steps: steps.toSpliced(index, 1) };
-  for (const [index, step] of steps.entries())
-    if (step.type === 'multicast' && step.count > 1)
-      for (const count of new Set([1, Math.floor(step.count / 2), step.count - 1]))
+  for (const [index, step] of steps.entries()) {
+    if (step.type === 'multicast' && step.count > 1) {
+      for (const count of new Set([1, Math.floor(step.count / 2), step.count - 1])) {
         if (count > 0) yield { ...plan, steps: steps.with(index, { ...step, count }) };
+      }
+    }
+  }
 }
 
 /** A checker and its result at an instant. */

@@ -14,8 +14,9 @@ export interface Question {
 /** The questions of some lessons, those of the course one by one. */
 export function questionsOf(topics: readonly Topic[], catalogue: Catalogue): readonly Question[] {
   return topics.flatMap(({ name, title }) => {
-    if (name === nameOfStep(0))
+    if (name === nameOfStep(0)) {
       return course.map((step, index) => ({ ...step, name: nameOfStep(index), text: step.question }));
+    }
     const lesson = catalogue.find((one) => one.name === name);
     if (lesson === undefined) return [];
     return [{ name, title, text: textOf(lesson, lesson.guess.question), options: lesson.guess.options }];
@@ -55,8 +56,9 @@ export function positionOf(name: string): Position {
   const index = allTopics.findIndex((topic) => topic.name === name);
   const topic = allTopics[index];
   const chapter = chapters.find(({ topics }) => topic !== undefined && topics.includes(topic));
-  if (topic === undefined || chapter === undefined)
+  if (topic === undefined || chapter === undefined) {
     return { title: name, place: '', previous: undefined, next: undefined };
+  }
   const place = `${chapter.title} · lesson ${chapter.topics.indexOf(topic) + 1} of ${chapter.topics.length}`;
   return { title: topic.title, place, previous: allTopics[index - 1], next: allTopics[index + 1] };
 }

@@ -150,8 +150,9 @@ export const is: {
     wanted: 'a plain object',
     holds: isPlain,
     parts(call, name, record: object, isSecret) {
-      for (const [key, value] of Object.entries(record))
+      for (const [key, value] of Object.entries(record)) {
         checkPart(call, isSecret ? `a value of ${name}` : `${name}.${key}`, value, item, isSecret);
+      }
     },
   }),
   objectWith: (...methods) =>
@@ -313,8 +314,9 @@ function secretsMeant(name: string, near: string | undefined, isMisspelt: boolea
   const secrets = Object.keys(table).filter((one) => table[one]?.isSecret === true);
   const ofKind = (kind: string | undefined): string[] => secrets.filter((one) => kindOf(one) === kind);
   const isSecretName = secretNames.test(folded(name));
-  if (near !== undefined && secrets.includes(near) && (isMisspelt || isSecretName))
+  if (near !== undefined && secrets.includes(near) && (isMisspelt || isSecretName)) {
     return near.startsWith('key') ? secrets.filter((one) => one.startsWith('key')) : [near];
+  }
   if (!isSecretName) return [];
   const kind = kindOf(name);
   if (kind === 'token' || ofKind(kind).length > 0) return ofKind(kind);

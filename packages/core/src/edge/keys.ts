@@ -25,8 +25,9 @@ export function keyBytes(key: Uint8Array | string): Uint8Array {
 
 function decodedKey(key: string): Uint8Array | undefined {
   const text = key.trim().replaceAll('-', '+').replaceAll('_', '/');
-  if (/^(?:[0-9a-f]{16}){2,4}$/i.test(text))
+  if (/^(?:[0-9a-f]{16}){2,4}$/i.test(text)) {
     return Uint8Array.from(text.match(/../g) ?? [], (pair) => parseInt(pair, 16));
+  }
   const isBase64 = /^(?:[A-Za-z0-9+/]{4})*(?:[A-Za-z0-9+/]{2}(?:==)?|[A-Za-z0-9+/]{3}=?)?$/.test(text);
   return isBase64 ? Uint8Array.from(atob(text), (character) => character.charCodeAt(0)) : undefined;
 }

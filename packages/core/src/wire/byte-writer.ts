@@ -129,8 +129,9 @@ export class ByteWriter {
   hex(digits: string): this {
     const count = digits.length >> 1;
     this.#reserve(count);
-    for (let index = 0; index < count; index++)
+    for (let index = 0; index < count; index++) {
       this.#bytes[this.#length++] = (digitAt(digits, 2 * index) << 4) | digitAt(digits, 2 * index + 1);
+    }
     return this;
   }
 
@@ -204,9 +205,9 @@ export function* chunksOf(pieces: Iterable<Uint8Array>, done: () => void): Gener
         chunk = new Uint8Array(chunkBytes);
         size = 0;
       }
-      if (isLarge)
+      if (isLarge) {
         for (let from = 0; from < piece.length; from += chunkBytes) yield piece.subarray(from, from + chunkBytes);
-      else {
+      } else {
         chunk.set(piece, size);
         size += piece.length;
       }

@@ -93,9 +93,9 @@ const basis = 0x811c_9dc5;
  */
 export function fnv1a(data: string | Uint8Array, seed = basis): number {
   let hash = seed;
-  if (typeof data === 'string')
+  if (typeof data === 'string') {
     for (let index = 0; index < data.length; index++) hash = Math.imul(hash ^ data.charCodeAt(index), 0x0100_0193);
-  else for (const byte of data) hash = Math.imul(hash ^ byte, 0x0100_0193);
+  } else for (const byte of data) hash = Math.imul(hash ^ byte, 0x0100_0193);
   return hash >>> 0;
 }
 

@@ -85,8 +85,9 @@ export function longText(bytes: Uint8Array, bytesMax = decodedBytesMax): string 
 
   const pieceBytes = Math.ceil(bytesMax / 16);
   let text = '';
-  for (let at = 0; at < bytes.length; at += pieceBytes)
+  for (let at = 0; at < bytes.length; at += pieceBytes) {
     text += decoder.decode(bytes.subarray(at, at + pieceBytes), { stream: true });
+  }
   return text + decoder.decode();
 }
 
@@ -126,8 +127,9 @@ const sliceBytes = 6_144;
 /** In slices, because `toBase64` needs thirty times the memory of its bytes. */
 function base64Of(bytes: Uint8Array): string {
   let text = '';
-  for (let at = 0; at < bytes.length; at += sliceBytes)
+  for (let at = 0; at < bytes.length; at += sliceBytes) {
     text += btoa(Reflect.apply(String.fromCharCode, undefined, bytes.subarray(at, at + sliceBytes)) as string);
+  }
   return text;
 }
 

@@ -67,8 +67,9 @@ export async function holdInstant(part: DfsPart, clock: Clock, over: AbortSignal
 
   let instant: Instant | undefined;
   try {
-    if ([...replies.keys()].some((id) => refuses(id, 'DFS_BUSY')))
+    if ([...replies.keys()].some((id) => refuses(id, 'DFS_BUSY'))) {
       throw dfsError('DFS_BUSY', { hint: 'Too many backups are running. Try again when one has ended.' });
+    }
     instant = await readCurrent(group, clock, () =>
       meta.state.blobs.groups().some(({ holders }) => areOlder(holders)) ? undefined : capture(meta, clock),
     );
@@ -168,6 +169,7 @@ export async function* heldContent(
     digest.update(piece);
     yield piece;
   }
-  if (digest.digest('hex') !== sha256)
+  if (digest.digest('hex') !== sha256) {
     throw dfsError('DFS_CORRUPT', { context: { name, problem: 'it has another SHA-256' } });
+  }
 }

@@ -120,8 +120,9 @@ export async function repairVersions(
   body: AsyncIterable<Uint8Array>,
 ): Promise<{ readonly problem?: string }> {
   try {
-    for await (const saved of savedVersions(backupParts(body, 'The body'), { invalid }))
+    for await (const saved of savedVersions(backupParts(body, 'The body'), { invalid })) {
       await repairVersion(repairing, saved);
+    }
     return {};
   } catch (cause) {
     if (cause instanceof GrpError && ownProblems.includes(cause.code)) return { problem: cause.message };
@@ -137,8 +138,9 @@ async function repairVersion(repairing: Repairing, saved: SavedVersion): Promise
   if (bytes !== saved.facts.bytes) throw dfsError('DFS_NOT_FOUND', { context: named });
 
   // The backup may have the same content in other parts.
-  for await (const one of contentOfParts({ parts, content: saved.content }))
+  for await (const one of contentOfParts({ parts, content: saved.content })) {
     await storeReplica(repairing, one.part, one.content);
+  }
   if (own !== undefined) await storeReplica(repairing, own.record, [own.content]);
 }
 

@@ -198,8 +198,9 @@ class Output {
     await turn(); // a fast client would keep the node busy
     if (this.#target.writableNeedDrain) {
       const drained = once(this.#target, 'drain', { signal }).catch(() => {});
-      if (!(await settlesWithin(clock, drained, { ms: stallMs })))
+      if (!(await settlesWithin(clock, drained, { ms: stallMs }))) {
         throw new Error(`the client has read nothing for ${stallMs} ms`);
+      }
     }
     signal.throwIfAborted();
   }

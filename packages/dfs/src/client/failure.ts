@@ -22,8 +22,9 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
       return { code: 'DFS_NOT_FOUND', context: version === undefined ? {} : { version } };
     case 'failed': {
       const { code, message: problem } = reply;
-      if (code === 'DFS_NAME_INVALID' || code === 'DFS_REQUEST_INVALID' || code === 'DFS_FULL')
+      if (code === 'DFS_NAME_INVALID' || code === 'DFS_REQUEST_INVALID' || code === 'DFS_FULL') {
         return { code, context: { problem } };
+      }
       return undefined;
     }
     default:

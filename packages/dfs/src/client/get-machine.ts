@@ -200,10 +200,12 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     const manifest = this.#given > 0 && this.#length > keptAboveBytes ? this.#manifest : kept?.manifest;
     const known = this.#manifest === undefined ? (kept?.holders ?? []) : this.#holders;
     const holders = known.filter(({ id }) => !this.#lacking.has(id));
-    if (reply.kind === 'not-found' && manifest !== undefined && holders.length > 0)
+    if (reply.kind === 'not-found' && manifest !== undefined && holders.length > 0) {
       return this.#onFound({ kind: 'found', manifest, holders });
-    if (failure !== undefined && this.#given > 0)
+    }
+    if (failure !== undefined && this.#given > 0) {
       return this.#fail(this.#unreadable('it was collected while it was read'));
+    }
     if (failure !== undefined) return this.#fail(failure);
     this.#findAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
   }

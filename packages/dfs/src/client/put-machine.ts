@@ -156,8 +156,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#phase === 'trailing') return this.#trail();
     if (this.#askAgainAt !== undefined && this.#askAgainAt <= this.#now) this.#ask();
     if (this.#phase === 'streaming') this.#stream();
-    if (this.#phase === 'streaming' && this.#source.ended && this.#streams.acks().length >= this.#quorum)
+    if (this.#phase === 'streaming' && this.#source.ended && this.#streams.acks().length >= this.#quorum) {
       this.#commit();
+    }
     if (this.#isOpen() && (this.#giveUpAt() ?? Infinity) <= this.#now) this.#giveUp();
   }
 
@@ -362,8 +363,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     // As long again as the majority took. With more, fast puts would pile up behind one slow server.
     this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
-    for (const ack of this.#streams.acks())
+    for (const ack of this.#streams.acks()) {
       if (!this.#committed.includes(ack.node)) this.#effects.push({ type: 'late', blob: this.#blob, ack });
+    }
   }
 
   #onStale({ view, valid }: Extract<MetaReply, { kind: 'stale-epoch' }>): void {
@@ -429,11 +431,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const problem = this.#lastProblem;
     const { putTimeoutMs } = this.#options.config;
     const acknowledged = this.#streams.acks().length;
-    if (this.#phase === 'streaming')
+    if (this.#phase === 'streaming') {
       return this.#failUnlessStored({
         code: 'DFS_NO_QUORUM',
         context: { acknowledged, needed: this.#quorum, problem },
       });
+    }
     this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs: putTimeoutMs, problem } });
   }
 

@@ -50,10 +50,11 @@ function applyPut(state: MetaState, command: CommandOf<'put'>): Result {
     return remembered;
   }
   const known = state.blobs.get(blob);
-  if (known !== undefined)
+  if (known !== undefined) {
     return known.name === name
       ? { kind: 'committed', version: known.version, holders: [...known.holders] }
       : { kind: 'tombstoned' };
+  }
   if (state.tombstones.has(blob) || command.epoch <= state.tombstoneFloor) return { kind: 'tombstoned' };
   const valid = validHolders(state, command);
   if (valid.length < writeQuorumOf(command.replicas)) return { kind: 'stale', valid };
@@ -151,8 +152,9 @@ export function fullness(
 ): Extract<Result, { kind: 'full' }> | undefined {
   const { quotaBytes, objectsMax } = state.config;
   const filesMax = state.hasDetails ? objectsMax : state.config.filesMax;
-  if (state.files.size >= filesMax && !state.files.has(name))
+  if (state.files.size >= filesMax && !state.files.has(name)) {
     return { kind: 'full', problem: fullTexts.files(filesMax) };
+  }
   if (state.bytes + bytes > quotaBytes) return { kind: 'full', problem: fullTexts.quota(quotaBytes) };
   return undefined;
 }

@@ -181,9 +181,11 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   *ownersOf(prefixes: ReadonlySet<string>): Generator<BlobRecord> {
     for (let first = 0; first < this.#slotCount; first += chunkSlots) {
       const { details, names } = this.#chunks.of(first);
-      for (const [index, one] of details.entries())
-        if (one?.parts !== undefined && names[index] !== 0 && prefixes.has(one.parts.prefix))
+      for (const [index, one] of details.entries()) {
+        if (one?.parts !== undefined && names[index] !== 0 && prefixes.has(one.parts.prefix)) {
           yield this.at(first + index);
+        }
+      }
     }
   }
 
@@ -272,19 +274,21 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   ): Generator<BlobRecord> {
     const [first, last] = [firstWord(after, 0), firstWord(through, 0xffff_ffff)];
     const areWanted = this.#groups.map(({ holders }) => isWanted(holders));
-    for (let from = 0; from < this.#slotCount; from += chunkSlots)
+    for (let from = 0; from < this.#slotCount; from += chunkSlots) {
       for (const index of indicesIn(this.#chunks.of(from), this.#holdings.of(from), areWanted, first, last)) {
         const record = this.at(from + index);
         if (record.blob > after && record.blob <= through) yield record;
       }
+    }
   }
 
   /** Whether any file has a version with this number and with content. It scans all blobs. */
   hasVersion(version: number): boolean {
     for (let from = 0; from < this.#slotCount; from += chunkSlots) {
       const { names, numbers } = this.#chunks.of(from);
-      for (let at = 0; at < chunkSlots; at++)
+      for (let at = 0; at < chunkSlots; at++) {
         if (names[at] !== 0 && numbers[(at * recordWords) / 2 + numbersAt + field.version] === version) return true;
+      }
     }
     return false;
   }

@@ -205,8 +205,9 @@ function sentence(command: Command, result: Result | undefined): string {
 
 function outcome(result: Result | undefined): string {
   if (result === undefined) return 'unknown';
-  if (result.kind === 'committed')
+  if (result.kind === 'committed') {
     return `version ${result.version} on ${result.holders.slice(0, namesMax).join(', ')}`;
+  }
   return result.kind === 'conflict' ? `conflict with version ${result.version}` : result.kind;
 }
 

@@ -176,16 +176,18 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
       for (let left = count; left > 0; left--) {
         const packed = chunkOf(slot)[slot % chunkSlots] as PackedFile;
         const versionCount = typeof packed === 'number' ? 1 : packed.count;
-        for (let from = 0; from < versionCount; from += versionsMax)
+        for (let from = 0; from < versionCount; from += versionsMax) {
           yield record(nameAt(slot), packed, blobAt, from, from + versionsMax);
+        }
         slot = next(slot);
       }
     })();
   }
 
   #record(name: string, packed: PackedFile, blobAt: (slot: Slot) => BlobRecord, from = 0, to = Infinity): FileRecord {
-    if (typeof packed === 'number')
+    if (typeof packed === 'number') {
       return { name, versions: [blobAt(slotIn(packed))], keep: packed < 0 ? 1 : this.#keepVersions };
+    }
     const versions = packed.versions.slice(from, Math.min(to, packed.count));
     return { name, versions: versions.map((one) => (typeof one === 'number' ? blobAt(one) : one)), keep: packed.keep };
   }

@@ -48,14 +48,16 @@ function insteadOf(command: Command): Command {
 }
 
 function growthOf(state: MetaState, command: Command): number {
-  if (command.kind === 'annotate')
+  if (command.kind === 'annotate') {
     return command.attributes.length - (state.files.version(command.name, command.version)?.attributes?.length ?? 0);
+  }
   // An upload in parts is replaced by its object.
   if (command.kind !== 'put' || (command.partsOf !== undefined && command.parts !== undefined)) return 0;
   const { name, attributes = '', keep } = command;
   const count = state.files.countOf(name);
   const file = count <= versionsReadMax ? state.files.get(name) : undefined;
-  if (file !== undefined && count >= (keep ?? file.keep))
+  if (file !== undefined && count >= (keep ?? file.keep)) {
     return attributes.length - (file.versions[0]?.attributes?.length ?? 0);
+  }
   return versionBytes + attributes.length + (count === 0 ? name.length : 0);
 }

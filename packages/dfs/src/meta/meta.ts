@@ -171,7 +171,8 @@ export function declareAllDown({ state }: DfsMeta): readonly Uint8Array[] {
     .filter(({ up }) => up)
     .map(({ id: node, incarnation }): Command => ({ kind: 'down', node, incarnation }));
   const entries: Uint8Array[] = [];
-  for (let from = 0; from < commands.length; from += commandsMax)
+  for (let from = 0; from < commands.length; from += commandsMax) {
     entries.push(encodeCommands(commands.slice(from, from + commandsMax)));
+  }
   return entries;
 }

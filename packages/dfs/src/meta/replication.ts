@@ -33,7 +33,8 @@ export function replicationOf({ blobs, inline }: MetaState, running: readonly Se
     if (live > 0 && live < Math.min(replicas, running.length) && !isNew(group)) underReplicated += count;
   }
   // The log itself has the content of these.
-  if (unreadable > 0)
+  if (unreadable > 0) {
     for (const { blob } of inline.entries()) if (liveOf(blobs.copiesOf(blob)?.holders ?? []) === 0) unreadable--;
+  }
   return { ...(replicasMin < Infinity && { replicasMin }), single, underReplicated, unreadable };
 }

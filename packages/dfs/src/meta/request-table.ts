@@ -97,8 +97,9 @@ export class RequestTable {
   }
 
   #slotOf(requestId: string): number | undefined {
-    if (!packedId.test(requestId))
+    if (!packedId.test(requestId)) {
       return this.#index.find(fnv1a(requestId), (slot) => this.#texts.get(slot) === requestId);
+    }
     const id = wordsOf(requestId);
     return this.#index.find(
       id[0],

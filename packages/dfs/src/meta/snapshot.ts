@@ -117,21 +117,26 @@ export function captureState(state: MetaState): Iterable<Uint8Array> {
   const inline = Array.from(state.inline.entries(), (waiting) => ({ ...waiting, storedBy: [...waiting.storedBy] }));
   return (function* () {
     yield encodeShape(snapshotShape, { ...nothing, format, position, serversChangedAt, tombstoneFloor });
-    for (const { deletions, dropped, ...server } of servers)
+    for (const { deletions, dropped, ...server } of servers) {
       for (let from = 0; from === 0 || from < Math.max(deletions.length, dropped.length); from += deletionsMax) {
         const some = (orders: typeof deletions): readonly Deletion[] =>
           orders.slice(from, from + deletionsMax).map(([blob, epoch]) => ({ blob, epoch }));
         const record = { ...server, deletions: some(deletions), dropped: some(dropped) };
         yield encodeShape(snapshotShape, { ...nothing, servers: [record] });
       }
-    for (const some of inPieces(files, ({ versions }) => versions.length))
+    }
+    for (const some of inPieces(files, ({ versions }) => versions.length)) {
       yield encodeShape(snapshotShape, { ...nothing, files: some.map(storedFile) });
-    for (const some of inPieces(tombstones))
+    }
+    for (const some of inPieces(tombstones)) {
       yield encodeShape(snapshotShape, { ...nothing, tombstones: some.map(([blob, epoch]) => ({ blob, epoch })) });
-    for (const some of inPieces(requests))
+    }
+    for (const some of inPieces(requests)) {
       yield encodeShape(snapshotShape, { ...nothing, requests: some.map(storedRequest) });
-    for (const some of inPieces(inline, () => itemsPerPiece / inlinePerPiece))
+    }
+    for (const some of inPieces(inline, () => itemsPerPiece / inlinePerPiece)) {
       yield encodeShape(snapshotShape, { ...nothing, inline: some });
+    }
   })();
 }
 
@@ -193,8 +198,9 @@ function restorePart(state: MetaState, part: Snapshot): void {
   if (part.format === 2) state.hasDetails = true;
   if (part.format === 3) state.files.hasLong = true;
   for (const { deletions, dropped, ...server } of part.servers) {
-    if (!state.servers.has(server.id))
+    if (!state.servers.has(server.id)) {
       state.addServer({ ...server, heldBytes: 0, deletions: new Map(), dropped: new Map() });
+    }
     const known = state.servers.get(server.id);
     for (const { blob, epoch } of deletions) known?.deletions.set(blob, epoch);
     for (const { blob, epoch } of dropped) known?.dropped.set(blob, epoch);
@@ -203,11 +209,12 @@ function restorePart(state: MetaState, part: Snapshot): void {
   for (const file of part.files) restoreFile(state, file);
   for (const { blob, content, storedBy } of part.inline) state.inline.add(blob, content.slice(), storedBy);
   for (const { blob, epoch } of part.tombstones) state.tombstones.set(blob, epoch);
-  for (const { requestId, version, isConflict, deleted, holders } of part.requests)
+  for (const { requestId, version, isConflict, deleted, holders } of part.requests) {
     state.remember(
       requestId,
       isConflict ? { kind: 'conflict', version, deleted } : { kind: 'committed', version, holders },
     );
+  }
 }
 
 function storedFile({ name, keep, versions }: FileRecord): StoredFile {

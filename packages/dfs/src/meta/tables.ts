@@ -283,8 +283,9 @@ export class NameTable {
   #sort(part: Slot[]): void {
     const sortedCount = this.#unsorted?.get(part) ?? part.length;
     this.#unsorted?.delete(part);
-    for (const slot of part.splice(sortedCount))
+    for (const slot of part.splice(sortedCount)) {
       part.splice(this.#positionIn(part, this.#chunks.of(slot).view(slot)), 0, slot);
+    }
   }
 
   #split(at: number): void {
@@ -405,8 +406,9 @@ export class SlotIndex {
     const cells = this.#parts[partOf(mixed)] as Int32Array;
     const mask = cells.length - 1;
     let gap = homeOf(cells, mixed);
-    for (; cells[gap] !== slot + 1; gap = nextOf(cells, gap))
+    for (; cells[gap] !== slot + 1; gap = nextOf(cells, gap)) {
       invariant(cells[gap] !== 0, 'only a slot of the index is deleted');
+    }
     // Moves later entries forward, so that no search ends at the gap.
     for (let next = nextOf(cells, gap); cells[next] !== 0; next = nextOf(cells, next)) {
       const home = homeOf(cells, cells[next + 1] as number);
@@ -422,8 +424,9 @@ export class SlotIndex {
   #grow(part: number): Int32Array {
     const former = this.#parts[part] as Int32Array;
     const cells = new Int32Array(former.length * 2);
-    for (let at = 0; at < former.length; at += 2)
+    for (let at = 0; at < former.length; at += 2) {
       if (former[at] !== 0) put(cells, (former[at] as number) - 1, former[at + 1] as number);
+    }
     this.#parts[part] = cells;
     return cells;
   }

@@ -29,8 +29,9 @@ export function settledAs(state: MetaState, request: PositionedWrite): Settled |
   if (remembered !== undefined) return remembered;
 
   const stored = request.kind === 'commit-put' ? state.blobs.get(request.blob) : undefined;
-  if (stored?.name === request.name)
+  if (stored?.name === request.name) {
     return { kind: 'committed', version: stored.version, holders: [...stored.holders] };
+  }
 
   const forgottenTo = Math.max(state.forgottenTo ?? 0, state.requests.forgottenInSnapshot);
   return request.since < forgottenTo ? { kind: 'too-old' } : undefined;

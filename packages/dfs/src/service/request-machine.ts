@@ -100,8 +100,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     this.#effects = [];
     this.#now = now;
     for (const input of inputs) this.#take(input);
-    for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now))
+    for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now)) {
       this.#onTimeout(key);
+    }
     this.#sendEntries(now);
     this.#sendBarrier(now);
     invariant(this.waitingCount >= this.#reading.length, 'a request gets one response');
@@ -149,10 +150,12 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     }
     const refusal = hasDetails(request) && this.#leadership.leading ? this.#olderServer() : undefined;
     if (refusal !== undefined) return this.#give(ticket, refusal);
-    if (request.kind === 'open-put' && !isConditional(request) && this.#overflow(request) === undefined)
+    if (request.kind === 'open-put' && !isConditional(request) && this.#overflow(request) === undefined) {
       return this.#give(ticket, this.#place(request));
-    if (request.kind === 'commit-put' && request.content !== undefined)
+    }
+    if (request.kind === 'commit-put' && request.content !== undefined) {
       return this.#onInlinePut(ticket, request, wallMs, isCurrent === true);
+    }
     const command = commandOf(this.#withoutClosed(request), this.#options.config.replicasDefault, wallMs);
     if (command === undefined && isCurrent === true) this.#give(ticket, this.#read(request));
     else this.#queue({ ticket, request, command });
@@ -247,8 +250,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   /** Without a command, the request is served by a linearizable read. */
   #queue(queued: Reader & Pick<Waiter, 'refusal'> & { readonly command?: Command | undefined }): void {
     const { ticket, command } = queued;
-    if (this.waitingCount >= this.#options.config.requestsWaitingMax)
+    if (this.waitingCount >= this.#options.config.requestsWaitingMax) {
       return this.#give(ticket, failureReply('busy', this.#leadership.leader));
+    }
     this.waitingCount++;
     if (command === undefined) this.#reading.push(queued);
     else this.#waiting.push({ ...queued, command, lock: queued.refusal ? undefined : lockOf(queued.request) });
@@ -449,8 +453,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     // Too few servers end a put, and a follower may not know yet that another one has joined.
     const isShort = targets.length < writeQuorum && avoid.length === 0;
     if (isShort && !leading && leader !== undefined) return failureReply('not-leader', leader);
-    if (isShort && this.#waitsForJoins(writeQuorum - targets.length))
+    if (isShort && this.#waitsForJoins(writeQuorum - targets.length)) {
       return failed('DFS_BUSY', 'running file servers have not joined the store yet');
+    }
     return { kind: 'placement', blob, epoch, targets, writeQuorum };
   }
 
@@ -495,9 +500,11 @@ function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
   if (waiters.length === 0) return [{ kind: 'add-holders', items: [] }];
 
   const commands = waiters.map(({ command }) => command);
-  for (const { request } of waiters)
-    if (request?.kind === 'annotate' && request.requestId !== undefined)
+  for (const { request } of waiters) {
+    if (request?.kind === 'annotate' && request.requestId !== undefined) {
       commands.push(refusalCommand({ name: request.name, requestId: request.requestId }));
+    }
+  }
   return commands;
 }
 

@@ -297,12 +297,14 @@ export class MetaMachines {
   answer(request: MetaRequest, isCurrent: boolean, done: (reply: MetaReply) => void): void {
     const ticket = ++this.#ticket;
     this.#waiting.set(ticket, (reply) => {
-      if (reply.kind === 'done' && request.kind === 'add-holders')
+      if (reply.kind === 'done' && request.kind === 'add-holders') {
         this.#master.push({ type: 'stored', items: request.items });
+      }
       done(reply);
     });
-    if (!this.#requests.push({ type: 'request', ticket, request, wallMs: this.#clock.wallMs(), isCurrent }))
+    if (!this.#requests.push({ type: 'request', ticket, request, wallMs: this.#clock.wallMs(), isCurrent })) {
       this.#reply(ticket, stopped);
+    }
   }
 
   /** Call it when the log starts or stops leading or serving, and when it knows another leader. */
@@ -339,9 +341,9 @@ export class MetaMachines {
     const requests = this.#requests;
     if (effect.type === 'reply') this.#reply(effect.ticket, effect.reply);
     else if (effect.type === 'result') this.#master.push(effect);
-    else if (effect.type === 'master')
+    else if (effect.type === 'master') {
       this.#master.push({ type: 'request', ticket: effect.ticket, request: effect.request });
-    else if (effect.type === 'barrier') {
+    } else if (effect.type === 'barrier') {
       const { barrier } = effect;
       this.#ports.barrier((failure) => requests.push({ type: 'barrier', barrier, failure }));
     } else {
@@ -358,9 +360,9 @@ export class MetaMachines {
 
   #performMaster(effect: MasterEffect): void {
     const master = this.#master;
-    if (effect.type === 'propose')
+    if (effect.type === 'propose') {
       this.#requests.push({ type: 'command', ticket: effect.ticket, command: effect.command });
-    else if (effect.type === 'reply') this.#reply(effect.ticket, effect.reply);
+    } else if (effect.type === 'reply') this.#reply(effect.ticket, effect.reply);
     else if (effect.type === 'copy') {
       const { copy } = effect.order;
       this.#ports.copy(effect.order, (outcome) =>

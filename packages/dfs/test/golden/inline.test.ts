@@ -25,11 +25,12 @@ function replayed(entries: readonly Uint8Array[]): DfsMeta {
   return meta;
 }
 
-if (process.env['GRP_GOLDEN'] === 'write')
+if (process.env['GRP_GOLDEN'] === 'write') {
   writeFileSync(
     file,
     `${JSON.stringify({ log: log.map(hex), snapshot: hex(replayed(log).snapshot()) }, undefined, 2)}\n`,
   );
+}
 const golden = JSON.parse(readFileSync(file, 'utf8')) as { readonly log: readonly string[]; readonly snapshot: string };
 
 test('a small file in the log and in a snapshot of format 1 is read, and written in the same bytes', () => {

@@ -35,8 +35,9 @@ function mount(path: string, options: string): boolean {
 
 test('full disks: a put says so, nothing of it is visible, and what was there stays', async (context) => {
   const disks = ['n1', 'n2', 'n3'].map((id) => join(folder.above, id));
-  if (!disks.map((disk) => mount(disk, 'size=6m')).every(Boolean))
+  if (!disks.map((disk) => mount(disk, 'size=6m')).every(Boolean)) {
     context.skip('only the superuser of a Linux machine may mount a disk of 6 MiB');
+  }
   cluster = await startCluster(folder.above, 3);
   const client = cluster.client();
   await client.put('small', Buffer.from('small'));

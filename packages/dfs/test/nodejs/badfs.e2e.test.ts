@@ -65,8 +65,9 @@ describe.skipIf(reason !== undefined)(`failing disk calls${reason === undefined 
       // Whether a removal that was not acknowledged happened is not known.
       if (!reported.removing.has(blob) && !isHere) wrong.push(`${blob} of ${bytes} is gone`);
     }
-    for (const { blob, bytes } of opened.list(10_000))
+    for (const { blob, bytes } of opened.list(10_000)) {
       if (!(await isIntact(opened, blob, bytes))) wrong.push(`${blob} is altered`);
+    }
     if (!(await isIntact(opened, await store(opened, 4_000), 4_000))) wrong.push('it takes no more');
     await opened.close();
     expect(wrong).toEqual([]);

@@ -111,8 +111,9 @@ test('a process that is killed loses nothing that was acknowledged, and shows no
   expect(second.find(removed)).toBeUndefined();
   expect(second.find(unfinished)).toBeUndefined();
   expect(readdirSync(join(copy, 'large'))).toHaveLength(4);
-  for (const [index, { bytes }] of ways.entries())
+  for (const [index, { bytes }] of ways.entries()) {
     expect(await isIntact(second, blobs[index] as string, bytes)).toBe(true);
+  }
 });
 
 test('small blobs that were read last are read from memory, until they are removed', async () => {

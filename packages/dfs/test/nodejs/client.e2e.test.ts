@@ -87,8 +87,9 @@ describe('memory of the caller', () => {
       closeSync(file);
     }
     const into = new Uint8Array(content.length);
-    for (let round = 0; round < 3; round++)
+    for (let round = 0; round < 3; round++) {
       expect(content.equals(await client.read('x', { into: into.fill(0), verify: 'frames' }))).toBe(true);
+    }
   });
 
   test('does not change after the read was aborted', async () => {
@@ -116,8 +117,9 @@ test('a file is read after a restart of all servers, before they have reported t
   const client = cluster.client();
   const content = randomBytes(100_000);
   await client.put('x', content);
-  for (const { id: node, server } of cluster.nodes)
+  for (const { id: node, server } of cluster.nodes) {
     await client.request({ kind: 'join', node, life: 'second', address: server.address, zone: '', freeBytes: 1e12 });
+  }
   expect((await client.stat('x')).manifest.holders).toEqual([]);
   expect(content.equals(await client.read('x'))).toBe(true);
 });
@@ -138,8 +140,9 @@ describe('a client inside a file server', () => {
       given.fill(0); // the third server may still need the content
       await until(() => cluster.meta.state.newest('x')?.holders?.length === 3);
       expect(own.server.status().counters).toEqual({});
-      for (const { store } of cluster.nodes)
+      for (const { store } of cluster.nodes) {
         expect(await scrub(store, { onDamaged: () => {} })).toEqual({ blobs: 1, bytes, damaged: 0 });
+      }
       expect(content.equals(await client.read('x'))).toBe(true);
     },
   );
@@ -154,8 +157,9 @@ describe('a client inside a file server', () => {
         pieces.map((piece, index) => client.put(`${index}`, Readable.from([piece]), { freesPieces: true })),
       );
       expect(pieces.filter(({ length }) => length > 0)).toEqual([]);
-      for (const [index, content] of contents.entries())
+      for (const [index, content] of contents.entries()) {
         expect(content.equals(await client.read(`${index}`))).toBe(true);
+      }
     },
   );
 
@@ -337,8 +341,9 @@ describe('what goes wrong with a get', () => {
       writeSync(file, Buffer.from('rot'), 0, 3, 4_000_000);
       closeSync(file);
     }
-    for (let count = 0; count < 3; count++)
+    for (let count = 0; count < 3; count++) {
       expect((await readBytes(client.get('rotten').stream)).equals(content)).toBe(true);
+    }
     // Reading finds what it reads; the scrub finds the rest.
     for (const { id, store, incarnation } of cluster.nodes) {
       const notify = (blob: string): void => void client.request({ kind: 'rot-report', node: id, incarnation, blob });
@@ -351,8 +356,9 @@ describe('what goes wrong with a get', () => {
       );
       return reports.every(({ blobs, damaged }) => blobs === 1 && damaged === 0);
     };
-    for (let tries = 0; tries < 200 && ((await holders()) < 3 || !(await areGood())); tries++)
+    for (let tries = 0; tries < 200 && ((await holders()) < 3 || !(await areGood())); tries++) {
       await new Promise((resolve) => setTimeout(resolve, 20));
+    }
     expect([await holders(), await areGood()]).toEqual([3, true]);
   });
 
@@ -365,8 +371,9 @@ describe('what goes wrong with a get', () => {
     const first = (await iterator.next()).value as Buffer;
     await new Promise((resolve) => setTimeout(resolve, 300));
     const parts = [first];
-    for (let next = await iterator.next(); next.done !== true; next = await iterator.next())
+    for (let next = await iterator.next(); next.done !== true; next = await iterator.next()) {
       parts.push(next.value as Buffer);
+    }
     expect(Buffer.concat(parts).equals(content)).toBe(true);
   });
 

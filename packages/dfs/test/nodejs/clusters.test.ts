@@ -32,7 +32,7 @@ async function startServers(
           onNamed: (_, __, isRefused) => isRefused && refused.push(node),
           storeName: node in stores ? () => stores[node] ?? '' : undefined,
         });
-  for (const [node, name] of Object.entries(names))
+  for (const [node, name] of Object.entries(names)) {
     world.addNode(node, async (host) => {
       const respond = async () => (asked.push(node), { kind: 'not-leader' } as const);
       const streams = named(node, host.streams(port), name);
@@ -45,6 +45,7 @@ async function startServers(
         answer: respond,
       });
     });
+  }
   let own!: { readonly streams: Streams; readonly clock: Parameters<typeof openSimulated>[0]['clock'] };
   world.addNode('caller', ({ streams, clock }) => void (own = { streams: streams(0), clock }));
   await world.run(500);

@@ -86,7 +86,7 @@ test.each([
   { what: 'written again and removed', first: write, second: removeAny, isKept: undefined },
 ])('a blob that is $what during a compaction is the same after a restart', async ({ first, second, isKept }) => {
   let step = 0;
-  for (let isReached = true; isReached; step++)
+  for (let isReached = true; isReached; step++) {
     for (const gap of [2, 1]) {
       const found = await race([
         [step, first],
@@ -97,5 +97,6 @@ test.each([
       const wanted = isKept ?? found.before;
       expect(found, `steps ${step} and ${step + gap}`).toEqual({ before: wanted, after: wanted });
     }
+  }
   expect(step).toBeGreaterThan(6);
 });

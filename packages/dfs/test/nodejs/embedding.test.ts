@@ -37,8 +37,9 @@ describe('each option takes effect:', () => {
       expect((await client.stat('a')).manifest).toMatchObject(details);
       expect(onProgress).toHaveBeenLastCalledWith(3);
       expect((await client.put('a', bytes('one'), { requestId: 'r' })).version).toBe(first.version);
-      for (const condition of [{ ifAbsent: true }, { ifVersion: first.version + 1 }])
+      for (const condition of [{ ifAbsent: true }, { ifVersion: first.version + 1 }]) {
         expect(await codeOf(() => client.put('a', bytes('two'), condition))).toBe('DFS_CONFLICT');
+      }
       const sha256 = hash('sha256', 'two', 'hex');
       expect(await codeOf(() => client.put('a', bytes('other'), { sha256 }))).toBe('DFS_SOURCE_CHANGED');
       expect(await codeOf(() => client.put('a', Readable.from([]), { bytesHint: 2 ** 52, replicas: 2 }))).toBe(
@@ -105,8 +106,9 @@ describe('each option takes effect:', () => {
         manifest: { at: 5_000 },
       });
       const signal = AbortSignal.abort();
-      for (const call of [() => client.stat('a', signal), () => client.versions('a', 5, signal)])
+      for (const call of [() => client.stat('a', signal), () => client.versions('a', 5, signal)]) {
         expect(await codeOf(call)).toBe('DFS_ABORTED');
+      }
     }));
 });
 
@@ -115,11 +117,12 @@ describe('a wrong value', () => {
     inStore(async ({ client }) => {
       const wrong = [{}, -1, Number.NaN, 1e300, Promise.resolve(1), Symbol('s'), 'x\ud800'];
       for (const value of wrong) {
-        for (const name of ['attributes', 'author', 'requestId', 'keep', 'replicas', 'ifVersion', 'ifAbsent', 'at'])
+        for (const name of ['attributes', 'author', 'requestId', 'keep', 'replicas', 'ifVersion', 'ifAbsent', 'at']) {
           expect([name, await codeOf(() => client.put('a', bytes('x'), { [name]: value }))]).toEqual([
             name,
             'DFS_REQUEST_INVALID',
           ]);
+        }
         expect(await codeOf(() => client.get('a', { range: { offset: value as never } }))).toBe('DFS_REQUEST_INVALID');
         expect(await codeOf(() => client.remove('a', { erase: value as never }))).toBe('DFS_REQUEST_INVALID');
         expect(await codeOf(() => client.stat(value as never))).toBe('DFS_NAME_INVALID');
@@ -139,9 +142,11 @@ describe('a wrong value', () => {
         { ...removal, ifVersion: Infinity },
         { ...removal, at: 9e15 },
       ] as unknown as MetaRequest[];
-      for (const request of requests)
-        for (const reply of [await service.answer(request), await client.request(request)])
+      for (const request of requests) {
+        for (const reply of [await service.answer(request), await client.request(request)]) {
           expect(reply).toMatchObject({ kind: 'failed', code: 'DFS_REQUEST_INVALID' });
+        }
+      }
       expect(await client.put('a', bytes('x'))).toMatchObject({ bytes: 1 });
     }));
 
@@ -149,8 +154,9 @@ describe('a wrong value', () => {
     const servers = ['127.0.0.1:1'];
     const refusals = [{ servers: servers[0] }, { servers, keys: ['no key!'] }, { servers, keyFile: 'cluster.key' }];
     const codes = ['ARGUMENT_INVALID', 'KEY_SIZE', 'OPTION_UNKNOWN'];
-    for (const [index, options] of refusals.entries())
+    for (const [index, options] of refusals.entries()) {
       expect(() => new DfsClient(options as never)).toThrow(expect.objectContaining({ code: codes[index] }));
+    }
     expect(() => new DfsClient({ servers, signal: AbortSignal.abort(new Error('enough')) })).toThrow('enough');
   });
 });
@@ -172,8 +178,9 @@ describe('a function of the program', () => {
     ['is asynchronous', async () => thrower(), 'CALLBACK_ASYNC'],
   ])('for attributes that %s fails the put, and nothing is stored', (_what, attributes, code) =>
     inStore(async ({ client }) => {
-      for (const content of [bytes('x'), randomBytes(100_000), Readable.from(['x'])])
+      for (const content of [bytes('x'), randomBytes(100_000), Readable.from(['x'])]) {
         expect(await codeOf(() => client.put('a', content, { attributes: attributes as never }))).toBe(code);
+      }
       expect(await codeOf(() => client.stat('a'))).toBe('DFS_NOT_FOUND');
     }),
   );
@@ -324,6 +331,7 @@ test('a put has the chunks that its stream yields while it looks for servers', (
 test('a put takes a SHA-256 in capitals, and ignores a hint for content whose length it knows', () =>
   inStore(async ({ client }) => {
     const options = { sha256: hash('sha256', 'x').toUpperCase(), bytesHint: 2 ** 52 };
-    for (const content of [bytes('x'), new Blob(['x'])])
+    for (const content of [bytes('x'), new Blob(['x'])]) {
       expect(await client.put('a', content, options)).toMatchObject({ bytes: 1 });
+    }
   }));

@@ -17,8 +17,9 @@ test('writes, removals, compactions and the scrub do not wait for the disk on th
   });
 
   const blobs: string[] = [];
-  for (const bytes of [100, ...Array.from({ length: 12 }, () => 20_000), 100_000, 4_200_000])
+  for (const bytes of [100, ...Array.from({ length: 12 }, () => 20_000), 100_000, 4_200_000]) {
     blobs.push(await store(opened, bytes, { isBuffered: false }));
+  }
   for (const blob of blobs.slice(1, 13)) await opened.remove(blob);
   await opened.settled();
 

@@ -26,8 +26,9 @@ beforeEach(async () => {
         ask: (request) => client.request(request),
       }),
   );
-  for (const { id: node, incarnation } of cluster.nodes)
+  for (const { id: node, incarnation } of cluster.nodes) {
     await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 2 ** 40, storesInline: true });
+  }
 });
 afterEach(async () => {
   await Promise.all(writers.map((writer) => writer.stop()));

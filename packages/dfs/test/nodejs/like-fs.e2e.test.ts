@@ -32,15 +32,17 @@ beforeAll(async () => {
   folder = await mkdtemp(join(tmpdir(), 'grp-like-fs-'));
   cluster = await startCluster(folder, 1);
   client = connect();
-  for (const { id: node, incarnation } of cluster.nodes)
+  for (const { id: node, incarnation } of cluster.nodes) {
     await client.request({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, keepsDetails: true });
+  }
 
   for (const [name, content] of Object.entries(contents)) await writeFile(join(folder, name), content);
   await client.put('small', contents.small);
   await client.put('large', contents.large);
   const parts = { prefix: '/s3/part/1/', bytes: contents.multipart.length };
-  for (const [index, part] of [...chunksOf('multipart', 1_649_000)].entries())
+  for (const [index, part] of [...chunksOf('multipart', 1_649_000)].entries()) {
     await client.put(parts.prefix + index, part);
+  }
   await client.put('multipart', Buffer.from('digest'), { parts });
 });
 

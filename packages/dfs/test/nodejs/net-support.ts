@@ -88,8 +88,9 @@ export function put(
       onStored: (ack) => resolve({ blob, ack }),
       onFailed: (problem, error) => reject(error ?? new Error(problem)),
     });
-    for (const frame of framesOf(blob, content))
+    for (const frame of framesOf(blob, content)) {
       outgoing.write(spoil ? { ...frame, crc: (frame.crc ^ 1) >>> 0 } : frame);
+    }
     outgoing.finish(announcedBytes, sha256Of(content));
   });
 }

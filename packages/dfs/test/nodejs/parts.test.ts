@@ -116,9 +116,10 @@ test.each<[string, (value: never) => unknown]>([
   ['new InlineWriter', (value) => new InlineWriter(value)],
   ['new Peers', (value) => new Peers(value)],
 ])('%s says what is missing', async (call, open) => {
-  for (const value of [undefined, {}, 'text', Promise.resolve({})])
+  for (const value of [undefined, {}, 'text', Promise.resolve({})]) {
     await expect(async () => open(value as never)).rejects.toMatchObject({
       code: 'ARGUMENT_INVALID',
       context: { call },
     });
+  }
 });

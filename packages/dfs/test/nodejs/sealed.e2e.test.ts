@@ -18,8 +18,9 @@ test('with a key, files go in and out for who has it; without, nobody hears anyt
     const content = randomBytes(3_000_000);
     expect(await client.put('secret', content)).toMatchObject({ bytes: content.length });
     expect((await buffer(client.get('secret').stream)).equals(content)).toBe(true);
-    for (const keys of [[key], [key.toString('base64')]])
+    for (const keys of [[key], [key.toString('base64')]]) {
       expect(await cluster.client({ keys }).stat('secret')).toMatchObject({ kind: 'found' });
+    }
     const unknownPeer = cluster.client({ transfer: { requestMs: 300 } });
     await expect(unknownPeer.stat('secret')).rejects.toMatchObject({ code: 'DFS_META_UNREACHABLE' });
   } finally {

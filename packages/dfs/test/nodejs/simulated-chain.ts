@@ -133,21 +133,25 @@ export async function chainRun(seed: number): Promise<SeedOutcome> {
   const counts: Record<string, number> = { [fault]: 1 };
   try {
     const { sha256, replicas } = await settled(put(bytes));
-    if (sha256 !== hash('sha256', Buffer.alloc(bytes, `content of the seed ${seed}`), 'hex'))
+    if (sha256 !== hash('sha256', Buffer.alloc(bytes, `content of the seed ${seed}`), 'hex')) {
       problems.push('wrong digest');
+    }
     await world.run(1_500);
     world.calm();
     await world.run(40_000);
     for (const name of servers) {
       const { transfers, budgetUsedBytes } = statusOf(name);
-      if (transfers + budgetUsedBytes > 0)
+      if (transfers + budgetUsedBytes > 0) {
         problems.push(`${name} keeps ${transfers} transfers, ${budgetUsedBytes} bytes`);
-      for (const counter of ['relay-done', 'relay-cancelled', 'relay-gone'])
+      }
+      for (const counter of ['relay-done', 'relay-cancelled', 'relay-gone']) {
         counts[counter] = (counts[counter] ?? 0) + countOf(name, counter);
+      }
     }
     const found = await holders(sha256);
-    if (replicas.length < 2 || replicas.some((name) => !found.includes(name)))
+    if (replicas.length < 2 || replicas.some((name) => !found.includes(name))) {
       problems.push(`${replicas.join()} have acknowledged, ${found.join()} have the file`);
+    }
   } catch (cause) {
     problems.push(String(cause));
   }

@@ -163,8 +163,9 @@ export async function clusterRun(seed: number, durationMs = 4_000): Promise<Seed
   await world.run(8_000);
   const status = await settled(ask({ kind: 'repair-status' }));
   if (idle.size < clients.length) violate(`the clients ${clients.filter((name) => !idle.has(name)).join()} still wait`);
-  if (status.kind !== 'repair-status-reply' || status.status.lost + status.status.underReplicated > 0)
+  if (status.kind !== 'repair-status-reply' || status.status.lost + status.status.underReplicated > 0) {
     violate(`copies are missing: ${JSON.stringify(status)}`);
+  }
   const { violations: wrong } = checkLinearizability(history.all(), registerModel, { statesMax: 100_000 });
   return { traceHash: world.traceHash(), violations: [...violations, ...wrong], counts };
 

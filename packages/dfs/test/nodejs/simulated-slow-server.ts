@@ -34,8 +34,9 @@ async function work(
   const random = world.random.fork('load');
   const slow = pick(random, servers) as string;
   const client = open({ replicas: 3, ...(chance(random, 0.3) && { near: slow }) });
-  for (const { id: node, incarnation } of (await client.servers()).servers)
+  for (const { id: node, incarnation } of (await client.servers()).servers) {
     await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
+  }
   const content = Buffer.alloc(bytes, 'x');
   await client.put('read', content);
   await sleep(clock, 1_000);

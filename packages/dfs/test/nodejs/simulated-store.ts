@@ -54,12 +54,13 @@ export async function inStore(
     });
   });
   await world.run(10);
-  for (const node of names)
+  for (const node of names) {
     world.addNode(node, async (host) => {
       const store = await openSimulated(host);
       const answer: MetaService['answer'] = (request) => service.answer(request);
       started.push(startFileServer(host, { meta, store, streams: host.streams(port), answer }));
     });
+  }
   await world.runUntil(
     () => started.filter(({ registration }) => registration.incarnation > 0).length === names.length,
   );

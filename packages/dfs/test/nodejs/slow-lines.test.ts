@@ -76,8 +76,9 @@ test.each([
 test('small puts that wait for the line longer than all timeouts are sent about once', () =>
   onLine(async ({ client, limit, used, service, clock }) => {
     const { servers } = await client.servers();
-    for (const { id: node, incarnation } of servers)
+    for (const { id: node, incarnation } of servers) {
       await service.answer({ kind: 'heartbeat', node, incarnation, freeBytes: 1e12, storesInline: true });
+    }
     limit(megabit);
     const began = clock.now();
     const putAt = (ms: number) => sleep(clock, ms).then(() => client.put(`${ms}`, Buffer.alloc(16_000)));

@@ -11,7 +11,7 @@ async function client() {
   const world = createWorld({ seed: 1 });
   const asked: string[] = [];
   const near = { pauseMs: 0 };
-  for (const name of ['n2', 'n3'])
+  for (const name of ['n2', 'n3']) {
     world.addNode(name, (host) => {
       host.streams(1).onAccept((stream) => {
         asked.push(name);
@@ -19,6 +19,7 @@ async function client() {
         return {};
       });
     });
+  }
   const file = { name: 'a', version: 1, blob: blobId(1), bytes: 100_000, sha256, replicas: 3, at: 0 };
   const manifest: Manifest = { ...file, holders: ['n1', 'n2', 'n3'] };
   const local = async ({ kind }: MetaRequest): Promise<MetaReply> => {

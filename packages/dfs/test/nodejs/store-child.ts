@@ -25,8 +25,9 @@ try {
       problems.push(codeOf(cause));
     }
   };
-  for (let index = 0; index < Number(count) && problems.length === 0; index += 4)
+  for (let index = 0; index < Number(count) && problems.length === 0; index += 4) {
     await Promise.all([0, 1, 2, 3].map((offset) => one(index + offset)));
+  }
   say(`problem ${problems[0] ?? 'none'}`);
   await opened.close();
   say('closed');

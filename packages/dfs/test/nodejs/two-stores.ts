@@ -32,8 +32,9 @@ const episodes: Readonly<Record<string, Episode>> = {
     const { world } = machines;
     const nodes = own.slice(0, 1 + below(world.random, 3));
     await machines.stop(nodes, pick(world.random, ['gracefully', 'process', 'host'] as const));
-    for (const { machine } of nodes)
+    for (const { machine } of nodes) {
       world.disk(machine).setFaults({ slowMs: pick(world.random, [0, 20, 100]) as number });
+    }
     machines.start(...nodes);
     await world.run(3_000);
     for (const { machine } of nodes) world.disk(machine).setFaults({});
@@ -75,8 +76,9 @@ const episodes: Readonly<Record<string, Episode>> = {
     };
     const startWith = async (images: readonly Image[]): Promise<void> => {
       await machines.stop(own);
-      for (const [at, { machine }] of own.entries())
+      for (const [at, { machine }] of own.entries()) {
         await machines.replace(machine, images[at] ?? noFiles, paths.metadata);
+      }
       machines.start(...own);
     };
     const old = await copies();
@@ -113,8 +115,9 @@ const episodes: Readonly<Record<string, Episode>> = {
     await world.run(exposedMs + below(world.random, 8_000));
     const last = survivor.running as SimulatedNode;
     if (last.server.conflict !== undefined) count(run, 'fenced');
-    for (const name of surviving.filter((one) => !hasFile(last, one)))
+    for (const name of surviving.filter((one) => !hasFile(last, one))) {
       run.violations.add(`the last server has deleted ${name}`);
+    }
     checkNames(run, other[1] as Placement);
     await machines.stop([survivor]);
     machines.hasFixedSeeds = false;

@@ -94,8 +94,9 @@ export class Lists {
   }
 
   async untilWhole(names: readonly string[] = this.world.names): Promise<void> {
-    for (const endsAt = this.world.now + 90_000; !this.isWhole(names); await this.world.run(100))
+    for (const endsAt = this.world.now + 90_000; !this.isWhole(names); await this.world.run(100)) {
       if (this.world.now > endsAt) throw new Error(`The members form no group: ${this.#statuses()}`);
+    }
   }
 
   #statuses(): string {

@@ -138,14 +138,17 @@ export class Ring {
 
   /** The detectors of the others say so, each in its time. */
   suspectEverywhere(id: NodeId, withinMs: number): void {
-    for (const { name, member } of this.peers.values())
-      if (member.id !== id)
+    for (const { name, member } of this.peers.values()) {
+      if (member.id !== id) {
         this.later(below(this.random, withinMs + 1), () => this.send(name, { type: 'suspect', member: id }));
+      }
+    }
   }
 
   trustEverywhere(id: NodeId): void {
-    for (const { name, member } of this.peers.values())
+    for (const { name, member } of this.peers.values()) {
       if (member.id !== id) this.send(name, { type: 'trust', member: id });
+    }
   }
 
   send(name: string, input: Input): void {
@@ -274,8 +277,9 @@ export class Ring {
           sequence: effect.sequence,
           digest: digest(peer.state),
         };
-        if (peer.state.length !== effect.sequence)
+        if (peer.state.length !== effect.sequence) {
           this.failures.push(`${member.id}: state of ${peer.state.length} at ${effect.sequence}`);
+        }
         return;
       case 'capture':
         peer.captures.set(effect.donation, JSON.stringify(peer.state));

@@ -169,8 +169,9 @@ const faults = {
     for (const name of others) world.crash(name);
 
     const isReported = others.some((name) => lists.process(name).errors.includes('GMS_TRANSFER_UNFINISHED'));
-    if (isSeen && !isReported && !lists.process(subject).items.includes('milk'))
+    if (isSeen && !isReported && !lists.process(subject).items.includes('milk')) {
       run.violations.push('The last member with the state has left, and has reported nothing.');
+    }
   },
   async cancel(run: Run): Promise<void> {
     run.cancel.abort();
@@ -206,15 +207,17 @@ async function judge(run: Run): Promise<void> {
   const { items } = lists.process(run.subject);
   if (processes.some((process) => process.items.join() !== items.join())) violations.push('The states differ.');
   if (new Set(items).size < items.length) violations.push('The state has a message twice.');
-  if (!items.includes('milk') && !mayLose && processes.some((process) => run.holders.has(process)))
+  if (!items.includes('milk') && !mayLose && processes.some((process) => run.holders.has(process))) {
     violations.push('The state is lost, although a member that had it still runs.');
+  }
 
   const refused = run.sent.find(({ item, outcome = '' }) => unsentCodes.has(outcome) && lists.delivered.has(item));
   if (refused !== undefined) violations.push(`${refused.item} was delivered after ${refused.outcome}.`);
   for (const { item, sender, outcome, exclusions } of run.sent) {
     if (!processes.includes(sender)) continue;
     if (outcome === undefined) violations.push(`The multicast of ${item} never ends.`);
-    if (outcome === 'delivered' && !items.includes(item) && sender.exclusions === exclusions)
+    if (outcome === 'delivered' && !items.includes(item) && sender.exclusions === exclusions) {
       violations.push(`${item} is lost, and its sender was not told.`);
+    }
   }
 }

@@ -61,8 +61,9 @@ export class Service {
 
   /** Gives this host a line of so many bytes a second to each other one. */
   slow(name: string, bandwidth: number): void {
-    for (const pair of [{ from: name }, { to: name }])
+    for (const pair of [{ from: name }, { to: name }]) {
       this.world.network.set({ bandwidth, queueBytesMax: Math.max(4_000, bandwidth / 5) }, pair);
+    }
   }
 
   #open(host: Host, { member, hasStreams = false, isDeferred = true }: ServiceOptions): Instance {

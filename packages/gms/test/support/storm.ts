@@ -14,8 +14,9 @@ export type StormKind = (typeof stormKinds)[number];
 /** The running members of the newest view, and its size: who may still be taken away? */
 export function newestView(ring: Ring): { readonly members: readonly NodeId[]; readonly live: readonly NodeId[] } {
   let newest: { id: number; members: readonly { id: NodeId }[] } | undefined;
-  for (const { machine } of ring.peers.values())
+  for (const { machine } of ring.peers.values()) {
     if (machine.view !== undefined && machine.view.id > (newest?.id ?? 0)) newest = machine.view;
+  }
   const members = (newest?.members ?? []).map(({ id }) => id);
   const running = new Set(
     [...ring.peers.values()].filter(({ machine }) => machine.status === 'joined').map(({ member }) => member.id),
@@ -32,11 +33,12 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
   const possible = options.kinds ?? stormKinds;
   const kinds = options.kinds ?? sample(random, possible, 1 + below(random, possible.length));
   ring.start('n1', []);
-  for (const name of names.slice(1))
+  for (const name of names.slice(1)) {
     ring.start(
       name,
       names.filter((other) => other !== name),
     );
+  }
   ring.runUntil(() => ring.isWhole() && ring.peers.size === nodeCount, 20_000);
   let crashIn = Infinity;
   ring.crashAt = () => --crashIn === 0 && maySpare(ring);
@@ -57,24 +59,28 @@ export function storm(options: StormOptions): { readonly ring: Ring; readonly vi
   for (const { member } of ring.peers.values()) ring.trustEverywhere(member.id);
   noticeDead(ring, names, 10);
   ring.events.push({ type: 'calm', at: ring.now });
-  for (const name of names)
-    if (!ring.peers.has(name))
+  for (const name of names) {
+    if (!ring.peers.has(name)) {
       ring.start(
         name,
         names.filter((other) => other !== name),
       );
+    }
+  }
   for (let step = 0; step < 10; step++) {
     for (const name of Array.from(ring.peers.keys())) ring.post(name);
     ring.runFor(20);
   }
   ring.runFor(2_000); // a leave that was under way comes to its end
   for (const { member } of ring.peers.values()) ring.trustEverywhere(member.id); // and so do late suspicions
-  for (const name of names)
-    if (!ring.peers.has(name))
+  for (const name of names) {
+    if (!ring.peers.has(name)) {
       ring.start(
         name,
         names.filter((other) => other !== name),
       );
+    }
+  }
   const isOver = [...ring.peers.values()].every(
     ({ machine }) => machine.view === undefined || machine.status === 'excluded',
   );
@@ -102,13 +108,14 @@ const noticed = new WeakMap<Ring, Set<NodeId>>();
 function noticeDead(ring: Ring, names: readonly string[], withinMs: number): void {
   const known = noticed.get(ring) ?? new Set();
   noticed.set(ring, known);
-  for (const { machine } of ring.peers.values())
+  for (const { machine } of ring.peers.values()) {
     for (const { id, name } of machine.view?.members ?? []) {
       const peer = ring.peers.get(name);
       if (peer?.member.id === id || known.has(id) || !names.includes(name)) continue;
       known.add(id);
       ring.suspectEverywhere(id, withinMs);
     }
+  }
 }
 
 /** May one more go? A majority of the newest view must live on, or the group is rightly lost. */
@@ -128,7 +135,7 @@ function strike(ring: Ring, names: readonly string[], kind: StormKind, crashAfte
   if (name === undefined) return;
   if (kind === 'join' || kind === 'crash' || kind === 'mid-multicast' || kind === 'leave') {
     const missing = names.find((one) => !ring.peers.has(one));
-    if (missing !== undefined && (kind === 'join' || chance(random, 0.5)))
+    if (missing !== undefined && (kind === 'join' || chance(random, 0.5))) {
       return ring.start(
         missing,
         sample(
@@ -137,6 +144,7 @@ function strike(ring: Ring, names: readonly string[], kind: StormKind, crashAfte
           4,
         ),
       );
+    }
     if (!spare || kind === 'join') return;
     if (kind === 'crash') ring.crash(name);
     else if (kind === 'mid-multicast') crashAfter(1 + below(random, 20));
@@ -176,10 +184,13 @@ function partition(ring: Ring): void {
     for (const [from, to] of [
       [side, other],
       [other, side],
-    ] as const)
-      for (const name of from)
-        for (const peer of to)
+    ] as const) {
+      for (const name of from) {
+        for (const peer of to) {
           ring.later(below(random, 100), () => ring.send(name, { type: input, member: ids.get(peer) as NodeId }));
+        }
+      }
+    }
   };
   if (chance(random, 0.8)) across('suspect');
   ring.later(below(random, 500), () => {

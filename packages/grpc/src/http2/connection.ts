@@ -152,8 +152,9 @@ export class Http2Connection implements StreamHost {
 
   /** Call this from time to time: it ends responses that the client does not take. */
   endStuck(): void {
-    for (const stream of this.#streams.values())
+    for (const stream of this.#streams.values()) {
       if (stream.isStuck(stuckChecksMax)) this.reset(stream, errorCodes.enhanceYourCalm);
+    }
   }
 
   /** Says whether the socket accepts more output. */
@@ -259,8 +260,9 @@ export class Http2Connection implements StreamHost {
   #take(frame: Frame): void {
     if (this.#isOver) return;
     const { type, stream } = frame;
-    if (this.#block !== undefined && (type !== frameTypes.continuation || stream !== this.#block.stream))
+    if (this.#block !== undefined && (type !== frameTypes.continuation || stream !== this.#block.stream)) {
       throw new Http2Error('protocol', 'a header block is interrupted');
+    }
     if (!this.#isSettled && type !== frameTypes.settings) throw new Http2Error('protocol', 'no settings came first');
     switch (type) {
       case frameTypes.data:
@@ -361,8 +363,9 @@ export class Http2Connection implements StreamHost {
     }
     this.#lastStream = id;
     if (this.#headers.isMalformed) return this.#number(frameTypes.reset, id, errorCodes.protocol);
-    if (this.#isClosing || this.#streams.size >= this.#options.streamsMax || !this.memory.take(this.#headers.bytes))
+    if (this.#isClosing || this.#streams.size >= this.#options.streamsMax || !this.memory.take(this.#headers.bytes)) {
       return this.#number(frameTypes.reset, id, errorCodes.refusedStream);
+    }
     const stream = new Http2Stream(id, headers, this.#headers.bytes, this);
     this.#streams.set(id, stream);
     stream.handlers = this.#options.accept(stream);
@@ -390,12 +393,14 @@ export class Http2Connection implements StreamHost {
     this.#isSettled = true;
     if (stream !== 0) throw new Http2Error('protocol', 'settings belong to the connection');
     const isAck = (given & flags.ack) !== 0;
-    if (content.length % 6 !== 0 || (isAck && content.length > 0))
+    if (content.length % 6 !== 0 || (isAck && content.length > 0)) {
       throw new Http2Error('frameSize', `settings of ${content.length} bytes`);
+    }
     if (isAck) return;
     const before = this.#streamWindow;
-    for (let at = 0; at < content.length; at += 6)
+    for (let at = 0; at < content.length; at += 6) {
       this.#takeSetting(content.readUInt16BE(at), content.readUInt32BE(at + 2));
+    }
     this.#control(frameTypes.settings, flags.ack, 0, none);
     if (this.#streamWindow <= before) return;
     for (const waiting of this.#streams.values()) if (waiting.hasWaiting) this.pump(waiting);
@@ -407,8 +412,9 @@ export class Http2Connection implements StreamHost {
       this.#streamWindow = value;
     } else if (name === settings.headerTable) this.#mustDropTable ||= value < tableBytesDefault;
     else if (name === settings.push && value > 1) throw new Http2Error('protocol', `ENABLE_PUSH is ${value}`);
-    else if (name === settings.maxFrame && (value < frameBytesMax || value >= 2 ** 24))
+    else if (name === settings.maxFrame && (value < frameBytesMax || value >= 2 ** 24)) {
       throw new Http2Error('protocol', `frames of up to ${value} bytes`);
+    }
   }
 
   #takePing({ flags: given, stream, content }: Frame): void {
@@ -490,8 +496,9 @@ class FloodGuard {
   /** @throws Http2Error */
   noteEmptyFrame(): void {
     this.#renew();
-    if (++this.#emptyFrames > emptyFramesMax)
+    if (++this.#emptyFrames > emptyFramesMax) {
       throw new Http2Error('enhanceYourCalm', 'too many frames without content');
+    }
   }
 
   /** Data was sent to the client. To measure the network, grpc-go responds with a small window update and a ping. */

@@ -74,8 +74,9 @@ export class FrameReader {
 
   #readPreface(): void {
     const length = Math.min(preface.length, this.#bytes.length);
-    if (!this.#bytes.subarray(0, length).equals(preface.subarray(0, length)))
+    if (!this.#bytes.subarray(0, length).equals(preface.subarray(0, length))) {
       throw new Http2Error('protocol', 'this port serves gRPC, which needs HTTP/2');
+    }
     this.#hasPreface = length === preface.length;
     if (this.#hasPreface) this.#at = length;
   }

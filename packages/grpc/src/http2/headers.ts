@@ -62,8 +62,9 @@ export class HeaderDecoder {
       const [name, value] = header;
       const isPseudo = name.startsWith(':');
       isStart &&= isPseudo;
-      if (isPseudo ? !isStart || headers.has(name) || !pseudoHeaders.has(name) : upperCase.test(name))
+      if (isPseudo ? !isStart || headers.has(name) || !pseudoHeaders.has(name) : upperCase.test(name)) {
         this.isMalformed = true;
+      }
       bytes += name.length + value.length + headerBytes;
       if (bytes > this.#bytesMax) throw new Http2Error('enhanceYourCalm', 'the headers are too long');
       const before = headers.get(name);

@@ -98,11 +98,12 @@ test('a client with many connections has no more time than one with a single con
     (run) => void later.push(run),
   );
   const isDone = new Set<string>();
-  for (let connection = 0; connection < 1_000; connection++)
+  for (let connection = 0; connection < 1_000; connection++) {
     turns.run('greedy', () => {
       now += turnMs;
       return false;
     });
+  }
   for (let round = 0; round < 10; round++) {
     turns.run('other', () => isDone.add(`${round}`).size > 0);
     expect(isDone.size).toBe(round + 1);
@@ -121,12 +122,13 @@ test('many clients together have little time before the rest of the process has 
     (run) => void later.push(run),
   );
   const served = new Set<string>();
-  for (let client = 0; client < 100; client++)
+  for (let client = 0; client < 100; client++) {
     turns.run(`${client}`, () => {
       now += turnMs;
       served.add(`${client}`);
       return false;
     });
+  }
   expect(now).toBeLessThanOrEqual(3);
   for (let round = 0; round < 50; round++) {
     const from = now;
@@ -144,12 +146,13 @@ test.each([turnMs, 20])('small requests do not wait for large ones of the same a
     (run) => void later.push(run),
   );
   let large = 0;
-  for (let connection = 0; connection < 1_000; connection++)
+  for (let connection = 0; connection < 1_000; connection++) {
     turns.run('one', () => {
       now += largeMs;
       large++;
       return false;
     });
+  }
   for (let round = 0; round < 1_000; round++) for (const run of later.splice(0)) run(); // all have had a turn
   const before = large;
   let isServed = false;
@@ -176,8 +179,9 @@ test('responses that a client does not take are not even made when there is no m
   });
   receive(frame(types.settings, 0, 0, setting(4, 0)));
   const headers = Buffer.concat([block, literalHeader('content-type', 'application/grpc')]);
-  for (let id = 1; id < 600; id += 2)
+  for (let id = 1; id < 600; id += 2) {
     receive(frame(types.headers, 4, id, headers), frame(types.data, 1, id, Buffer.alloc(5)));
+  }
   await new Promise(setImmediate);
   expect(made).toBeGreaterThan(5);
   expect(made).toBeLessThanOrEqual(pool.max / 400_000);
@@ -193,8 +197,9 @@ test('a response that waits for the client leaves little else of its call in mem
   receive(frame(types.settings, 0, 0, setting(4, 0)));
   const headers = Buffer.concat([block, literalHeader('content-type', 'application/grpc')]);
   const heldAfter = async (first: number, end: number): Promise<number> => {
-    for (let id = first; id < end; id += 2)
+    for (let id = first; id < end; id += 2) {
       receive(frame(types.headers, 4, id, headers), frame(types.data, 1, id, Buffer.alloc(5)));
+    }
     await new Promise(setImmediate);
     collect();
     return process.memoryUsage().heapUsed;

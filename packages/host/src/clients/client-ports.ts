@@ -100,8 +100,9 @@ export class ClientPorts implements Clients {
   /** Call it when all roles have opened their ports. */
   noteOpened(): void {
     const { ports, hostOf } = this.#options;
-    for (const [name, port] of ports)
+    for (const [name, port] of ports) {
       if (isForClients(port) && !this.#hosts.has(name)) this.#listensAt(name, hostOf(name));
+    }
   }
 
   /** Closes the ports that their roles have left open. */

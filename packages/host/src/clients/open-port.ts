@@ -134,8 +134,9 @@ export class OpenPort implements ClientPort {
     const code = systemErrorCode(cause) ?? cause.message;
     const { refused } = this.#parts;
     if (socket.authorizationError) refused(remoteAddress, 'certificate', String(socket.authorizationError));
-    else if (code === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE')
+    else if (code === 'ERR_SSL_PEER_DID_NOT_RETURN_A_CERTIFICATE') {
       refused(remoteAddress, 'certificate', 'it sent none');
+    }
     // Load balancers and probes connect and leave.
     else if (code !== 'ECONNRESET') refused(remoteAddress, 'tls', code);
     socket.destroy();

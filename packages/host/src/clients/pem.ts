@@ -20,19 +20,22 @@ export function parseCertificates(bytes: Uint8Array, invalid: Invalid): string {
   if (bytes[0] === derSequence && (bytes[1] ?? 0) > 0x80) return parseCertificate(bytes, invalid).toString();
   const text = decodePem(bytes);
   const blocks = parseBlocks(text, '(?:TRUSTED |X509 )?CERTIFICATE', invalid);
-  if (blocks.length === 0)
+  if (blocks.length === 0) {
     throw invalid(text.includes('PRIVATE KEY-----') ? 'it has a private key instead' : 'it has none');
+  }
   for (const block of blocks) parseCertificate(block, invalid);
   return blocks.join('');
 }
 
 /** The private key of a file, as PEM that OpenSSL reads. */
 export function parsePrivateKey(text: string, invalid: Invalid): string {
-  if (/ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/.test(text))
+  if (/ENCRYPTED PRIVATE KEY-----|Proc-Type: *4,ENCRYPTED/.test(text)) {
     throw invalid('it needs a passphrase; save it without one');
+  }
   const [block] = parseBlocks(text, '(?:[A-Z]+ )?PRIVATE KEY', invalid);
-  if (block === undefined)
+  if (block === undefined) {
     throw invalid(text.includes('CERTIFICATE-----') ? 'it has a certificate instead' : 'it has none');
+  }
   try {
     crypto().createPrivateKey(block);
   } catch (cause) {

@@ -99,8 +99,9 @@ function lockoutsOf({ cert, ca }: TlsFiles, wallMs: number): Readonly<Record<str
 /** Refuses new files that would lock out the clients of the old ones. @throws GrpError NODE_TLS_INVALID */
 export function checkRenewal(old: TlsFiles, next: TlsFiles, wallMs: number): void {
   const before = lockoutsOf(old, wallMs);
-  for (const [problem, holds] of Object.entries(lockoutsOf(next, wallMs)))
+  for (const [problem, holds] of Object.entries(lockoutsOf(next, wallMs))) {
     if (holds && before[problem] !== true) throw invalid(problem);
+  }
 }
 
 /** The certificates in the file of a CA. */

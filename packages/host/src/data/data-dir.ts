@@ -59,8 +59,9 @@ export async function readSecret(file: string, bytesMax = 65_536): Promise<strin
   if (mode !== undefined) throw nodeError('NODE_FILE_PERMISSIONS', { context: { file, mode: mode.padStart(4, '0') } });
 
   const text = await readText(file, bytesMax).catch(unreadable(file));
-  if (text === undefined)
+  if (text === undefined) {
     throw nodeError('NODE_FILE_UNREADABLE', { context: { file, problem: 'there is no such file' } });
+  }
   return text;
 }
 
@@ -124,8 +125,9 @@ const volumeCodes: readonly string[] = ['DISK_SHARED', 'DISK_LINK_DANGLING', 'DI
 function unusable(folder: string): (cause: unknown) => never {
   return (cause) => {
     if (cause instanceof GrpError && volumeCodes.includes(cause.code)) throw cause;
-    if (cause instanceof GrpError && cause.code === 'DISK_LOCKED')
+    if (cause instanceof GrpError && cause.code === 'DISK_LOCKED') {
       throw nodeError('NODE_DATA_DIR_LOCKED', { context: cause.context, hint: cause.hint, cause });
+    }
     const first = cause instanceof GrpError ? (cause.cause ?? cause) : cause;
     const context = { folder, problem: problemOf(first) };
     const hint = isFull(first) ? fullHint : undefined;
@@ -218,8 +220,9 @@ export function forbiddenIn(folder: string | undefined, cause: unknown): GrpErro
 
 /** The directory from which `chown -R`, which follows no links, reaches a file of a data directory. */
 function treeOf(file: string, folder: string): string {
-  for (let path = file; path.length >= folder.length && path !== dirname(path); path = dirname(path))
+  for (let path = file; path.length >= folder.length && path !== dirname(path); path = dirname(path)) {
     if (lstatSync(path, { throwIfNoEntry: false })?.isSymbolicLink() === true) return realpathSync(path);
+  }
   return folder;
 }
 

@@ -128,8 +128,9 @@ export class DataDisk {
       this.#failure = undefined;
     } catch (cause) {
       // A lack of file descriptors says nothing about the disk, and has a warning of its own.
-      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? ''))
+      if (!['EMFILE', 'ENFILE'].includes(systemErrorCode(cause) ?? '')) {
         this.#failure = { folder: this.#current, cause };
+      }
     }
     this.#checkingSince = undefined;
     if (!this.#isStopped) this.#log();
@@ -146,8 +147,9 @@ export class DataDisk {
   #judge(): { readonly state: DiskState; readonly problem?: string } {
     const { clock, config } = this.#parts;
     const silentMs = this.#checkingSince === undefined ? 0 : clock.now() - this.#checkingSince;
-    if (silentMs >= config.diskCheckMs)
+    if (silentMs >= config.diskCheckMs) {
       return { state: 'failing', problem: `${this.#current} has not responded for ${Math.round(silentMs / 1_000)} s` };
+    }
     if (this.#failure !== undefined) {
       const { folder, cause } = this.#failure;
       if (isFull(cause)) return { state: 'full', problem: `${folder} cannot store more data: ${problemOf(cause)}` };

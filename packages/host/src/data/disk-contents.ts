@@ -50,8 +50,9 @@ export async function diskContents(dataDir: string | undefined): Promise<DiskCon
       () => undefined,
     );
   const groups = await listGroups(dataDir).catch(() => []);
-  if (names === undefined || names.length > setAsideFoldersMax)
+  if (names === undefined || names.length > setAsideFoldersMax) {
     return { groups, setAside: [{ folder: root, copyOf: [] }] };
+  }
   const folders = names.toSorted().map((name) => join(root, name));
   const found = await Promise.all(folders.map((folder) => scanFolder(folder).catch(() => [{ folder, copyOf: [] }])));
   const left = await leftOnVolumes(dataDir, names).catch(() => [root]);

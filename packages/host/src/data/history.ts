@@ -222,8 +222,9 @@ class Part {
   }
 
   *newestFirst(): Generator<Line> {
-    for (const half of [this.#newer, this.#older])
+    for (const half of [this.#newer, this.#older]) {
       for (let index = half.length; index-- > 0;) yield half[index] as Line;
+    }
   }
 
   add(line: Line): void {

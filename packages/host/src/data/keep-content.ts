@@ -22,23 +22,26 @@ export async function keepContent(from: string, wanted: string, own?: RegExp): P
 
   async function linkAll(source: string, target: string): Promise<void> {
     const found = await lstat(source);
-    if (found.isFile())
+    if (found.isFile()) {
       return link(source, target).catch(() => {
         copies.push([source, target]);
         bytes += found.size;
       });
+    }
     if (!found.isDirectory() && source !== from) return;
     await makeFolder(target);
     folders.push(target);
-    for (const name of await listContent(source, source === from ? own : undefined))
+    for (const name of await listContent(source, source === from ? own : undefined)) {
       await linkAll(join(source, name), join(target, name));
+    }
   }
 
   try {
     await linkAll(from, place);
     const lackingBytes = bytes / (1 - spareShare) - (await diskSpace(place)).freeBytes;
-    if (lackingBytes > 0)
+    if (lackingBytes > 0) {
       throw recoveryError('RECOVERY_NO_SPACE', { context: { folder: from, megabytes: Math.ceil(lackingBytes / 1e6) } });
+    }
     for (const [source, target] of copies) await copyFile(source, target);
     for (const folder of folders) await syncFolder(folder);
   } catch (cause) {

@@ -46,7 +46,7 @@ export function processCapacities(): readonly Capacity[] {
   const { heapBytes: heapMax, containerBytes, descriptors } = processLimits;
   const wayOut = 'delete data, or raise --max-old-space-size in NODE_OPTIONS';
   const all: Capacity[] = [{ name: 'heap', used: heapBytes(), max: heapMax, unit: 'bytes', wayOut }];
-  if (containerBytes !== undefined)
+  if (containerBytes !== undefined) {
     all.push({
       name: 'memory',
       used: residentBytes(),
@@ -54,12 +54,14 @@ export function processCapacities(): readonly Capacity[] {
       unit: 'bytes',
       wayOut: 'raise the memory limit of its container',
     });
-  if (descriptors !== undefined)
+  }
+  if (descriptors !== undefined) {
     all.push({
       name: 'descriptors',
       used: openDescriptors(descriptors),
       max: descriptors,
       wayOut: 'raise the limit of open files: ulimit -n, or LimitNOFILE',
     });
+  }
   return all;
 }

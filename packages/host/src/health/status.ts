@@ -269,12 +269,14 @@ export class Readiness {
 
   #reasons(): readonly Omit<NotReady, 'since'>[] {
     const { state, roles, disk, isAwaited } = this.#parts;
-    if (state() === 'stopping' || state() === 'stopped')
+    if (state() === 'stopping' || state() === 'stopped') {
       return [{ role: 'node', code: 'stopping', reason: 'it is stopping' }];
+    }
     const found: Omit<NotReady, 'since'>[] = [];
     for (const [role, running] of roles) {
-      if (!isRoleReady(running) && isAwaited?.(role) !== true)
+      if (!isRoleReady(running) && isAwaited?.(role) !== true) {
         found.push({ role, ...(running.notReady?.() ?? stillStarting) });
+      }
     }
     this.#nameUnreached(found);
     const problem = disk?.problem();
@@ -295,8 +297,9 @@ export class Readiness {
     const ports = closedPorts?.().join(', ') ?? '';
     // A reason with a command ends with it.
     const stuck = found.find(({ command }) => command === undefined);
-    if (stuck !== undefined && ports !== '')
+    if (stuck !== undefined && ports !== '') {
       found[found.indexOf(stuck)] = { ...stuck, reason: `${stuck.reason}; it cannot reach ${ports}` };
+    }
   }
 
   /** Tells if other roles are missing than at the last call. The log does not have elections that are over in a moment. */

@@ -64,8 +64,9 @@ export async function assembleHost(given: HostOptions, parts: HostParts): Promis
     try {
       return await assembleOnce(given, parts);
     } catch (cause) {
-      if (!choosesPorts || !isPortTaken(cause) || attempt === portAttemptsMax || given.signal?.aborted === true)
+      if (!choosesPorts || !isPortTaken(cause) || attempt === portAttemptsMax || given.signal?.aborted === true) {
         throw cause;
+      }
     }
   }
 }

@@ -197,8 +197,9 @@ export class OpenHost {
     for (const role of options.roles) await this.#openRole(role, control);
     opened.push({ what: 'event streams', run: async () => this.#events.close() });
     history.watch();
-    for (const role of this.#all())
+    for (const role of this.#all()) {
       this.#endpoints = { ...this.#endpoints, ...(await this.#unlessCancelled(role.listen?.())) };
+    }
     this.#clients.noteOpened();
     this.#logListening();
     this.#readiness.watch();
@@ -386,8 +387,9 @@ export class OpenHost {
 
   async #start(): Promise<void> {
     void this.#seeds.run();
-    if (this.#membership !== undefined)
+    if (this.#membership !== undefined) {
       void this.#portWatch.run(this.#membership, () => this.#readiness.missing().length === 0);
+    }
     for (const role of this.#all()) {
       if (this.#lifecycle.state === 'starting') await role.start?.();
       if (this.#lifecycle.state === 'starting' && role.service === this.#membership) this.#announceName();
@@ -410,8 +412,9 @@ export class OpenHost {
   }
 
   #hasJoined(): boolean {
-    if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup))
+    if (this.#all().some((role) => role.lacksGroup?.()) || this.#groups().some(({ lacksGroup }) => lacksGroup)) {
       return false;
+    }
     const results = this.#all().flatMap((role) => role.joined?.() ?? []);
     return this.#resources.options.seeds.length === 0 || results.length === 0 || results.includes(true);
   }

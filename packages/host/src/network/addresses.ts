@@ -28,8 +28,9 @@ export async function readCluster(given: HostOptions): Promise<readonly ClusterS
     name === undefined
       ? 'say which server of the cluster file this is'
       : `the cluster file has only ${names}. To add ${name} to these servers, also give the option join (--join) with the host of one of them`;
-  if (!servers.some(({ id }) => id === name) && (name === undefined || join.length === 0))
+  if (!servers.some(({ id }) => id === name) && (name === undefined || join.length === 0)) {
     throw nodeError('NODE_OPTION_INVALID', { context: { option: 'name', problem } });
+  }
   return servers;
 }
 

@@ -182,8 +182,9 @@ export class PeerForwarding {
     }
 
     const same = { host: moved.host, port: otherPort };
-    if (this.#address === address && (await dial(same)) === 'open' && (await dial(peer)) === 'open')
+    if (this.#address === address && (await dial(same)) === 'open' && (await dial(peer)) === 'open') {
       this.#address = formatAddress(same.host, same.port);
+    }
     this.#testAt = this.#clock.now() + this.#pauseMs;
     this.#pauseMs = Math.min(2 * this.#pauseMs, pauseMs.max);
   }

@@ -57,8 +57,9 @@ export class SeedWatch {
     while (this.silent() !== undefined) {
       const found = await this.#check();
       const seeds = found.join(', ');
-      if (this.silent() !== undefined && seeds !== this.#silent.join(', '))
+      if (this.silent() !== undefined && seeds !== this.#silent.join(', ')) {
         logger.log('warn', 'node.seeds-silent', { seeds, hint: 'Check --join, and run: grp doctor --peer HOST' });
+      }
       this.#silent = found;
       await sleep(clock, checkMs, signal);
     }

@@ -53,8 +53,9 @@ export async function resolveOptions(
   allowList(given.allowClients); // throws for an invalid range
   const tokens = given.tokenFile === undefined ? [] : await readTokens(given.tokenFile);
   const tls = await readTls(given);
-  if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host))
+  if (tokens.length === 0 && tls?.ca === undefined && !isLoopback(http.host)) {
     throw nodeError('NODE_TOKEN_NEEDED', { context: { host: http.host } });
+  }
   const { hostOf, portOf } = roleAddresses(given, base, cluster, ports);
   const options = {
     given,
@@ -93,8 +94,9 @@ function namesOf({ advertise, bind }: HostOptions, http: HostPort): readonly str
 }
 
 function checkSeeds(seeds: readonly string[]): readonly string[] {
-  if (typeof seeds === 'string' || typeof seeds[Symbol.iterator] !== 'function')
+  if (typeof seeds === 'string' || typeof seeds[Symbol.iterator] !== 'function') {
     throw invalidOption('join', 'it must be an array of host:port');
+  }
   for (const seed of seeds) {
     if (typeof seed !== 'string') throw invalidOption('join', `it has a value of the type ${typeof seed}`);
     if (!isSeed(seed)) throw invalidOption('join', `${JSON.stringify(seed)} is not host:port. ${seedAdvice(seed)}`);
@@ -109,29 +111,35 @@ function seedAdvice(seed: string): string {
 }
 
 function checkExpect({ expect = 1 }: HostOptions, roles: readonly Role[], cluster: readonly ClusterServer[]): void {
-  if (!Number.isInteger(expect) || expect < 1 || expect > 1_000)
+  if (!Number.isInteger(expect) || expect < 1 || expect > 1_000) {
     throw invalidOption('expect', `${String(expect)} is not a number of nodes from 1 to 1000`);
+  }
   const hasMembership = roles.some(({ definition }) => definition.provides === 'membership');
-  if (expect > 1 && roles.some(isReplicated) && cluster.length === 0 && !hasMembership)
+  if (expect > 1 && roles.some(isReplicated) && cluster.length === 0 && !hasMembership) {
     throw invalidOption(
       'expect',
       'the servers cannot find each other: add a role for the membership, or a cluster file',
     );
+  }
 }
 
 function checkPorts(option: string, base: number, last: number): void {
-  if (base !== 0 && base + last > 65_535)
+  if (base !== 0 && base + last > 65_535) {
     throw invalidOption(option, `the base port ${base} leaves no room for the ports of the roles, up to ${last} above`);
+  }
 }
 
 function resolveHandshakes(given: HostOptions): ResolvedOptions['handshakes'] {
   const { oldHandshake = 'accept' } = given;
-  if (oldHandshake !== 'accept' && oldHandshake !== 'refuse')
+  if (oldHandshake !== 'accept' && oldHandshake !== 'refuse') {
     throw invalidOption('oldHandshake', `${JSON.stringify(oldHandshake)} is neither accept nor refuse`);
-  if (oldHandshake === 'refuse' && (given.keys ?? given.keyFile ?? given.keyring) === undefined)
+  }
+  if (oldHandshake === 'refuse' && (given.keys ?? given.keyFile ?? given.keyring) === undefined) {
     throw invalidOption('oldHandshake', 'this node has no cluster key, so it encrypts nothing: give it a key file');
-  if (oldHandshake === 'refuse' && given.raftPlaintext === 'accept')
+  }
+  if (oldHandshake === 'refuse' && given.raftPlaintext === 'accept') {
     throw invalidOption('oldHandshake', 'refuse requires TLS, so raft cannot accept unencrypted messages');
+  }
   return { oldHandshake, meter: new HandshakeMeter() };
 }
 
@@ -140,8 +148,9 @@ async function loadKeyring(
   parts: Pick<HostParts, 'aead' | 'random'>,
 ): Promise<Keyring | undefined> {
   if (given.keys !== undefined) {
-    if (given.keyFile !== undefined || given.keyring !== undefined)
+    if (given.keyFile !== undefined || given.keyring !== undefined) {
       throw invalidOption('keys', 'give only one of keys, keyFile and keyring');
+    }
     return new Keyring({ aead: parts.aead, random: parts.random, keys: given.keys.map(keyBytes) });
   }
   if (given.keyFile === undefined) return given.keyring;

@@ -39,8 +39,9 @@ export function raftFactsOf(file: string, part: BackupPart | undefined): RaftBac
   }
   const found = raftFactsIn(part);
   // The name of the group becomes that of a directory.
-  if (found === undefined || !/^[\w.-]{1,200}$/.test(found.group) || found.group.startsWith('.'))
+  if (found === undefined || !/^[\w.-]{1,200}$/.test(found.group) || found.group.startsWith('.')) {
     throw recoveryError('BACKUP_FACTS_INVALID', { context: { file } });
+  }
   return found;
 }
 

@@ -45,8 +45,9 @@ export function followClusterFile(file: string, clock: Clock, logger: Logger) {
         const isFirst = text === undefined;
         text = found; // before it is parsed, so that an invalid file is reported once
         servers = parseClusterFile(found);
-        for (const problem of clusterFileWarnings(found))
+        for (const problem of clusterFileWarnings(found)) {
           logger.log('warn', 'raft.cluster-file-doubtful', { file, problem });
+        }
         if (!isFirst) logger.log('info', 'raft.cluster-file', { file, servers: servers.length });
       } catch (cause) {
         const problem = causeText(cause);

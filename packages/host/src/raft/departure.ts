@@ -137,8 +137,9 @@ export class Departure {
     const survey = await surveyGroups(parts);
     const own = survey.own.find((one) => one.name === group);
     if (own === undefined) return { isRemoved: false, obstacle: `${parts.name} does not have this group` };
-    if (isRunning(parts, survey, name))
+    if (isRunning(parts, survey, name)) {
       return { isRemoved: false, obstacle: `${name} still responds to ${parts.name}` };
+    }
     return forgetHere(parts, own, name);
   }
 

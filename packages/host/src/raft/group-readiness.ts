@@ -67,14 +67,16 @@ export function notReady(state: Readiness): Unready | undefined {
     if (parts.options.given.neverVote === true && !server.manager.hasMetServer()) return barredReason(group);
     if (lacksGroup(state)) return aloneReason(group);
     if (isLogMissing(server)) return missingLogReason(group, parts.dataDir.folder);
-    if (server.manager.finalId !== undefined)
+    if (server.manager.finalId !== undefined) {
       return { code: 'not-added', reason: `it waits for the leader of the Raft group ${group} to add it` };
+    }
   }
 
   const { leader, loss, recoveringVoters } = server.status() ?? {};
   const awaitsRepair = found.code === 'recovering' || (found.code === 'no-leader' && recoveringVoters !== undefined);
-  if (awaitsRepair && leader === undefined)
+  if (awaitsRepair && leader === undefined) {
     return withRecoverAdvice(found, group, parts.dataDir.folder, loss !== undefined);
+  }
 
   const id = server.identity?.id ?? '';
   return withCommand(found, { group, id, address: state.address, dataDir: parts.dataDir.folder });

@@ -63,11 +63,12 @@ export function slownessWarning(
   server: Pick<ManagedServer, 'group' | 'status' | 'slowFollowers'>,
 ): Impaired | undefined {
   const { group, slowFollowers } = server;
-  if (server.status()?.isSlow === true)
+  if (server.status()?.isSlow === true) {
     return {
       code: 'slow-peer',
       reason: `as leader of the Raft group ${group}, its network, disk or CPU was too slow for the load`,
     };
+  }
   if (slowFollowers.length === 0) return undefined;
   const reason = `in the Raft group ${group}, entries take seconds longer to reach ${slowFollowers.join(', ')}`;
   return { code: 'slow-peer', reason };
@@ -186,8 +187,9 @@ export function silenceWatch(group: string, logger: Logger) {
   const silent = new Map<string, { readonly since: Millis; isLogged: boolean }>();
   return (now: Millis, servers: readonly WatchedServer[]): void => {
     const running = new Set(servers.flatMap(({ node, isRunning }) => (isRunning ? node : [])));
-    for (const { node, isSilent } of servers)
+    for (const { node, isSilent } of servers) {
       if (isSilent && !silent.has(node)) silent.set(node, { since: now, isLogged: false });
+    }
 
     for (const [node, silence] of silent) {
       if (running.has(node) && silence.isLogged) logger.log('info', 'raft.server-back', { group, node });

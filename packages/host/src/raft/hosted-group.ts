@@ -230,8 +230,9 @@ export class HostedGroup extends ServerShortcuts {
     this.#state.founder.stop();
     this.#running.reject(nodeError('NODE_STOPPED'));
     await this.server.stop(async () => {
-      if (leave && !(await settlesWithin(clock, this.handOver(), { ms: timeoutMs, signal })))
+      if (leave && !(await settlesWithin(clock, this.handOver(), { ms: timeoutMs, signal }))) {
         logger.log('warn', 'raft.handover-cut-short', { group: this.name });
+      }
     });
   }
 

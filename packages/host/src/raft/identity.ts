@@ -35,8 +35,9 @@ export async function checkLabelOfFork(dataDir: string, given = ''): Promise<voi
   for (const group of await listGroups(dataDir)) {
     // The groups of the fork may have been set aside since. A group reports a corrupt file when it starts.
     const identity = await readIdentity(dataDir, group).catch(() => undefined);
-    if (identity?.lineage === lineageOfFork(label))
+    if (identity?.lineage === lineageOfFork(label)) {
       throw nodeError('NODE_LABEL_OF_FORK', { context: { folder: dataDir, label: shellWord(label) } });
+    }
   }
 }
 

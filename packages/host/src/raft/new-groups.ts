@@ -36,16 +36,18 @@ export async function writeNewGroups(
   const dataDir = await openDataDirAsOwner(node.dataDir, contentFolders);
   const [lineages, moves]: [string[], Move[]] = [[], []];
   const removeDrafts = async (): Promise<void> => {
-    for (const { group } of groups)
+    for (const { group } of groups) {
       for (const draft of restoreDrafts(dataDir.folder, group)) await rm(draft, { recursive: true, force: true });
+    }
   };
 
   try {
     const taken = (await listGroups(dataDir.folder)).find((name) => groups.some(({ group }) => group === name));
-    if (taken !== undefined)
+    if (taken !== undefined) {
       throw recoveryError('RESTORE_FOLDER_TAKEN', {
         context: { folder: logFolder(dataDir.folder, taken), group: taken },
       });
+    }
 
     const hadRaft = await exists(dataDir.file('raft'));
     try {

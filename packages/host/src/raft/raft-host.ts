@@ -230,13 +230,16 @@ function raftMessage(group: string, message: Message): RecordedMessage {
 
 function numbers(message: Message): string {
   const term = `t${message.term}`;
-  if (message.type === 'append-request')
+  if (message.type === 'append-request') {
     return `${term} ${message.previous.index}+${message.entries.length} c${message.commit}`;
-  if (message.type === 'append-response')
+  }
+  if (message.type === 'append-response') {
     return `${term} ${message.mismatch === undefined ? message.match : `no, ${message.mismatch.previous}`}`;
+  }
   if (message.type === 'vote-request') return `${term}${message.isPreVote ? ' pre' : ''} last ${message.last.index}`;
-  if (message.type === 'vote-response')
+  if (message.type === 'vote-response') {
     return `${term}${message.isPreVote ? ' pre' : ''} ${message.isGranted ? 'yes' : 'no'}`;
+  }
   if (message.type === 'snapshot-request') return `${term} at ${message.offset}`;
   return term;
 }

@@ -64,8 +64,9 @@ export async function readRaftLog(dataDir: string, wanted: string | undefined, r
       for (let next = Math.max(from, entries.firstIndex); next <= last;) {
         const page = await entries.read(next, last, pageBytes);
         if (page.length === 0) return;
-        for (const { index, term, payload } of page)
+        for (const { index, term, payload } of page) {
           yield { index, term, bytes: payload.length, ...factsOf(payloads.decode(payload)) };
+        }
         next = (page.at(-1)?.index ?? last) + 1;
       }
     },

@@ -237,8 +237,9 @@ async function stoppedRole(roles: RecoveredRoles, group: string, suffix: string)
     },
     lastCommands({ lost }: SurvivorFacts): readonly Uint8Array[] {
       // Lost entries need a snapshot.
-      if (lost !== undefined && state === undefined)
+      if (lost !== undefined && state === undefined) {
         throw recoveryError('RECOVERY_ROLE_UNKNOWN', { context: { group } });
+      }
       return state?.lastCommands?.() ?? [];
     },
   };
@@ -309,8 +310,9 @@ export async function forkGroups(options: ForkOptions, roles: RecoveredRoles = [
       if (stopped === undefined) {
         // If no other copy has these entries, the fork never elects a leader.
         const entries = await lostEntries(folder);
-        if (entries !== undefined)
+        if (entries !== undefined) {
           throw recoveryError('RECOVERY_COPY_INCOMPLETE', { context: { folder: folder.path, entries } });
+        }
       } else {
         const { remains } = await inspectRemains(folder, identity);
         await stopped.keepContent(dataDir, stopped.factsOf(remains, dataDir).lost?.contentKeptIn);
@@ -348,8 +350,9 @@ async function findGroup(dataDir: string, wanted: string | undefined): Promise<s
   refuseFolderOfProgram(dataDir);
   const groups = await groupsIn(dataDir);
   const [only, ...others] = groups;
-  if (wanted === undefined && others.length > 0)
+  if (wanted === undefined && others.length > 0) {
     throw recoveryError('RECOVERY_GROUP_NEEDED', { context: { folder: dataDir, groups: groups.join(', ') } });
+  }
   const group = wanted ?? only;
   if (group === undefined || !groups.includes(group)) throw noServer(dataDir, wanted, groups);
   return group;

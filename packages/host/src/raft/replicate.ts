@@ -168,8 +168,9 @@ export function replicate<State, Command, Answer>(
       versions,
       async propose(command, options) {
         const encoded = jsonCodec.encode(command ?? null);
-        if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current)
+        if (versions.isBehind && consistent.versioned.neededBy(encoded) > versions.current) {
           await versions.prepare(encoded, options);
+        }
         const bytes = await client().propose(encoded, options);
         return unwrapOutcome(role, jsonCodec.decode(bytes) as Outcome<Answer>);
       },

@@ -103,8 +103,9 @@ export function underOneLeader(
   propose: (wait: Asking) => Promise<Uint8Array>,
 ): Promise<Uint8Array> {
   const first = timeoutMs > attemptMs ? summaryOf(group.raft) : undefined;
-  if (first?.leader === undefined)
+  if (first?.leader === undefined) {
     return propose({ ...(signal && { signal }), timeoutMs: Math.min(timeoutMs, attemptMs) });
+  }
 
   const over = new AbortController();
   const response = propose({
@@ -113,9 +114,9 @@ export function underOneLeader(
   });
   const check = (): void => {
     const now = group.serving ? summaryOf(group.raft) : undefined;
-    if (now?.term === first.term && now.leader === first.leader && caller?.aborted !== true)
+    if (now?.term === first.term && now.leader === first.leader && caller?.aborted !== true) {
       cancel = clock.wakeAt(clock.now() + leaderCheckMs, check);
-    else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
+    } else over.abort(raftError('RAFT_OUTCOME_UNKNOWN'));
   };
   let cancel = clock.wakeAt(clock.now() + attemptMs, check);
   return response.finally(() => cancel());

@@ -61,8 +61,9 @@ export async function askNode<Request extends NodeRequest>(
 ): Promise<Responses[Request['ask']]> {
   const isPoll = request.ask === 'server' && 'from' in request;
   const response = parseRecord(await requests.ask(to, encodeJson(request), timeoutMs, isPoll));
-  if (response === undefined || !isResponse[request.ask](response))
+  if (response === undefined || !isResponse[request.ask](response)) {
     throw raftError('RAFT_ANSWER_INVALID', { context: { address: to, question: request.ask } });
+  }
   return response as unknown as Responses[Request['ask']];
 }
 

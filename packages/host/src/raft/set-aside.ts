@@ -121,14 +121,16 @@ async function refuseUnmovable({ folder, volumes = [] }: DataDir, parts: readonl
 
   for (const { from } of parts.filter(({ takesAll }) => takesAll === true)) {
     const real = await realpath(from);
-    if (used.filter((other) => other === real).length > 1)
+    if (used.filter((other) => other === real).length > 1) {
       throw recoveryError('RECOVERY_UNMOVABLE', { context: { path: from } });
+    }
   }
 
   for (const path of parts.flatMap(({ from, names = [] }) => names.map((name) => join(from, name)))) {
     if (!(await lstat(path)).isDirectory()) continue;
     const real = await realpath(path);
-    if ((await isVolume(path)) || used.some((other) => isWithin(other, real)))
+    if ((await isVolume(path)) || used.some((other) => isWithin(other, real))) {
       throw recoveryError('RECOVERY_UNMOVABLE', { context: { path } });
+    }
   }
 }

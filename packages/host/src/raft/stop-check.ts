@@ -181,8 +181,9 @@ export async function roleObstacles(
 
     for (const action of ['stop', 'discard-disk'] as const) {
       const found = (await role.obstacles?.(node, action)) ?? [];
-      for (const { reason, waitMs = null, isUnknown } of found)
+      for (const { reason, waitMs = null, isUnknown } of found) {
         obstacles.push({ of: roleName, against: action, reason, waitMs, ...(isUnknown === true && { isUnknown }) });
+      }
     }
   }
   return obstacles;

@@ -25,10 +25,11 @@ export function defineRole<Options extends object = {}, Service = undefined>(
   definition: RoleDefinition<Options, Service>,
 ): RoleFactory<Options, Service> {
   const problem = problemIn(definition ?? {});
-  if (problem !== undefined)
+  if (problem !== undefined) {
     throw nodeError('NODE_ROLE_INVALID', {
       context: { role: typeof definition?.name === 'string' ? definition.name : 'without a name', problem },
     });
+  }
   checkOptions<RoleDefinition>('defineRole', definition, definitionChecks, { isKept: true });
   const make = (options?: Readonly<Record<string, unknown>>) => ({
     definition,
@@ -69,13 +70,15 @@ const definitionChecks: OptionChecks<RoleDefinition> = {
 };
 
 function problemIn({ name, summary, port, open }: Partial<RoleDefinition>): string | undefined {
-  if (typeof name !== 'string' || !namePattern.test(name))
+  if (typeof name !== 'string' || !namePattern.test(name)) {
     return 'its name needs 2 to 32 lower-case letters, digits or "-", and must begin with a letter';
+  }
   if (reserved.includes(name)) return 'the host uses this name itself';
   if (typeof summary !== 'string') return 'it has no summary';
   if (typeof open !== 'function') return 'it has no function open';
-  if (port !== undefined && !(Number.isInteger(port?.offset) && port.offset >= 0))
+  if (port !== undefined && !(Number.isInteger(port?.offset) && port.offset >= 0)) {
     return 'the offset of its port must be a whole number from 0';
+  }
   return undefined;
 }
 

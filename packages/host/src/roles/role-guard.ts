@@ -128,13 +128,14 @@ function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guar
   const reportError = (cause: unknown): void => report(callbackError(what, cause));
   if (guard === 'notified') return guarded(report, what, run);
   if (guard === 'called') return (...args) => blamed(role, () => run(...args));
-  if (guard === 'added')
+  if (guard === 'added') {
     return (...args) => {
       // A router has a method `then`, too, and `routes` often returns one.
       const [result] = blamed(role, () => [run(...args)]);
       if (types.isPromise(result)) result.catch(reportError);
     };
-  if (guard === 'ending')
+  }
+  if (guard === 'ending') {
     return async (...args) => {
       try {
         await run(...args);
@@ -143,6 +144,7 @@ function guardHook(role: string, hook: string, run: AnyHook, guard: (typeof guar
         throw cause;
       }
     };
+  }
   const [read, instead] = guard;
   return () => {
     try {

@@ -16,11 +16,12 @@ export function arrangeRoles(given: readonly Role[]): readonly Role[] {
   const byName = new Map<string, Role>();
   for (const role of given) {
     if (isRoleFactory(role)) throw unusable(role.definition.name, 'call its function, with its options or without');
-    if (typeof role?.definition?.open !== 'function')
+    if (typeof role?.definition?.open !== 'function') {
       throw unusable(
         typeof role === 'string' ? JSON.stringify(role) : `of the type ${typeof role}`,
         'defineRole has not made it',
       );
+    }
     if (byName.has(role.definition.name)) throw unusable(role.definition.name, 'it is given twice');
     byName.set(role.definition.name, role);
   }
@@ -28,8 +29,9 @@ export function arrangeRoles(given: readonly Role[]): readonly Role[] {
   const add = (role: Role): void => {
     for (const make of role.definition.needs ?? []) {
       const standard = blamed(role.definition.name, make);
-      if (typeof standard?.definition?.open !== 'function')
+      if (typeof standard?.definition?.open !== 'function') {
         throw unusable(role.definition.name, 'its needs must be results of defineRole');
+      }
       add(byName.get(standard.definition.name) ?? standard);
     }
     if (!arranged.has(role.definition.name)) arranged.set(role.definition.name, role);

@@ -70,8 +70,9 @@ export function checkRoleOptions(definition: DeclaredOptions, given: Given | und
   const options = isRecord(given) ? withMainNames(definition, given) : given;
   if (definition.options === undefined) return warnOfMistakes(call, options ?? {}, checks);
   for (const [name, value] of Object.entries(options ?? {})) {
-    if (value !== undefined && !Object.hasOwn(checks, name) && secretOfHost.test(name))
+    if (value !== undefined && !Object.hasOwn(checks, name) && secretOfHost.test(name)) {
       throw edgeError('OPTION_UNKNOWN', { context: { call, name, advice: 'Give keys, tokens and TLS to the host.' } });
+    }
   }
   return mapped(checkOptions(call, options, checks), copied);
 }

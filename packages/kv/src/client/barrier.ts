@@ -79,12 +79,13 @@ async function isReached(
   const { value } = await readAll({ backend, clock }, request, { signal });
   for (const one of value) if (isQueued(name, one) && passed?.has(keyOf(one.key)) !== true) waiting.add(keyOf(one.key));
   if (waiting.size >= count) return true;
-  for await (const { events } of backend.watch({ ...range, fromRevision: revision + 1 }, { signal }))
+  for await (const { events } of backend.watch({ ...range, fromRevision: revision + 1 }, { signal })) {
     for (const { type, kv } of events) {
       if (type === eventTypes.delete) waiting.delete(keyOf(kv?.key ?? range.key));
       else if (kv !== undefined && isQueued(name, kv)) waiting.add(keyOf(kv.key));
       if (!waiting.has(keyOf(key))) return false;
       if (waiting.size >= count) return true;
     }
+  }
   return false;
 }

@@ -169,8 +169,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     };
     const { closed } = backend;
     if (ended !== undefined) detached(() => void ended.then(end, end));
-    else
+    else {
       closed?.addEventListener('abort', () => end(codeOf(closed.reason) === 'KV_CLOSED' ? undefined : closed.reason));
+    }
   }
 
   /** Resolves when the store has ended: with the error that has stopped its server, or with `undefined` after `close`. */
@@ -248,8 +249,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     };
     const ttl = resolveTtl(checked) ?? 0;
     if (ttl === 0) return (await this.#backend.execute({ case: 'put', value: request }, checked)).revision;
-    if (request.lease !== 0n)
+    if (request.lease !== 0n) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'a key has a time to live or a lease, not both' } });
+    }
     if (checked.ttlMs === undefined) warnOfTtl();
     return this.#putWithLease(request, ttl, checked);
   }
@@ -306,8 +308,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const from = fromRevision === undefined ? undefined : Number(whole('fromRevision', fromRevision));
     const range = { ...rangeOfKeys(keys), fromRevision: from, prevKv: isSet(previous) };
     try {
-      for await (const { revision, events } of this.#backend.watch(range, { signal: orReturn(signal) }))
+      for await (const { revision, events } of this.#backend.watch(range, { signal: orReturn(signal) })) {
         if (events.length > 0) yield { revision, changes: events.map(changeOf) };
+      }
     } catch (cause) {
       await failIteration('kv.watch', options, cause);
     }
@@ -334,8 +337,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const request = create(RangeRequest, range);
     const read = async () => ({ range, ...(await readAll(this.#client, request, { signal })) });
     try {
-      for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal))
+      for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal)) {
         yield value.map(entryOf);
+      }
     } catch (cause) {
       await failIteration('kv.observe', options, cause);
     }
@@ -431,12 +435,14 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const options = checkOptions('kv.once', given, { ...lockChecks, every: is.anything });
     checkValue('kv.once', 'job', job, is.function);
     // Before the job, because its lease is only created afterwards.
-    if (whole('every', typeof options.every === 'bigint' ? options.every : Math.ceil(options.every)) < 1n)
+    if (whole('every', typeof options.every === 'bigint' ? options.every : Math.ceil(options.every)) < 1n) {
       throw kvError('KV_LEASE_TTL_INVALID', { context: { ttl: options.every, max: kvConfig.resolve().leaseTtlMax } });
+    }
     const run = () => runOnce(this.#client, { ...options, name }, job);
     const [own, lasts] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
-    if (own === undefined || [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined))
+    if (own === undefined || [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined)) {
       return run();
+    }
     if (lasts === true) throw kvError('KV_NAME_HELD', { context: { name } });
     const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockMs, () => {
       const text = `The job ${name} waits for the lock ${name}, which this process itself holds. Give it another name.`;

@@ -108,8 +108,9 @@ export class LeaseThread {
     try {
       const workerData: ThreadData = { self: import.meta.url, module: route.module, id, ttlMs, port: port2 };
       // In a bundle of one file, the thread would run the whole program again.
-      if (![workerData.self, workerData.module].every((url) => /\/lease-[\w-]+\.[jt]s$/.test(url)))
+      if (![workerData.self, workerData.module].every((url) => /\/lease-[\w-]+\.[jt]s$/.test(url))) {
         throw new Error('the packages of grp are bundled with the program');
+      }
       const worker = new Worker(start, { eval: true, ...ownThreadOptions(), workerData, transferList: [port2] });
       worker.on('error', warnOfFailure).unref();
       signal.addEventListener('abort', () => void worker.terminate(), { once: true });

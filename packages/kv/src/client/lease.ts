@@ -175,8 +175,9 @@ export class KvLease implements AsyncDisposable, Closable, Listenable<KvLostEven
   /** Also correct right after a pause of the process, before timers run. */
   get isLost(): boolean {
     const now = this.#clock.now();
-    if (this.#thread !== undefined)
+    if (this.#thread !== undefined) {
       this.#validUntil = Math.max(this.#validUntil, this.#endOf(now - this.#thread.ageMs));
+    }
     if (now >= this.#validUntil) this.lose();
     return this.#lost.signal.aborted;
   }

@@ -24,8 +24,9 @@ export class TimedBackend implements KvBackend {
 
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>> {
     // A lease that renews itself has a timer of its own.
-    if (request.case === 'leaseKeepAlive' && options?.signal !== undefined)
+    if (request.case === 'leaseKeepAlive' && options?.signal !== undefined) {
       return this.#backend.execute(request, options);
+    }
     return this.#limit(() => this.#backend.execute(request, options), options);
   }
 

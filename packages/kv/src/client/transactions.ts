@@ -136,17 +136,20 @@ function buildCompares(condition: KvCondition): Compare[] {
   const add = (target: number, targetUnion: Compare['targetUnion'], result: number = equal): void => {
     compares.push(create(Compare, { key: utf8(key), target, targetUnion, result }));
   };
-  if (exists !== undefined)
+  if (exists !== undefined) {
     add(compareTargets.create, { case: 'createRevision', value: 0n }, exists ? notEqual : equal);
+  }
   if (value !== undefined) add(compareTargets.value, { case: 'value', value: valueBytes(value) });
   if (revision !== undefined) add(compareTargets.mod, { case: 'modRevision', value: whole('revision', revision) });
-  if (createdRevision !== undefined)
+  if (createdRevision !== undefined) {
     add(compareTargets.create, { case: 'createRevision', value: whole('createdRevision', createdRevision) });
+  }
   if (version !== undefined) add(compareTargets.version, { case: 'version', value: whole('version', version) });
   if (compares.length > 0) return compares;
   // `revision: entry?.revision` says that there was no entry.
-  if (['value', 'revision', 'createdRevision', 'version'].some((name) => name in condition))
+  if (['value', 'revision', 'createdRevision', 'version'].some((name) => name in condition)) {
     return buildCompares({ key, exists: false });
+  }
   throw invalid('a condition compares nothing; give it exists, value, revision, createdRevision or version');
 }
 
@@ -228,8 +231,9 @@ export function changeOf({ type, kv, prevKv }: Event): KvChange {
 /** Converts keys for a request. */
 export function rangeOfKeys(keys: KvKeys): { readonly key: Uint8Array; readonly rangeEnd: Uint8Array } {
   if (typeof keys === 'string') return { key: utf8(keys), rangeEnd: new Uint8Array(0) };
-  if (typeof keys !== 'object' || keys === null || !('from' in keys || 'prefix' in keys))
+  if (typeof keys !== 'object' || keys === null || !('from' in keys || 'prefix' in keys)) {
     throw invalid('keys must be a string, { prefix } or { from, to }');
+  }
   if ('from' in keys) {
     const { from, to } = checkOptions('A range of keys', keys, { from: anything, to: anything });
     // No key is empty, so the first possible one is a zero byte.

@@ -67,8 +67,9 @@ export class EtcdBackend implements KvBackend {
     options: ExecuteOptions = {},
   ): Promise<Carried<Request>> {
     const method = commands[request.case ?? ''];
-    if (method === undefined || options.requestId !== undefined)
+    if (method === undefined || options.requestId !== undefined) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'etcd has no request ids, and ends leases itself' } });
+    }
     if (request.case === 'leaseGrant') return (await this.#grant(request.value, options)) as Carried<Request>;
     const isRepeatable = request.case === 'leaseKeepAlive' || (request.case === 'txn' && isReadOnly(request.value));
     const [name, shape, response] = method;

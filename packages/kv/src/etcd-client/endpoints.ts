@@ -125,8 +125,9 @@ export class Endpoints {
     this.#failovers = new FailoverLog(logger, clock, 'kv');
     this.#stalls = new Stalls(clock, logger, 'kv.stalled');
     if (!Array.isArray(endpoints) || endpoints.length === 0) throw wrong('endpoints', 'it must be a list of addresses');
-    if ((user === undefined) !== (password === undefined))
+    if ((user === undefined) !== (password === undefined)) {
       throw wrong('user', 'give a user and a password, or neither');
+    }
     const addresses = [...new Set(options.endpoints.map(parseEndpoint))];
     for (const address of addresses) {
       const reads = new GrpcReads();
@@ -197,8 +198,9 @@ export class Endpoints {
     signal.throwIfAborted();
     // etcd checks the stream's token for each new watch. The watches of an older stream move to the new one.
     if (endpoint.watches?.token !== token) endpoint.watches?.stream.end();
-    if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted)
+    if (endpoint.watches === undefined || endpoint.watches.stream.ended.aborted) {
       endpoint.watches = { token, stream: detached(() => this.#openWatches(endpoint, token)) };
+    }
     return [endpoint.watches.stream, decodeHeader(response)];
   }
 
@@ -221,8 +223,9 @@ export class Endpoints {
         return await send(endpoint, call, metadata, signal);
       } catch (cause) {
         const { details = '' } = (cause ?? {}) as Partial<ServiceError>;
-        if (token === undefined || !isSent || turn > 0 || !tokenOutdated.test(details))
+        if (token === undefined || !isSent || turn > 0 || !tokenOutdated.test(details)) {
           return classifyFailure(endpoint.address, cause, isSent);
+        }
         if (endpoint.token === token) endpoint.token = undefined;
       }
     }
@@ -259,8 +262,9 @@ export class Endpoints {
         await sleep(clock, probeMs, watches.ended);
         !watches.ended.aborted;
         await sleep(clock, probeMs, watches.ended)
-      )
+      ) {
         await this.#check(endpoint);
+      }
     };
     void probe();
     return watches;

@@ -67,8 +67,9 @@ export function classifyFailure(server: string, cause: unknown, isSent: boolean)
   const { code, message: text = '', details = text } = (cause ?? {}) as Partial<ServiceError>;
   const reason = code === status.CANCELLED ? 'the server does not respond' : details.replace('etcdserver: ', '');
   const problem = `${reason} (${server})`;
-  if (notBegun.test(details))
+  if (notBegun.test(details)) {
     return { type: 'setback', outcome: 'unreached', problem, noQuorum: /no leader/.test(details) };
+  }
   const isRefusal = code === status.INVALID_ARGUMENT || codes.some(([known]) => known.test(details));
   if (isRefusal) throw refusalOf(details);
   return {

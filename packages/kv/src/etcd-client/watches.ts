@@ -167,8 +167,9 @@ export class Watches {
     const { watchId, created, canceled, compactRevision, cancelReason } = decodeResponse(WatchResponse, response);
     if (watchId === allWatches && !created && !canceled) {
       // The response may be to a request from before the last one, and then says nothing of newer watches.
-      for (const watch of this.#byId.values())
+      for (const watch of this.#byId.values()) {
         if (watch.checks >= 2) this.#deliver(watch, decodeHeader(response).revision);
+      }
       return;
     }
     const watch = created ? this.#uncreated.shift() : this.#byId.get(watchId);

@@ -247,8 +247,9 @@ export function maintenanceCalls({ service, cluster }: CallParts): Readonly<Reco
 /** `etcdserverpb.Maintenance/Snapshot`. */
 export function snapshotCall({ service, cluster }: CallParts): StreamedCall {
   return async function* snapshot(): AsyncGenerator<Response, void, void> {
-    for await (const blob of cluster.backup())
+    for await (const blob of cluster.backup()) {
       yield responseOf(service.revision, etcd.SnapshotResponse, { blob: new Uint8Array(blob) });
+    }
   };
 }
 

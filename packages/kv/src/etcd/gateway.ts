@@ -100,8 +100,9 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   const { method, url = '', headers } = request;
   const [pathname = ''] = url.split('?', 1);
   const query = new URLSearchParams(url.slice(pathname.length));
-  if (method === 'GET' && pathname === '/version')
+  if (method === 'GET' && pathname === '/version') {
     return send(response, 200, { etcdserver: apiVersion, etcdcluster: apiVersion });
+  }
   if (method === 'GET' && pathname === '/health') {
     const isHealthy = query.get('serializable') === 'true' ? parts.isServing() : parts.hasLeader();
     return send(response, isHealthy ? 200 : 503, { health: `${isHealthy}`, reason: isHealthy ? '' : 'RAFT NO LEADER' });
@@ -110,8 +111,9 @@ async function respond(parts: GatewayParts, request: IncomingMessage, response: 
   const name = /^\/v3(?:beta|alpha)?\/([\w/]+)$/.exec(pathname)?.[1] ?? '';
   const [path, requestShape, responseShape] = requireRoute(name);
   if (method !== 'POST') throw refusal(status.UNIMPLEMENTED, `${method} is not supported; use POST`);
-  if (mayBeOfPage(headers))
+  if (mayBeOfPage(headers)) {
     throw refusal(status.INVALID_ARGUMENT, 'requests must not come from a web page; use the type application/json');
+  }
   parts.admit({ path: `/${path}`, metadata: metadataOf(headers), peer: request.socket.remoteAddress ?? '' }, response);
   const bytes = encodeShape(
     requestShape,

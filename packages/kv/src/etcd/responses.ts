@@ -41,8 +41,9 @@ export function emptyResponse(revision: number): Response {
 /** Ids in etcd's API are numbers of 64 bits, and never 0. FNV-1a spreads names over them. */
 export function idOf(name: string): bigint {
   let hash = 0xcbf2_9ce4_8422_2325n;
-  for (const byte of new TextEncoder().encode(name))
+  for (const byte of new TextEncoder().encode(name)) {
     hash = BigInt.asUintN(64, (hash ^ BigInt(byte)) * 0x100_0000_01b3n);
+  }
   return hash === 0n ? 1n : hash;
 }
 
@@ -83,8 +84,9 @@ export class Responses {
       this.#nextCheckAt = now + termMs;
       this.#term = this.#options.term();
     }
-    if (revision !== this.#headerOf.revision || this.#term !== this.#headerOf.term)
+    if (revision !== this.#headerOf.revision || this.#term !== this.#headerOf.term) {
       this.#headerOf = this.#header(revision);
+    }
     return body.length === 0 ? [this.#headerOf.bytes] : [this.#headerOf.bytes, body];
   }
 

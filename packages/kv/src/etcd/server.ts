@@ -177,11 +177,12 @@ export class EtcdServer {
       return calls.renewLease(parts, request);
     });
     const health = new Health([]);
-    for (const [path, method] of health.methods)
+    for (const [path, method] of health.methods) {
       this.#methods.set(path, (call) => {
         health.set(cluster.status() !== undefined);
         return method(call);
       });
+    }
     this.#methods.set('/etcdserverpb.Watch/Watch', (call) => this.#watch(call));
     this.#methods.set('/etcdserverpb.Lease/LeaseKeepAlive', (call) => this.#keepAlive(call));
     this.#methods.set('/etcdserverpb.Maintenance/Snapshot', (call) => this.#streamed(call, calls.snapshotCall(parts)));
@@ -322,8 +323,9 @@ export class EtcdServer {
 
   /** Records the error of a call if it is a wrong password. */
   #noteLogin(cause: unknown, peer: string): void {
-    if (cause instanceof StatusError && cause.status.details === etcdErrors.authFailed.details)
+    if (cause instanceof StatusError && cause.status.details === etcdErrors.authFailed.details) {
       this.#gate.refused(peer, 'wrong-token', loginPath);
+    }
   }
 
   /** Ends the open calls whose token is no longer enough. Other calls on their connections continue. */

@@ -71,9 +71,9 @@ export class WatchStream {
   }
 
   take(request: Uint8Array): void {
-    if (this.#requests.length >= requestsMax)
+    if (this.#requests.length >= requestsMax) {
       this.#options.fail(kvError('KV_WATCHERS_FULL', { context: { max: requestsMax } }));
-    else this.#requests.push(request);
+    } else this.#requests.push(request);
     if (this.#isTaking) return;
     this.#isTaking = true;
     this.#takeAll().catch(this.#options.fail);
@@ -242,9 +242,11 @@ export class WatchStream {
   #armReport(): Cancel {
     const { clock } = this.#options;
     return clock.wakeAt(clock.now() + reportMs, () => {
-      for (const watch of this.#watches.values())
-        if (watch.reports && this.#hasReached(watch) && !this.#ready.has(watch) && !this.#isBlocked)
+      for (const watch of this.#watches.values()) {
+        if (watch.reports && this.#hasReached(watch) && !this.#ready.has(watch) && !this.#isBlocked) {
           this.#sendControl({ watchId: watch.id });
+        }
+      }
       this.#cancelReport = this.#armReport();
     });
   }

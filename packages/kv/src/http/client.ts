@@ -468,8 +468,9 @@ export class KvHttpClient implements KvBackend {
         const code = cause instanceof GrpError ? cause.code : undefined;
         hint = code === 'NODE_ROLE_ABSENT' || code === 'KV_UNAVAILABLE' ? (cause as GrpError).hint : undefined;
         // Another server may have executed it.
-        if (code === unknownRoute && asked > 1)
+        if (code === unknownRoute && asked > 1) {
           return { type: 'setback', outcome: 'refused', problem: `${server} has an earlier version` };
+        }
         failed = classifyFailure(server, cause);
         if (code === 'KV_OTHER_STORE') {
           otherStore = failed.problem;
@@ -527,11 +528,13 @@ export class KvHttpClient implements KvBackend {
     try {
       const { servers = [], storeId } = await this.#status(server, { signal: this.#over.signal, timeoutMs: hedgeMs });
       store.record(server, storeId);
-      if (storeId !== undefined && !isFinalName(storeId))
+      if (storeId !== undefined && !isFinalName(storeId)) {
         this.#learntAt = this.#clock.now() - learnEveryMs + foundingMs;
+      }
 
-      if (isExpectedStore(storeId, store.expectedAt(server)))
+      if (isExpectedStore(storeId, store.expectedAt(server))) {
         this.#servers.learn(servers.flatMap(({ http }) => http ?? []));
+      }
     } catch {
       // The next request asks again.
     }
@@ -566,10 +569,12 @@ export class KvHttpClient implements KvBackend {
 
 /** @throws what no other server would do better */
 function classifyFailure(server: string, cause: unknown): Setback {
-  if (!(cause instanceof GrpError))
+  if (!(cause instanceof GrpError)) {
     return { type: 'setback', outcome: 'unknown', problem: `${server} cannot be reached (${causeText(cause)})` };
-  if (cause.code === 'KV_OTHER_STORE')
+  }
+  if (cause.code === 'KV_OTHER_STORE') {
     return { type: 'setback', outcome: 'unreached', problem: otherStoreProblem(server) };
+  }
   const isLasting = cause.code === 'NODE_ROLE_ABSENT';
   // The store has its own codes for wrong requests, so each error of the log concerns only that server.
   const isLocal = isLasting || cause.code.startsWith('RAFT_');

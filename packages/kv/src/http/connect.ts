@@ -61,9 +61,11 @@ export function connectKv(given: KvClientOptions): Kv {
   const places = listed(options.servers);
   const { tls = places.some((server) => server.startsWith('https:')) } = options;
   signal?.throwIfAborted();
-  for (const option of ['token', 'tokenFile', 'tls'] as const)
-    if (transport !== undefined && options[option] !== undefined)
+  for (const option of ['token', 'tokenFile', 'tls'] as const) {
+    if (transport !== undefined && options[option] !== undefined) {
       warn(kvError('KV_OPTION_INVALID', { context: { option, problem: 'with a transport, it has no effect' } }));
+    }
+  }
   for (const place of places) warnOfPath(place, logger);
 
   const leaseRoute = async (known: () => KnownServers): Promise<LeaseRoute> => {

@@ -217,10 +217,12 @@ function contentOfJson(field: Field<unknown>, name: string, json: unknown, ignor
   }
   if (typeof empty === 'bigint' || typeof empty === 'number') {
     if (!/^-?\d{1,20}$/.test(String(json))) throw new Error(`${name} must be a whole number`);
-    if (typeof json === 'number' && !Number.isSafeInteger(json))
+    if (typeof json === 'number' && !Number.isSafeInteger(json)) {
       throw new Error(`${name} is too long for a number; send it as text`);
-    if (BigInt(json as string) >= 2n ** 64n || BigInt(json as string) < -(2n ** 63n))
+    }
+    if (BigInt(json as string) >= 2n ** 64n || BigInt(json as string) < -(2n ** 63n)) {
       throw new Error(`${name} must have at most 64 bits`);
+    }
     return typeof empty === 'bigint' ? BigInt(json as string) : Number(json);
   }
   if (typeof json !== typeof empty) throw new Error(`${name} must be a ${typeof empty}`);

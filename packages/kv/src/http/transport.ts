@@ -120,11 +120,12 @@ export function httpTransport(given: HttpTransportOptions = {}): KvTransport {
         else if (statusCode === 401 && file?.renew(token) === true) {
           response.resume();
           resolve(send(server, path, wait, body, about));
-        } else
+        } else {
           jsonFrom(linesOf(response))
             .catch(() => undefined)
             .then((refusal) => reject(errorOf(statusCode, refusal, url)))
             .catch(reject);
+        }
       });
       sent.on('error', reject);
       if (onConnect !== undefined) {

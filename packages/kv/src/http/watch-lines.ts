@@ -186,8 +186,9 @@ function heartbeatLines({ ready }: Stream, progress: Progress, backend: KvBacken
 
 /** @throws GrpError KV_REQUEST_INVALID */
 function parseRange({ fromRevision, ...rest }: JsonObject): WatchedRange {
-  if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && Number(fromRevision) >= 0))
+  if (fromRevision !== undefined && !(Number.isSafeInteger(fromRevision) && Number(fromRevision) >= 0)) {
     throw invalid('fromRevision must be a whole number');
+  }
   const { key, rangeEnd, prevKv } = parseMessage(DeleteRangeRequest, rest);
   return { key, rangeEnd, prevKv, ...(fromRevision !== undefined && { fromRevision: Number(fromRevision) }) };
 }
@@ -197,8 +198,9 @@ function parseWatchList({ watches, ...rest }: JsonObject): JsonObject[] {
   const [other] = Object.keys(rest);
   if (other !== undefined) throw invalid(`${other.slice(0, 40)} must not stand beside watches`);
   const isList = Array.isArray(watches) && watches.every((one) => typeof one === 'object' && one !== null);
-  if (!isList || watches.length === 0 || watches.length > streamWatchesMax)
+  if (!isList || watches.length === 0 || watches.length > streamWatchesMax) {
     throw invalid(`watches must be a list of 1 to ${streamWatchesMax} objects`);
+  }
   return watches as JsonObject[];
 }
 

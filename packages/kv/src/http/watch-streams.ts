@@ -298,8 +298,9 @@ export class WatchStreams {
     const stranded = asked.filter(({ watch, next }) => this.#waiting.has(watch) && watch.next === next);
     if (error.code !== 'KV_WATCHERS_FULL') {
       // A watch without a start has missed nothing, and only asks again.
-      for (const { watch, next } of stranded)
+      for (const { watch, next } of stranded) {
         if (next !== undefined || error.code !== 'KV_COMPACTED') this.#fail(watch, error);
+      }
       return;
     }
 
@@ -340,11 +341,12 @@ export class WatchStreams {
     }
 
     if (refused.length === 0) this.#backoff.reset();
-    for (const { watches, error } of refused)
+    for (const { watches, error } of refused) {
       this.#refused(
         watches.flatMap((id) => asked[id] ?? []),
         new GrpError(error),
       );
+    }
   }
 
   /** Tells the reader of a watch that had no stream where it begins or resumes. */
@@ -352,8 +354,9 @@ export class WatchStreams {
     watch.next ??= next;
     watch.seen = Math.max(watch.seen, Math.min(watch.next - 1, newest));
     // A watch that nobody reads must not collect one such note for each failover.
-    if (watch.queue.at(-1)?.batch.isResumed !== true)
+    if (watch.queue.at(-1)?.batch.isResumed !== true) {
       this.#enqueue(watch, { revision: watch.next - 1, events: [], ...(watch.hasBegun && { isResumed: true }) }, 0);
+    }
     watch.hasBegun = true;
   }
 

@@ -216,11 +216,12 @@ async function disturb(kind: string, server: number): Promise<void> {
 /** Resolves when all watchers hear changes again. */
 async function allHear(withinMs: number): Promise<void> {
   const since = performance.now();
-  for (const name of reported.keys())
+  for (const name of reported.keys()) {
     while (!ended.has(name) && (heardAt.get(name) ?? 0) < since) {
       if (performance.now() > since + withinMs) return void problems.push(`${name} hears nothing after "${fault}"`);
       await sleep(200);
     }
+  }
 }
 
 function judge(): void {
@@ -230,15 +231,17 @@ function judge(): void {
     if (at >= 0) problems.push(`${name}: change ${at} is "${changes[at]}" instead of "${wanted[at]}"`);
     else if (changes.length < wanted.length) problems.push(`${name}: ${changes.length} of ${wanted.length} changes`);
   }
-  for (const kind of ['lease', 'lock'])
+  for (const kind of ['lease', 'lock']) {
     if (!wanted.some((change) => change.startsWith(`put ${kind}/`))) problems.push(`there was no ${kind}`);
+  }
 }
 
-for (const signal of ['SIGINT', 'SIGTERM'] as const)
+for (const signal of ['SIGINT', 'SIGTERM'] as const) {
   process.once(signal, () => {
     for (const child of running.values()) child.kill('SIGKILL');
     void hosts.tearDown().finally(() => process.exit(130));
   });
+}
 
 try {
   if (token !== undefined) writeFileSync(join(dir, 'token'), `${token}\n`, { mode: 0o600 });
@@ -249,7 +252,7 @@ try {
   await startClients();
   await allHear(60_000);
   await sleep(restMs);
-  for (const kind of values.faults.split(','))
+  for (const kind of values.faults.split(',')) {
     for (const server of servers) {
       fault = kind;
       await disturb(kind, server);
@@ -258,6 +261,7 @@ try {
       await sleep(restMs);
       process.stderr.write(`${kind} n${server}: ${problems.length} problems\n`);
     }
+  }
   fault = 'end';
   running.get('writer')?.kill('SIGUSR2');
   await sleep(restMs);

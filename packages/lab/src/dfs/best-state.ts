@@ -28,8 +28,9 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
     const isCounted = holders.length === stored.length && stored.every((server) => holders.includes(server));
     const isPlaced =
       good.length === Math.min(replicas, usable.length) && zonesOf(good) === Math.min(replicas, zonesOf(usable));
-    if (!isCounted || !isPlaced || stored.length > good.length)
+    if (!isCounted || !isPlaced || stored.length > good.length) {
       return `version ${version} of ${name}, with the factor ${replicas}, is on ${stored.join()}, is good on ${good.join()}, and counts on ${holders.join()}`;
+    }
   }
 
   const littered = store.servers.find((name) =>
@@ -37,8 +38,9 @@ export function findShortfall(store: ZonedStore, status: RepairStatus | undefine
   );
   if (littered !== undefined) return `${littered} has content of no version`;
 
-  for (const field of ['lost', 'underReplicated'] as const)
+  for (const field of ['lost', 'underReplicated'] as const) {
     if (status[field] !== wanted[field]) return `the master reports ${field} ${status[field]}, not ${wanted[field]}`;
+  }
   const isWhole = wanted.underReplicated === 0;
   const isIdleWrong = status.idle ? !isWhole : isWhole && withRoom.length === store.servers.length;
   return isIdleWrong ? `the master reports idle ${status.idle}` : undefined;

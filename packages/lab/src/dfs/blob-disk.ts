@@ -64,8 +64,9 @@ export class BlobDisk {
 
   /** Deletes a blob that was stored under this epoch or an older one, also while it is being written. */
   delete(blob: BlobId, epoch: number): boolean {
-    for (const pending of this.#pending)
+    for (const pending of this.#pending) {
       if (pending.blob === blob && pending.epoch <= epoch) pending.isCancelled = true;
+    }
     const stored = this.blobs.get(blob);
     return stored !== undefined && stored.epoch <= epoch && this.blobs.delete(blob);
   }

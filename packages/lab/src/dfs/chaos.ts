@@ -148,8 +148,9 @@ function victim(run: DfsRun): string {
 function revive(run: DfsRun): void {
   const { world, random } = run;
   for (const name of run.servers) if (world.state(name) === 'crashed' && chance(random, 0.35)) run.restart(name);
-  for (const name of world.names)
+  for (const name of world.names) {
     if (!run.servers.includes(name) && world.state(name) === 'crashed') world.restart(name);
+  }
 }
 
 /** Restarts a node with an empty disk, whatever only this disk had. */
@@ -247,8 +248,9 @@ function awaitRepair(run: DfsRun, withinMs: number): number {
 /** One more disk is lost while others are full. The repair must do what it can, and the rest when there is room again. */
 function repairWithFullDisks(run: DfsRun): void {
   const { world, random, servers } = run;
-  for (const name of sample(random, servers, 1 + below(random, servers.length - 1)))
+  for (const name of sample(random, servers, 1 + below(random, servers.length - 1))) {
     run.disk(name).trouble = { full: true };
+  }
   wipe(run, victim(run));
   world.runFor(1_500);
   awaitRepair(run, 20_000);

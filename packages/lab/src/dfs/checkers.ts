@@ -42,8 +42,9 @@ export function versionsOnlyGrow(): Checker<DfsObservation> {
     if (event.type !== 'seen') return;
     const floor = floors.get(event.client) ?? 0;
     // A repeated put returns the version of its first success, which may be older than others by now.
-    if (event.by === 'get' && event.version < floor)
+    if (event.by === 'get' && event.version < floor) {
       findings.add(`${event.client} got version ${event.version} of ${event.name} after ${floor} had been seen.`);
+    }
     newest.set(event.name, Math.max(newest.get(event.name) ?? 0, event.version));
   });
 }

@@ -74,7 +74,7 @@ export class Losses {
     const store = this.#store;
     const { blobs, servers, inline } = store.truth.state;
     const violations: string[] = [];
-    for (const { id, deletions } of servers.values())
+    for (const { id, deletions } of servers.values()) {
       for (const [blob, epoch] of deletions) {
         const record = epoch > position && store.disk(id).blobs.has(blob) ? blobs.get(blob) : undefined;
         if (record === undefined) continue;
@@ -86,9 +86,11 @@ export class Losses {
         const wasGood = others.some(
           (name) => decidedAt - (this.#verifiedAt.get(`${name} ${blob}`) ?? -Infinity) <= verifiedMs,
         );
-        if (!wasGood && inline.get(blob) === undefined)
+        if (!wasGood && inline.get(blob) === undefined) {
           violations.push(`${id} must delete version ${record.version} of ${record.name}, but no good replica stays.`);
+        }
       }
+    }
     return violations;
   }
 

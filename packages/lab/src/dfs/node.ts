@@ -342,8 +342,9 @@ function* piecesOf(
 
   const { content } = stored;
   const size = Math.max(1, Math.ceil(length / pieces));
-  for (let at = offset; at < offset + length; at += size)
+  for (let at = offset; at < offset + length; at += size) {
     yield { offset: at, content: content.slice(at, Math.min(at + size, offset + length)) };
+  }
 }
 
 function every(host: Host, ms: Millis, action: () => void): void {

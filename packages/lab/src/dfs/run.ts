@@ -121,8 +121,9 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     this.#history = new OperationHistory(() => world.now);
     const store = this.#store();
     for (const name of this.servers) world.addNode(name, (host) => new DfsNode(host, store));
-    for (let number = 1; number <= clientCount; number++)
+    for (let number = 1; number <= clientCount; number++) {
       world.addNode(`c${number}`, (host) => new DfsClient(host, store));
+    }
   }
 
   #store(): Store {
@@ -303,13 +304,15 @@ export class DfsRun extends Run<DfsApp, DfsObservation | RaftEvent | LeaseEvent>
     if (!this.#results.has(index)) {
       this.count('entries');
       this.#observeCommits(entry, known);
-      for (const problem of this.losses.judgeDrops(entry, position, this.world.now))
+      for (const problem of this.losses.judgeDrops(entry, position, this.world.now)) {
         this.violate('acknowledged is kept', problem);
+      }
     }
     this.#results.set(index, known);
     this.#lastIndex = Math.max(this.#lastIndex, index);
-    if (!equalBytes(result, known))
+    if (!equalBytes(result, known)) {
       this.violate('state machine safety', `${name} responded to entry ${index} differently.`);
+    }
   }
 
   #observeCommits(entry: Uint8Array, response: Uint8Array): void {

@@ -64,8 +64,9 @@ function takeStep(system: PlannedSystem, step: Step, random: Random): void {
   const nodeOf = (name: string): string => (name === 'leader' ? system.leader() : name);
   switch (step.type) {
     case 'multicast':
-      for (let index = 0; index < step.count; index++)
+      for (let index = 0; index < step.count; index++) {
         world.at(world.now + step.everyMs * (index + fraction(random)), () => system.multicast(nodeOf(step.node)));
+      }
       return;
     case 'crash':
       return system.crash(nodeOf(step.node));

@@ -164,8 +164,9 @@ export class GmsMember {
   #logger(logger: Logger): Logger {
     return {
       log: (level, event, fields) => {
-        if (event === 'gms.orders')
+        if (event === 'gms.orders') {
           this.#notify({ type: 'order', at: this.#now(), node: this.id, view: Number(fields?.['view']) });
+        }
         logger.log(level, event, fields);
       },
     };

@@ -82,8 +82,9 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   /** Everyone posts a few messages. */
   traffic(countMax: number): void {
     const { world } = this;
-    for (const name of this.running())
+    for (const name of this.running()) {
       for (let count = below(world.random, countMax + 1); count > 0; count--) world.node(name).post();
+    }
   }
 
   /** Ends the processes that have left. */
@@ -97,8 +98,9 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
 
   #disarm(): void {
     this.#armed.clear();
-    for (const name of this.world.names)
+    for (const name of this.world.names) {
       if (this.world.state(name) !== 'crashed') this.world.node(name).group.crashAfterSends(Infinity, () => {});
+    }
   }
 
   /**
@@ -308,8 +310,9 @@ export function gmsSlowRun(options: GmsRunOptions): RunReport {
   });
 
   const rightful = slow === leader ? [leader, followers[0]] : [leader];
-  if (!rightful.includes(sender.group.view?.members[0]?.name))
+  if (!rightful.includes(sender.group.view?.members[0]?.name)) {
     run.violate('accuracy', `The slow member ${slow} has cost a healthy leader: ${statusesOf(world)}`);
+  }
   run.settle();
   return run.finish();
 }
@@ -344,8 +347,9 @@ export function gmsPathRun(options: GmsRunOptions): RunReport {
   pass(options.durationMs);
   const count = newestView() - settled;
   const isLossy = (options.network?.loss ?? 0) > 0; // then members are sometimes suspected, and come back
-  if (count > (isLossy ? 6 : 0))
+  if (count > (isLossy ? 6 : 0)) {
     run.violate('settles', `${count} more views without the path from ${from} to ${to}: ${statusesOf(world)}`);
+  }
   const continues = (): boolean =>
     world.names.filter((name) => world.node(name).group.status === 'joined').length >= members.length - 1;
   if (members.length > 2) run.wait(continues, pathSettleMs, 20);

@@ -79,8 +79,9 @@ function startGossip<Value>(
   function receive(from: string, { type, sequence, entries: reported }: MaelstromBody): void {
     const neighbour = neighbours.get(from);
     if (type === 'gossip_ok' && neighbour?.sent !== undefined && neighbour.sent.sequence === sequence) {
-      for (const [key, value] of neighbour.sent.entries)
+      for (const [key, value] of neighbour.sent.entries) {
         if (neighbour.due.get(key) === value) neighbour.due.delete(key);
+      }
       delete neighbour.sent;
     }
     if (type !== 'gossip' || !Array.isArray(reported)) return;
@@ -132,8 +133,9 @@ export function counterWorkload(context: WorkloadContext): Workload {
   const gossip = startGossip<Tally>(context, laterTally, readTally);
   const requests: Workload['requests'] = {
     add: ({ delta }, reply) => {
-      if (!Number.isSafeInteger(delta))
+      if (!Number.isSafeInteger(delta)) {
         return reply.error(maelstromErrors.malformedRequest, 'delta is no whole number');
+      }
       const by = Number(delta);
       const [plus, minus] = gossip.entries.get(context.self) ?? [0, 0];
       const next = [plus + Math.max(by, 0), minus + Math.max(-by, 0)] as const;

@@ -93,18 +93,21 @@ export class MaelstromNode {
 
   #respond({ body }: MaelstromMessage, reply: Reply): void {
     if (body.type === 'init') return this.#init(body, reply);
-    if (this.#running === undefined)
+    if (this.#running === undefined) {
       return reply.error(maelstromErrors.temporarilyUnavailable, 'this node waits for its init message');
+    }
     const { requests } = this.#running.workload;
     if (Object.hasOwn(requests, body.type)) return requests[body.type]?.(body, reply);
     return reply.error(maelstromErrors.notSupported, `${this.#options.workload} has no ${body.type}`);
   }
 
   #init({ node_id: self, node_ids: nodes }: MaelstromBody, reply: Reply): void {
-    if (typeof self !== 'string' || !isTexts(nodes) || !nodes.includes(self))
+    if (typeof self !== 'string' || !isTexts(nodes) || !nodes.includes(self)) {
       return reply.error(maelstromErrors.malformedRequest, 'node_id is not among node_ids');
-    if (this.#running !== undefined)
+    }
+    if (this.#running !== undefined) {
       return reply.error(maelstromErrors.malformedRequest, 'this node knows already who it is');
+    }
     const { workload, clock, random, later, preset = 'lan', onFatal } = this.#options;
     const send = (to: string, body: MaelstromBody): void => this.#send({ src: self, dest: to, body });
     const context = { self, nodes, clock, random: random.fork(self), later, preset, send, onFatal };

@@ -161,9 +161,9 @@ class ReplicatedStore {
 
   #respondToForwarded(to: string, id: unknown, ended: Ended): void {
     const { send } = this.#context;
-    if (ended.type === 'done')
+    if (ended.type === 'done') {
       send(to, { type: 'forwarded', id, state: 'done', answer: jsonCodec.decode(ended.answer) });
-    else if (ended.type === 'not-done') send(to, { type: 'forwarded', id, state: 'not-done' });
+    } else if (ended.type === 'not-done') send(to, { type: 'forwarded', id, state: 'not-done' });
   }
 
   #onEnded(waiting: Waiting, ended: Ended): void {
@@ -174,10 +174,11 @@ class ReplicatedStore {
   /** The request was certainly not executed, because there is no leader or another one. */
   #again(waiting: Waiting): void {
     const { clock } = this.#context;
-    if (clock.now() - waiting.since < retryForMs && !this.#isStopped)
+    if (clock.now() - waiting.since < retryForMs && !this.#isStopped) {
       clock.wakeAt(clock.now() + retryMs, () => this.#try(waiting));
-    else
+    } else {
       this.#end(waiting, { error: maelstromErrors.temporarilyUnavailable, text: 'no majority of the nodes responds' });
+    }
   }
 
   #end(waiting: Waiting, response: StoreResult | undefined): void {
@@ -187,9 +188,9 @@ class ReplicatedStore {
     waiting.cancelForward();
     this.#requests--;
     const { reply } = waiting;
-    if (response === undefined)
+    if (response === undefined) {
       reply.error(maelstromErrors.timeout, 'no response in time: done, or not, or done later');
-    else if ('ok' in response) reply.ok(response.ok);
+    } else if ('ok' in response) reply.ok(response.ok);
     else reply.error(response.error, response.text);
   }
 }

@@ -499,8 +499,9 @@ export function deliveredOrReported(reported: ReadonlySet<string>): Checker<Grou
     for (const [message, { node, readers, owed = [node] }] of sent) {
       if (gone.has(node) || reported.has(message)) continue;
       const without = [...owed].filter((member) => !readers.has(member));
-      if (without.length > 0)
+      if (without.length > 0) {
         findings.add(`${message} never reached ${without.join(', ')}, and was not reported.`, { node });
+      }
     }
   });
 }

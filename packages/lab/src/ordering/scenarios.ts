@@ -48,10 +48,11 @@ export function orderingChaosRun(options: OrderingScenarioOptions): RunReport {
   const founders = 1 + below(random, world.names.length);
   run.found(world.names.slice(0, founders));
   run.load(2 + below(random, 30));
-  for (const name of world.names.slice(founders))
+  for (const name of world.names.slice(founders)) {
     world.at(below(random, options.durationMs), () => {
       if (world.state(name) === 'running' && !run.authority.has(world.node(name).id)) run.join(name);
     });
+  }
   chaos(run, { durationMs: options.durationMs, faults, kinds, pauseMs: () => 20 + below(random, 500) });
   return run.finish();
 }
@@ -191,11 +192,12 @@ export function brokenPathRun(options: OrderingScenarioOptions): RunReport {
     rest.every((group) => group.view?.number === authority.view.number && group.statistics().position > position);
   run.wait(continues, 20_000, 50);
   if (continues()) run.count('path.bypassed');
-  else
+  else {
     run.violate(
       'progress',
       `The members do not continue without ${removed}, which ${removed === one ? other : one} cannot reach.`,
     );
+  }
   return run.finish();
 }
 

@@ -52,10 +52,13 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
     voterCount: nodeCount,
   });
   const { world, random } = run;
-  if (kinds.includes('aimed'))
-    for (const moment of ['vote-sent', 'synced', 'leader-appended'] as const)
-      if (chance(random, 0.7))
+  if (kinds.includes('aimed')) {
+    for (const moment of ['vote-sent', 'synced', 'leader-appended'] as const) {
+      if (chance(random, 0.7)) {
         run.moments.set(moment, moment === 'vote-sent' ? 0.3 : 0.003 + below(random, 10) / 1_000);
+      }
+    }
+  }
   if (timing.delayMs > 0) world.network.set({ delay: { medianMs: timing.delayMs, sigma: 1 } });
   const endsAt = world.now + options.durationMs;
   world.runFor(below(random, 1_500));
@@ -137,10 +140,11 @@ function changeMembership(run: RaftRun): void {
     const choice = below(random, 4);
     if (choice === 0 && outsider !== undefined) steps.push({ type: 'add-learner', id: outsider });
     else if (choice === 1 && learner !== undefined) steps.push({ type: 'promote', id: learner });
-    else if (choice === 2 && voters.length > 3)
+    else if (choice === 2 && voters.length > 3) {
       steps.push({ type: chance(random, 0.5) ? 'remove' : 'demote', id: voter });
-    else if (choice === 3 && learner !== undefined && voters.length > 2)
+    } else if (choice === 3 && learner !== undefined && voters.length > 2) {
       steps.push({ type: 'promote', id: learner }, { type: 'remove', id: voter });
+    }
   }
   // Two steps for one server would undo each other.
   const distinct = steps.filter(({ id }, index) => steps.findIndex((other) => other.id === id) === index);

@@ -114,8 +114,9 @@ export class SimulatedClient {
     const { random, name } = this.#options;
     if (chance(random, 0.45)) return { f: 'read' };
     const value = `${name}.${++this.#number}`;
-    if (chance(random, 0.3))
+    if (chance(random, 0.3)) {
       return { f: 'cas', command: { type: 'compare-and-set', key, expected: this.#seen.get(key), value } };
+    }
     return { f: 'write', command: { type: 'put', key, value } };
   }
 
@@ -129,8 +130,9 @@ export class SimulatedClient {
     if (action.f === 'read') return this.#read(current, key, attempt);
     return this.#propose(this.#payload(action.command, current.sequence), (ended) => {
       // With a session, the response to any attempt counts. Without one, each attempt is another command.
-      if (this.#current === current && (attempt === this.#attempt || this.#session !== undefined))
+      if (this.#current === current && (attempt === this.#attempt || this.#session !== undefined)) {
         this.#onWritten(current, ended, attempt);
+      }
     });
   }
 
@@ -145,8 +147,9 @@ export class SimulatedClient {
     const server = this.#server();
     if (server === undefined) return this.#retrySoon(current, attempt);
     const { random, reads } = this.#options;
-    if (reads === 'lease' && chance(random, 0.5) && server.replica.isLeased())
+    if (reads === 'lease' && chance(random, 0.5) && server.replica.isLeased()) {
       return this.#finish(current, server.state.get(key) ?? null);
+    }
     return server.replica.read(
       reads,
       (respond) => {

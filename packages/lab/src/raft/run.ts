@@ -247,8 +247,9 @@ export class RaftRun extends Run<RaftServer, RaftEvent | CommandEvent | LeaseEve
     const kind = moment === 'leader-appended' || chance(this.random, 0.7) ? 'host' : 'process';
     this.world.at(this.world.now, () => this.crash(name, kind));
     // A voter that restarts at once may be asked again in the same term.
-    if (moment === 'vote-sent' && chance(this.random, 0.7))
+    if (moment === 'vote-sent' && chance(this.random, 0.7)) {
       this.world.at(this.world.now + below(this.random, 10), () => this.restart(name));
+    }
     return true;
   }
 

@@ -223,8 +223,9 @@ export class RaftServer<State extends StateMachine = MapStateMachine> {
     if (effect.type === 'persist') {
       const { reset, truncateFrom, entries } = effect;
       if (reset !== undefined) this.#observe({ type: 'start', base: reset, entries: [] });
-      if (truncateFrom !== undefined || entries.length > 0)
+      if (truncateFrom !== undefined || entries.length > 0) {
         this.#observe({ type: 'log', ...defined({ truncateFrom }), entries });
+      }
       if (this.isLeader && entries.length > 0) onMoment?.(name, 'leader-appended');
     } else if (effect.type === 'install-snapshot') {
       this.#observe({ type: 'start', base: effect.snapshot, entries: [] });

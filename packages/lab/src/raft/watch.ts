@@ -55,7 +55,8 @@ function describe(message: Message): Described {
   }
   if (type === 'append-response') return { kind: 'ack', label: `ack ${message.match}` };
   if (type === 'vote-request') return { kind: 'vote', label: `${message.isPreVote ? 'pre-vote' : 'vote'}? t${term}` };
-  if (type === 'vote-response')
+  if (type === 'vote-response') {
     return { kind: 'vote', label: `${message.isPreVote ? 'pre-vote' : 'vote'} ${message.isGranted ? 'yes' : 'no'}` };
+  }
   return { kind: type, label: `${type} t${term}` };
 }

@@ -78,9 +78,9 @@ export function drawSpaceTime(
   const lines = chooseRows(spaceTimeRows(events, options), rowsMax).map((row) => {
     const line = new Line(typeof row === 'number' ? sign('gap') : row.at.toFixed(1));
     for (const lane of living) line.put(columnOf(lane), sign('axis'), 'faint');
-    if (typeof row === 'number')
+    if (typeof row === 'number') {
       line.put(columnOf(lanes.at(-1) ?? '') + 3, `${row} more row${row === 1 ? '' : 's'}`, 'faint');
-    else if (row.type === 'arrow') drawArrow(line, row, columnOf, sign);
+    } else if (row.type === 'arrow') drawArrow(line, row, columnOf, sign);
     else drawMarks(line, row, { columnOf, sign, laneWidth, living });
     return line.pieces();
   });
@@ -211,8 +211,9 @@ function spaceTimeRows(events: readonly SpaceTimeEvent[], options: RowOptions = 
   const eventful = new Set<string>();
   for (const event of events) {
     if (event.type === 'departure') departed.set(event.serial, event);
-    if (event.type === 'mark' || (event.type === 'departure' && event.kind !== 'ack'))
+    if (event.type === 'mark' || (event.type === 'departure' && event.kind !== 'ack')) {
       eventful.add(`${event.lane} ${event.at}`);
+    }
   }
   const endsAt = events.at(-1)?.at ?? 0;
   const rows: SpaceTimeRow[] = [];
@@ -254,9 +255,9 @@ function addDeparture(
   const last = rows.at(-1);
   const target = { lane: to, isLost };
   const isKey = isLost && !isFutile; // it is no news that a crashed process receives nothing
-  if (last?.type === 'arrow' && last.at === at && last.lane === lane && last.label === label)
+  if (last?.type === 'arrow' && last.at === at && last.lane === lane && last.label === label) {
     rows[rows.length - 1] = { ...last, targets: [...last.targets, target], isKey: last.isKey || isKey };
-  else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey });
+  } else rows.push({ type: 'arrow', at, lane, label, targets: [target], isKey });
 }
 
 function addMark(rows: SpaceTimeRow[], mark: MarkRow['marks'][number], isKey: boolean): void {
@@ -276,10 +277,13 @@ function chooseRows(rows: readonly SpaceTimeRow[], max: number): readonly (Space
   if (rows.length <= max) return rows;
   const chosen = new Set<number>([0]);
   const keys = rows.flatMap(({ isKey }, index) => (isKey ? [index] : []));
-  for (const reach of [0, 1, 2, 3, 4, 6, 8])
-    for (const key of keys)
-      for (const index of [key - reach, key + reach])
+  for (const reach of [0, 1, 2, 3, 4, 6, 8]) {
+    for (const key of keys) {
+      for (const index of [key - reach, key + reach]) {
         if (index >= 0 && index < rows.length && chosen.size < max) chosen.add(index);
+      }
+    }
+  }
   const result: (SpaceTimeRow | number)[] = [];
   let skipped = 0;
   for (const [index, row] of rows.entries()) {

@@ -157,8 +157,9 @@ class Copies {
     const id = this.#waiting.size + 1;
     this.#waiting.set(id, heard);
     if (this.world.state(from) === 'crashed') return;
-    for (const replica of this.#replicas)
+    for (const replica of this.#replicas) {
       this.#wires.get(from)?.send(this.world.address(replica, port), { id, ...request });
+    }
   }
 
   #receive(name: string, from: Address, message: Message): void {

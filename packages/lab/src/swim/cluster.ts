@@ -104,8 +104,9 @@ function joinWhileAlone(swim: Swim, host: Host, seeds: readonly string[]): void 
   };
   swim.on((event) => {
     if (event.type === 'join' || event.type === 'alive') other ??= event.member.name;
-    else if ((event.type === 'down' || event.type === 'leave') && event.member.name === other)
+    else if ((event.type === 'down' || event.type === 'leave') && event.member.name === other) {
       other = liveNames(swim).find((name) => name !== host.name);
+    }
     if (other !== undefined || isTrying) return;
     isTrying = true;
     host.clock.wakeAt(host.clock.now(), attempt);

@@ -232,9 +232,11 @@ function* vectorClocks(
     if (event.lane === '') continue;
     const clock = clocks.get(event.lane) ?? new Map<string, number>();
     clocks.set(event.lane, clock);
-    if (event.type === 'arrival')
-      for (const [lane, count] of departed.get(event.serial) ?? [])
+    if (event.type === 'arrival') {
+      for (const [lane, count] of departed.get(event.serial) ?? []) {
         clock.set(lane, Math.max(clock.get(lane) ?? 0, count));
+      }
+    }
     clock.set(event.lane, (clock.get(event.lane) ?? 0) + 1);
     if (event.type === 'departure') departed.set(event.serial, new Map(clock));
     yield { event, clock: Object.fromEntries(clock) };

@@ -70,8 +70,9 @@ function moved(operation: Operation, node: string, byMs: number): Operation {
 /** Finds the name of a node by its address or id. Gives back the text itself if there is none. */
 function resolver(recordings: readonly NodeRecording[]): (text: string) => string {
   const names = new Map<string, string>();
-  for (const { head } of recordings)
+  for (const { head } of recordings) {
     for (const text of [head.name, head.id, ...Object.values(head.addresses)]) names.set(text, head.name);
+  }
   // A server of raft that was not there at the beginning is called by its node and eight digits: `n4.d36f29c2`.
   return (text) => names.get(text) ?? names.get(text.replace(/\.[0-9a-f]{8}$/, '')) ?? text;
 }
@@ -134,7 +135,7 @@ function clockOffsets(pairs: readonly Pair[], count: number): readonly number[] 
   }
   const offsets: (number | undefined)[] = Array.from({ length: count }, (_, index) => (index === 0 ? 0 : undefined));
   const queue = [0];
-  for (let from = queue.shift(); from !== undefined; from = queue.shift())
+  for (let from = queue.shift(); from !== undefined; from = queue.shift()) {
     for (let to = 0; to < count; to++) {
       if (offsets[to] !== undefined) continue;
       const there = fastest.get(`${from} ${to}`);
@@ -143,6 +144,7 @@ function clockOffsets(pairs: readonly Pair[], count: number): readonly number[] 
       offsets[to] = (offsets[from] as number) + aheadBy(there, back);
       queue.push(to);
     }
+  }
   return offsets.map((offset) => offset ?? 0);
 }
 

@@ -27,8 +27,9 @@ export interface PackedTrace {
 export function packTrace({ title, origin, lanes, events, omittedCount }: LabTrace, eventsMax: number): PackedTrace {
   const strings = new Numbers();
   const arrivals = new Map<number, number>();
-  for (const event of events)
+  for (const event of events) {
     if (event.type === 'arrival' && !arrivals.has(event.serial)) arrivals.set(event.serial, units(event.at));
+  }
   const shown = events.filter((event) => event.type !== 'arrival');
   const kept = shown.slice(0, eventsMax);
   const departures = kept.filter((event) => event.type === 'departure');

@@ -23,10 +23,12 @@ const marks: Readonly<Partial<Record<TraceKind, Mark['mark']>>> = {
 /** A run of the simulator, from the events that its world has recorded (`trace.recordMax`). */
 export function traceOfWorld(title: string, events: readonly TraceEvent[], omittedCount = 0): LabTrace {
   const hosts = new Map<string, string>();
-  for (const { kind, node, from } of events)
+  for (const { kind, node, from } of events) {
     if (kind === 'send' && node !== undefined && typeof from === 'string') hosts.set(from, node);
-  for (const { kind, node, to } of events)
+  }
+  for (const { kind, node, to } of events) {
     if (kind === 'deliver' && node !== undefined && typeof to === 'string') hosts.set(to, node);
+  }
   const nameOf = (address: unknown): string => hosts.get(String(address)) ?? String(address);
   const drawn: SpaceTimeEvent[] = [];
   let sent = 0; // the world numbers datagrams in the order of their sending, from 1

@@ -93,8 +93,9 @@ class ClassicClient {
         observe({ type: 'seen', client: host.name, name, version, digest: value, by: 'put' });
         end(() => operation.ok());
       });
-      for (const server of servers)
+      for (const server of servers) {
         transport.send(address(server), { type: 'write', id: written, name, version, value });
+      }
     });
     transport.send(address('n1'), { type: 'number', id, name });
   }
@@ -173,11 +174,12 @@ export function classicRun({ seed, durationMs, masterFails = false }: ClassicOpt
     digests.observe(observation.type === 'seen' ? { ...observation, version: keyOf(observation) } : observation);
   const address = (name: string): Address => world.address(name, port);
   for (const name of servers) world.addNode(name, (host) => startServer(host, bus.over(host.transport(port))));
-  for (const name of ['c1', 'c2', 'c3'])
+  for (const name of ['c1', 'c2', 'c3']) {
     world.addNode(name, (host) => {
       const transport = bus.over(host.transport(port));
       return new ClassicClient({ host, transport, address, history, observe });
     });
+  }
   while (world.now < durationMs) {
     world.runFor(300 + below(world.random, 500));
     if (!masterFails) continue;

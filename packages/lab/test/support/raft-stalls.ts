@@ -42,9 +42,11 @@ export function stallRun({
   const { world } = run;
   const random: Random = world.random.fork('stalls');
   world.runFor(10_000); // the best leads by then
-  if (knowsConnections)
-    for (const name of world.names)
+  if (knowsConnections) {
+    for (const name of world.names) {
       for (const peer of world.names) if (peer !== name) world.node(name).replica.connected(peer);
+    }
+  }
   const term = (): number => Math.max(...world.names.map((name) => world.node(name).replica.status().term));
   const before = term();
   isReady = true;

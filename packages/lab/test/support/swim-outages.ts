@@ -58,13 +58,14 @@ function blockRepeatedly(world: World<Swim>, name: string, blockMs: () => number
 
 /** All event loops block for 100 ms each second. There are two false alarms, 6 to 15 s apart. */
 function busyWithFalseAlarms(world: World<Swim>): void {
-  for (const name of world.names)
+  for (const name of world.names) {
     blockRepeatedly(
       world,
       name,
       () => 100,
       () => 800 + below(world.random, 200),
     );
+  }
   world.runFor(1_000);
   causeFalseAlarm(world);
   world.runFor(5_500 + below(world.random, 8_000));

@@ -114,8 +114,9 @@ class Process {
     const poll = this.#polls.get(message);
     if (poll === undefined) return;
     poll.heard++;
-    if (counter > poll.counter || (counter === poll.counter && proposer > poll.proposer))
+    if (counter > poll.counter || (counter === poll.counter && proposer > poll.proposer)) {
       Object.assign(poll, { counter, proposer });
+    }
     if (poll.heard < this.#count) return;
     this.#multicast({ kind: 'final', message, counter: poll.counter, proposer: poll.proposer });
   }

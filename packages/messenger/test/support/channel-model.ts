@@ -123,9 +123,9 @@ export function apply(model: Model, by: string, action: Action): boolean {
   else if (action.do === 'policy') changeSettings(model, channel, by, action);
   else if (action.do === 'unban') channel.bans = channel.bans.filter(({ nick }) => nick !== action.nick);
   else if (action.do === 'kick') for (const list of [members, invited]) list.delete(action.nick);
-  else if (action.do === 'invite')
+  else if (action.do === 'invite') {
     invited.set(action.nick, invited.get(action.nick) === true || rankOf(channel, by) >= ranks.moderator);
-  else if (action.do === 'ban') {
+  } else if (action.do === 'ban') {
     channel.bans = [...channel.bans, { nick: action.nick, host: model.hosts[action.nick] ?? '' }];
     for (const list of [roles, invited]) list.delete(action.nick);
     for (const nick of members.keys()) if (isBanned(model, channel, nick)) members.delete(nick);

@@ -54,8 +54,9 @@ function checkMessage(
   if (isRefused) return readers.length > 0 ? `refused: "${text}" has arrived at ${readers[0]?.name}` : undefined;
 
   const isReported = sender.reported.includes(text);
-  if (typeof settled === 'object' && (isReported || !readers.includes(sender)))
+  if (typeof settled === 'object' && (isReported || !readers.includes(sender))) {
     return `settled: resolved for "${text}", which was lost`;
+  }
   if (settled === 'pending' && !sender.isCrashed) return `settled: never ends for "${text}"`;
   if (isReported) return undefined;
   if (missing.includes(sender)) return `silent: ${sender.name} has lost its own "${text}"`;

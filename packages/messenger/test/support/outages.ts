@@ -138,8 +138,9 @@ function running({ members, world }: Run): readonly Member[] {
 
 async function talk(run: Run, ms: number): Promise<void> {
   const { world, random } = run;
-  for (const end = world.now + ms; world.now < end; await world.run(below(random, 1_200)))
+  for (const end = world.now + ms; world.now < end; await world.run(below(random, 1_200))) {
     for (const member of running(run)) if (chance(random, 0.3)) send(run, member);
+  }
 }
 
 function send({ world }: Run, member: Member): void {

@@ -30,9 +30,11 @@ function note(scene: string, what: string, outcome: Outcome): void {
 
 async function whileStopped(role: StoringRole, count: 1 | 3): Promise<void> {
   await using cluster = await DamagedCluster.open(role, count);
-  for (const harm of await cluster.harms())
-    if (new RegExp(values.files).test(harm.file))
+  for (const harm of await cluster.harms()) {
+    if (new RegExp(values.files).test(harm.file)) {
       note(`${role} × ${count}`, `${harm.file} ${harm.what}`, await cluster.outcomeOf(harm));
+    }
+  }
 }
 
 async function whileRunning(role: StoringRole, count: 1 | 3, how: 'removed' | 'replaced'): Promise<Outcome> {
@@ -57,7 +59,7 @@ async function whileRunning(role: StoringRole, count: 1 | 3, how: 'removed' | 'r
 }
 
 const roles = values.roles.split(',') as StoringRole[];
-for (const count of values.servers.split(',').map(Number) as (1 | 3)[])
+for (const count of values.servers.split(',').map(Number) as (1 | 3)[]) {
   await Promise.all(
     roles
       .filter((role) => role !== 'tracker' || count === 1)
@@ -69,5 +71,6 @@ for (const count of values.servers.split(',').map(Number) as (1 | 3)[])
         }
       }),
   );
+}
 console.log(JSON.stringify({ schema: 'grp.soak.damage/1', counts, failures }));
 process.exitCode = failures.length === 0 ? 0 : 8;

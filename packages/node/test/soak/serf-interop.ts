@@ -34,8 +34,9 @@ async function main(): Promise<number> {
   for (const [signal, code] of [
     ['SIGINT', 130],
     ['SIGTERM', 143],
-  ] as const)
+  ] as const) {
     process.once(signal, () => process.exit(code));
+  }
   const startedAt = new Date().toISOString();
   const ports = await freePorts(given.modes.length * portsNeeded);
   const soaks = given.modes.map((mode, index) =>

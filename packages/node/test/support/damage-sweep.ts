@@ -115,12 +115,15 @@ export class DamagedCluster {
       const bytes = await readFile(join(this.folder, file));
       const used = bytes.findLastIndex((byte) => byte !== 0) + 1;
       const places = [3, 43, 83, ...[0.2, 0.4, 0.6, 0.8].map((share) => Math.floor(share * used)), used - 2];
-      for (const at of new Set(places.filter((one) => one >= 0 && one < used)))
+      for (const at of new Set(places.filter((one) => one >= 0 && one < used))) {
         harms.push({ file, what: `flipped at ${at}`, bytes: bytes.with(at, (bytes[at] as number) ^ 1) });
-      for (const at of new Set(used === 0 ? [] : [0, used >> 1]))
+      }
+      for (const at of new Set(used === 0 ? [] : [0, used >> 1])) {
         harms.push({ file, what: `zeros from ${at}`, bytes: Uint8Array.from(bytes).fill(0, at) });
-      for (const size of new Set(bytes.length === 0 ? [] : [0, used >> 1]))
+      }
+      for (const size of new Set(bytes.length === 0 ? [] : [0, used >> 1])) {
         harms.push({ file, what: `cut to ${size}`, bytes: bytes.subarray(0, size) });
+      }
       harms.push({ file, what: 'removed', bytes: undefined });
     }
     return harms;

@@ -42,8 +42,9 @@ export async function open(
 export async function ask(port: number, route: string, asking?: Asking) {
   const response = await open(port, route, asking);
   const { statusCode: status = 0, headers } = response;
-  if (headers['transfer-encoding'] === undefined || status !== 200)
+  if (headers['transfer-encoding'] === undefined || status !== 200) {
     return { status, headers, text: await text(response) };
+  }
   response.destroy();
   return { status, headers, text: '' };
 }

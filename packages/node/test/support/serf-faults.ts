@@ -74,8 +74,9 @@ export async function leaveAndReturn(cluster: MixedCluster, first: Peer, second:
     .filter(({ observer }) => !starved.includes(observer));
   // Between two agents it is Serf's own race of an intent and an end, and happens among agents alone too.
   const agents = new Set(cluster.agents.map(({ name }) => name));
-  for (const { observer, about } of mistaken.filter((one) => !(agents.has(one.observer) && agents.has(one.about))))
+  for (const { observer, about } of mistaken.filter((one) => !(agents.has(one.observer) && agents.has(one.about)))) {
     watch.violate('false-positive', `${observer} took the leave of ${about} for a failure`);
+  }
   await bringBack(cluster, first);
   await bringBack(cluster, second, first);
 }

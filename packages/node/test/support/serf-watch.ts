@@ -173,11 +173,12 @@ export class Watch {
     this.conclusions.push(conclusion);
     if (kind === 'join' || this.#away.has(about) || this.#away.has(observer)) return;
     if (kind === 'suspect') this.#suspicions[side]++;
-    else
+    else {
       this.violate(
         'false-positive',
         `${observer} took ${about}, which is healthy, for ${kind === 'leave' ? 'left' : kind}`,
       );
+    }
   }
 
   #judge(agent: SerfAgent, { level, text }: LogLine): void {

@@ -302,8 +302,9 @@ function decodeEach<Message>(
         const { sender } = delivery;
         if (decoding.undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });
         // Another member must not be able to flood the process with warnings.
-        if (decoding.undecoded === 1 || onError !== undefined)
+        if (decoding.undecoded === 1 || onError !== undefined) {
           reporterOf({ onError })(callbackError(`codec.decode of a message from ${sender}`, cause));
+        }
         continue;
       }
       take({ ...delivery, payload });

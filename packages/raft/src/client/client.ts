@@ -270,8 +270,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const codec = this.#codec;
     const bytes = encodeValue(command, codec);
     checkLength(bytes, commandBytesMax);
-    if (session === undefined)
+    if (session === undefined) {
       return decodeValue(await this.#session.propose(bytes, timeout), codec, 'command') as Answer;
+    }
     const { id, sequence, acknowledged } = session === 'none' ? noSession : session;
     const payload = { type: 'command', session: id, sequence, acknowledged, command: bytes } as const;
     const generation = id === 0 ? undefined : this.#store.generation;
@@ -394,8 +395,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
       return this.#askAt(leader as Address | undefined, asked);
     }
-    if (this.#waiting.length >= waitingMax)
+    if (this.#waiting.length >= waitingMax) {
       return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
+    }
     this.#waiting.push(asked);
   }
 
@@ -414,8 +416,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   /** A server that still has the query gets no copy of it. */
   #askAt(to: Address | undefined, asked: Asked): void {
     const connection = this.#connection(to);
-    if (asked.keptAs !== undefined)
+    if (asked.keptAs !== undefined) {
       for (const old of this.#old) if (old.address === connection.address && old.resume(asked)) return;
+    }
     connection.ask(asked);
   }
 
@@ -445,8 +448,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
           this.#old.delete(connection);
           this.#servers.failed(address);
           if (this.#current === connection) this.#current = undefined;
-          if (connection.size > 0)
+          if (connection.size > 0) {
             this.#failovers.retry(address, `${address} ${wasOpen ? 'has closed the connection' : 'cannot be reached'}`);
+          }
           if (wasOpen) this.#emit('disconnected', address);
         },
       },
@@ -555,8 +559,9 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
    */
   #again(asked: Asked, leader?: Address): void {
     if (this.#failIfObsolete(asked)) return;
-    if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address)
+    if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address) {
       return this.#askAt(leader, asked);
+    }
     const { clock } = this.#ports;
     this.#cancelPause ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
       this.#cancelPause = undefined;
@@ -592,9 +597,12 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   #watch(connection: ClientConnection): void {
     connection.tick();
     if (connection.isSilent) this.#giveUp(connection, connection.drop(isRepeatable));
-    else if (connection.isFruitless && (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1)))
+    else if (
+      connection.isFruitless &&
+      (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1))
+    ) {
       this.#giveUp(connection, connection.shareQueries());
-    else if (connection === this.#current) this.#leaveIfSlow(connection);
+    } else if (connection === this.#current) this.#leaveIfSlow(connection);
     if (connection.size === 0 && this.#old.delete(connection)) connection.close();
   }
 
@@ -668,11 +676,13 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
   const [name] = reason.split(':', 1);
   const detail = reason.slice(reason.indexOf(':') + 1);
   if (name === frames.finalReasons.answerLost) return answerLost(new Error(detail));
-  if (name === frames.finalReasons.version)
+  if (name === frames.finalReasons.version) {
     return raftError('RAFT_VERSION_UNAVAILABLE', { context: { problem: detail } });
+  }
   if (name === frames.finalReasons.full) return raftError('RAFT_FULL', { context: { problem: detail } });
-  if (name === frames.finalReasons.tooLong && payload.type === 'command')
+  if (name === frames.finalReasons.tooLong && payload.type === 'command') {
     return raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: payload.command.length, bytesMax: Number(detail) } });
+  }
   return sessionRefused(reason, { isUncertain });
 }
 

@@ -250,8 +250,9 @@ export class Budget {
     // Far from the limits, no command is decoded.
     const freeBytes = Math.min(max.heapBytes - used.heapBytes, max.memoryBytes - used.memoryBytes);
     const isFar = growthMax * (this.#pending.memoryBytes + length) < freeBytes;
-    if (isFar || replica.status().role !== 'leader')
+    if (isFar || replica.status().role !== 'leader') {
       return this.#store(payload, { heapBytes: length, memoryBytes: length }, done);
+    }
     const { status } = this;
     const problem = problemOf(status);
     let taken = nothing;
@@ -325,10 +326,12 @@ export class Budget {
     const decide = (): void => {
       const status = replica.status();
       const { shortfall, problem, lastIndex = status.lastIndex } = why;
-      if (status.role !== 'leader' || isSettled(payload) || this.#state.isRepeated?.(payload.command) === true)
+      if (status.role !== 'leader' || isSettled(payload) || this.#state.isRepeated?.(payload.command) === true) {
         return replica.propose(payload, done);
-      if (status.appliedIndex < lastIndex)
+      }
+      if (status.appliedIndex < lastIndex) {
         return void clock.wakeAt(clock.now() + pollMs, () => this.#refuse(payload, { ...why, lastIndex }, done));
+      }
       const answer = shortfall.answer?.(noBytes);
       return done(answer === undefined ? { type: 'full', problem } : { type: 'done', index: lastIndex, answer });
     };

@@ -111,11 +111,13 @@ async function askLeader(
     return await server.ask(address, request, timeoutMs);
   } catch (cause) {
     // The leader's release does not accept this from other servers, so the caller must ask it directly.
-    if (isFromMuteServer(cause))
+    if (isFromMuteServer(cause)) {
       throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
+    }
     // The leader has crashed, and this server has not noticed it yet.
-    if (cause instanceof GrpError && cause.context['isConnected'] === false)
+    if (cause instanceof GrpError && cause.context['isConnected'] === false) {
       throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
+    }
     throw cause;
   }
 }
@@ -127,8 +129,9 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
   const { reportsView, pinsLearners } = abilitiesOf(facts?.view);
   const isOlder = facts !== undefined && !pinsLearners;
   const steps = isOlder ? await server.manager.withIds(change.steps) : change.steps;
-  if (isOlder && reportsView && steps.some(({ type }) => type === 'demote'))
+  if (isOlder && reportsView && steps.some(({ type }) => type === 'demote')) {
     throw raftError('RAFT_LEADER_OLDER', { context: { leader: found.leader } });
+  }
   const request = { ask: 'change', group: found.wireName, ...change, steps } as const;
   return askLeader(server, found, request, (change.timeoutMs ?? changeTimeoutMs) + requestTimeoutMs);
 }
@@ -161,8 +164,9 @@ export async function transferHere(server: ChangingServer, to: string | undefine
     const isDone = await server.raft.transfer(successor);
     const next = await nextLeader(server);
     // If the successor loses its election, this server may win the next one.
-    if (!isDone || (next === id && successor !== id))
+    if (!isDone || (next === id && successor !== id)) {
       throw raftError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
+    }
     await confirmChoice(server);
     return { status: { from: id, leader: next ?? null } satisfies Handover };
   } catch (cause) {

@@ -382,8 +382,9 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
       this.#finish({ type: 'founded', round });
       if (round.founder !== from) return;
       // This is sent once. A first voter that does not receive it asks by itself.
-      for (const peer of round.members)
+      for (const peer of round.members) {
         if (peer.name !== from) this.#ask(peer, { kind: 'begin', from, round: round.id });
+      }
     });
   }
 

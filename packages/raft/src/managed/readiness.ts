@@ -45,18 +45,22 @@ export function notReadyBy(
   const names = (ids: readonly ServerId[]): string => ids.map((voter) => currentNodeOf(voter, known)).join(', ');
   const silent = voters.filter((voter) => known.some((server) => server.id === voter && server.isSilent === true));
   const start = silent.length === 0 ? '' : `; start ${names(silent)}`;
-  if (isRecovering)
+  if (isRecovering) {
     return { code: 'recovering', reason: `its log has lost entries, and ${recoveryText(status, names, start)}` };
+  }
   if (isRemoved) return { code: 'removed', reason: `it was removed from the Raft group ${group}` };
-  if (!allServers(configuration).includes(id))
+  if (!allServers(configuration).includes(id)) {
     return { code: 'not-added', reason: `it waits to be added to the Raft group ${group}` };
-  if (leader === undefined && status.isLowOnSpace === true)
+  }
+  if (leader === undefined && status.isLowOnSpace === true) {
     return { code: 'disk', reason: 'its disk is full, so it cannot lead; free some space, and it continues by itself' };
-  if (leader === undefined && recoveringVoters !== undefined)
+  }
+  if (leader === undefined && recoveringVoters !== undefined) {
     return {
       code: 'no-leader',
       reason: `there is no leader: the log is corrupt on ${names(recoveringVoters)}, or its last write is torn, so the election may need all of ${names(voters)}${start}`,
     };
+  }
   if (leader === undefined) {
     if (voters.join(' ') === id) return { code: 'starting', reason: 'it is not the leader yet' };
     const needed = voters.length === 1 ? `the only voter ${names(voters)}` : `a majority of ${names(voters)}`;

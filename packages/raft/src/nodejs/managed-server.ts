@@ -218,8 +218,9 @@ export class ManagedServer {
     const status = this.status();
     if (status === undefined) return { code: 'starting', reason: 'it reads its log' };
     const { isAside, difference } = this.consistency.check;
-    if (isAside && difference !== undefined)
+    if (isAside && difference !== undefined) {
       return { code: 'differs', reason: `in the Raft group ${this.group}, ${differenceText(difference)}` };
+    }
     const running = status.leader === undefined ? this.manager.running() : [];
     const known = status.configuration.voters.map((id) => ({
       id,
@@ -272,8 +273,9 @@ export class ManagedServer {
     if (!isFirst) return this.#openLog(this.#newIdentity(), 'new', signal);
     const hint =
       'This is a new Raft group without data. If you expected data, check the data directory and the addresses.';
-    if (!this.#isStopped && !this.#hasOrphanedLog)
+    if (!this.#isStopped && !this.#hasOrphanedLog) {
       this.#ports.logger.log('info', 'raft.begins-empty', { group, folder: dataDir, hint });
+    }
     return this.#openLog(wanted, 'founded', signal);
   }
 
@@ -329,8 +331,9 @@ export class ManagedServer {
     while (raft.status().snapshotIndex < appliedIndex) {
       const { count, cause } = consistency.snapshotFailures;
       const isLate = clock.now() > deadline;
-      if (count - failedBefore >= (isLate ? 1 : 2))
+      if (count - failedBefore >= (isLate ? 1 : 2)) {
         throw raftError('RAFT_SNAPSHOT_FAILED', { context: { id, reason: causeText(cause) }, cause });
+      }
       if (isLate) return false;
       signal?.throwIfAborted();
       await sleep(clock, pollMs);
@@ -348,8 +351,9 @@ export class ManagedServer {
       await sleep(clock, pollMs);
     }
     await raft.read(() => undefined, defined({ timeoutMs, signal }));
-    if (!(await this.takeSnapshot(timeoutMs, signal)))
+    if (!(await this.takeSnapshot(timeoutMs, signal))) {
       throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
+    }
     return log.snapshots.open();
   }
 
@@ -572,11 +576,13 @@ export class ManagedServer {
     this.#conflict = conflict;
     const isChecking = open !== undefined && manager.isChecking;
     if (conflict !== undefined) this.#refusal = notReadyByConflict(conflict, group, dataDir);
-    else
+    else {
       this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
+    }
     const { level } = this.consistency;
-    if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders))
+    if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders)) {
       level.follow(manager.firstLevel(this.#founders));
+    }
     this.#noteSlowFollowers();
     this.#ports.onPoll();
     // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
@@ -589,9 +595,11 @@ export class ManagedServer {
     const followers = Object.entries(this.status()?.followers ?? {});
     const nodes = followers.filter(([, { isSlow }]) => isSlow).map(([id]) => this.manager.nodeOf(id));
     const hint = 'It stores entries seconds later than the others. Check its network and its disk.';
-    for (const follower of nodes)
-      if (!this.#slowFollowers.includes(follower))
+    for (const follower of nodes) {
+      if (!this.#slowFollowers.includes(follower)) {
         this.#ports.logger.log('warn', 'raft.slow-follower', { group: this.group, follower, hint });
+      }
+    }
     this.#slowFollowers = nodes;
   }
 
@@ -603,8 +611,9 @@ export class ManagedServer {
       const { role, term, leader = '' } = event;
       if (leader !== '') this.leaderChanges++;
       const repeated = this.#repeatedBefore(event);
-      if (repeated !== undefined)
+      if (repeated !== undefined) {
         logger.log('info', 'raft.role', { group, role, term, leader, ...(repeated > 0 && { repeated }) });
+      }
     } else if (type === 'configuration') {
       const { voters, learners } = event.configuration;
       const servers = { voters: voters.join(' '), learners: learners.join(' ') };

@@ -221,8 +221,9 @@ function createLifetime(id: string, clock: Clock, onFault: Opening['fault']) {
     ending.end(() => detached(() => release(mayFinish)), error);
 
   const closedError = (): GrpError => {
-    if (faultError?.code === 'RAFT_STATE_CORRUPT' || needsOtherCode(faultError))
+    if (faultError?.code === 'RAFT_STATE_CORRUPT' || needsOtherCode(faultError)) {
       return stopped(id, faultError.message, faultError);
+    }
     const hint = 'Nothing was sent. Open the server again.';
     return raftError('RAFT_STOPPED', { context: { id, reason: 'it is closed' }, hint, cause: faultError });
   };
@@ -385,8 +386,9 @@ async function startServer(
   if (await server.resume(signal)) return server.manager.awaitRestoredSearch();
 
   const context = { draft: join(folder.path, draftName) };
-  if (existsSync(context.draft))
+  if (existsSync(context.draft)) {
     warnThrough(logger, 'raft.restore-interrupted', raftError('RAFT_RESTORE_INTERRUPTED', { context }));
+  }
   return server.begin(firstVoter(options), { signal });
 }
 
@@ -512,8 +514,9 @@ function createOperations<Command, Answer, Query, Result>(
       const { warning } = await within({ signal }, limits, (ended) =>
         changeServers(server, change, { retries: true, signal: ended }),
       );
-      if (warning !== undefined)
+      if (warning !== undefined) {
         warnThrough(options.logger, 'raft.change', raftError('RAFT_CHANGE_WARNING', { context: { warning } }));
+      }
     },
     async backup(file, given) {
       checkValue('raft.backup', 'file', file, is.name);

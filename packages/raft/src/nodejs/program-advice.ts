@@ -39,8 +39,9 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
       if (server.status()?.loss === undefined) return `if a voter is lost permanently, ${recover}`;
       return 'if this lasts while all voters run the same release, keep their directories, stop all servers, and call restoreRaft, or recoverRaft on the one with the most data';
     case 'not-added':
-      if (isLeaderless(server))
+      if (isLeaderless(server)) {
         return `that needs a leader, and the group has none; start a majority of its voters, or if their disks are lost permanently, ${recover}`;
+      }
       if (autopilot === true) return 'a leader with autopilot: true does this by itself';
       if (!hasLostVoter(server, options)) return `call server.change([${add}]), and then ${promote}`;
       return id === name
@@ -52,10 +53,12 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
       return `if the majority is right, ${refill}; to keep its state, call server.clearAlarm()`;
     case 'other-group':
     case 'superseded':
-      if (server.conflict?.advice.action === 'wait')
+      if (server.conflict?.advice.action === 'wait') {
         return 'this group continues if the other one stays without a leader';
-      if (code === 'other-group' && isRestoredAlone(server))
+      }
+      if (code === 'other-group' && isRestoredAlone(server)) {
         return `this directory was restored or recovered; to continue with its data, stop all servers, move the directories of the others away, and start this server first; to join the other group instead, ${refill}`;
+      }
       return `this directory may hold writes that the other side lacks; to join that group, ${refill}; to continue with its data instead, stop all servers, call recoverRaft on this one, start it, and then start the others with empty directories`;
     default:
       return undefined;

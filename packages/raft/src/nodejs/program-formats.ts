@@ -77,8 +77,9 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
 export async function ownRecord(folder: ServerFolder, { id, group }: Owner): Promise<OwnerRecord | undefined> {
   const record = (await folder.readRecord()) as OwnerRecord | undefined;
   if (record === undefined) return undefined;
-  if (record.group === group && (record.id === id || (isText(record.id) && firstNodeOf(record.id) === id)))
+  if (record.group === group && (record.id === id || (isText(record.id) && firstNodeOf(record.id) === id))) {
     return record;
+  }
   const context = { folder: folder.path, owner: record.id, ownerGroup: record.group, id };
   throw raftError('RAFT_FOLDER_TAKEN', { context });
 }
@@ -112,8 +113,9 @@ export function programAsk(requests: PeerRequests, group: string): AskServer {
     const { ask, group: _wireName, ...question } = asked;
     const request = encodeJson(ask === 'server' ? { group, question } : asked);
     const response = parseRecord(await requests.ask(to, request, timeoutMs, ask === 'server' && 'from' in asked));
-    if (response === undefined || !isGroupResponse(ask, response))
+    if (response === undefined || !isGroupResponse(ask, response)) {
       throw raftError('RAFT_ANSWER_INVALID', { context: { address: to } });
+    }
     return response as unknown as GroupResponses[(typeof asked)['ask']];
   };
 }

@@ -101,10 +101,11 @@ export function checkedOptions<Command, Answer, Query, Result>(
   const { folder, ...options } = checkOptions(call, given, checks, { meant });
   const { id, servers, stateMachine, preset = 'lan', config, signal } = options;
   const dataDir = folder ?? options.dataDir;
-  if (typeof id === 'symbol' || !Object.hasOwn(servers, id))
+  if (typeof id === 'symbol' || !Object.hasOwn(servers, id)) {
     throw raftError('RAFT_SERVER_UNNAMED', {
       context: { id: typeof id === 'string' ? id : `The id (${typeof id})`, servers: Object.keys(servers).join(', ') },
     });
+  }
   checkValue(call, 'id', id, nameCheck);
   checkValue(call, 'dataDir', dataDir, is.string);
   if (isOlder && options.dataDir !== undefined) {

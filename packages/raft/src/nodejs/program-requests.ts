@@ -91,6 +91,11 @@ function stateNotReady(group: string, { onDisk }: Pick<ValueMachine, 'onDisk'>):
   return raftError('RAFT_STARTING', { context: { group, reason } });
 }
 
+function requireOpen(refusal: () => Error | undefined): void {
+  const error = refusal();
+  if (error !== undefined) throw error;
+}
+
 /** `propose` and `read` of a server. */
 export function createRequests<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
@@ -100,11 +105,6 @@ export function createRequests<Command, Answer, Query, Result>(
   const { id, group, stateMachine, codec = jsonCodec, timeoutMs = responseTimeoutMs } = options;
   const { versions, check } = server.consistency;
 
-  function requireOpen(): void {
-    const error = refusal();
-    if (error !== undefined) throw error;
-  }
-
   async function readLatest(query: Query, { signal, timeoutMs: waitMs = timeoutMs }: WaitOptions): Promise<Result> {
     const bytes = encodeValue(query, codec);
     checkLength(bytes, messageBytesMax);
@@ -113,7 +113,7 @@ export function createRequests<Command, Answer, Query, Result>(
     const retriesAfter = (error: GrpError): boolean => {
       if (isForwarded || !mayRetry(error, { isRepeatable: true, canFailOver: true })) return false;
       if (refusal()?.code === 'RAFT_STOPPED') throw readTimedOut();
-      requireOpen();
+      requireOpen(refusal);
       return true;
     };
     const timedOut = (cause: GrpError): GrpError => raftError('RAFT_NO_LEADER', { context: { id }, cause });
@@ -140,9 +140,10 @@ export function createRequests<Command, Answer, Query, Result>(
     if (server.isEmpty) return client.read(query, how);
     const wait = { ...how, timeoutMs: how.timeoutMs ?? timeoutMs };
     const result = (): Result | Promise<Result> => {
-      if (values.restoring() === undefined)
+      if (values.restoring() === undefined) {
         return resultWithin(copyOfResult(values.query(query) as Result), wait, clock);
-      requireOpen();
+      }
+      requireOpen(refusal);
       throw raftError('RAFT_STOPPED', { context: { id, reason: 'it has not restored its snapshot' } });
     };
 
@@ -160,14 +161,14 @@ export function createRequests<Command, Answer, Query, Result>(
         const [bytes, how] = [encodeValue(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
         if (values.versioned.neededBy(bytes) <= versions.current) return client.propose(command, given);
         await versions.prepare(bytes, { timeoutMs, ...how });
-        requireOpen();
+        requireOpen(refusal);
         return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
       })();
     },
     async read(query: Query, given?: ClientReadOptions): Promise<Result> {
       const how = checkOptions('raft.read', given, clientReadChecks);
       if (!stateMachine.query) throw raftError('RAFT_QUERIES_REFUSED', { context: { group } });
-      requireOpen();
+      requireOpen(refusal);
       return how.isStale === true ? readStale(query, how) : readLatest(query, how);
     },
   };

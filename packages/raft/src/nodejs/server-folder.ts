@@ -143,8 +143,9 @@ export class ServerFolder {
   async readMemory(): Promise<GroupMemory> {
     const text = await this.#read(groupFile);
     const memory = this.#format.decode(text ?? '');
-    if (text !== undefined && !isGroupMemory(memory))
+    if (text !== undefined && !isGroupMemory(memory)) {
       this.#logger.log('warn', 'raft.group-file-damaged', { file: join(this.path, groupFile) });
+    }
     this.#memory = isGroupMemory(memory) ? memory : {};
     return this.#memory;
   }
@@ -229,8 +230,9 @@ export class ServerFolder {
     if (kept === undefined || (kept.bootstrap ?? kept.lineage ?? kept.former) !== undefined) return;
     await this.requireLog();
     const { hardState, lastIndex, snapshot, damage } = await this.withLog(async (log) => log.recovered);
-    if ((hardState ?? snapshot ?? damage) === undefined && lastIndex === 0)
+    if ((hardState ?? snapshot ?? damage) === undefined && lastIndex === 0) {
       await Promise.all(identityFiles.map((file) => this.system.removeFile(join(this.path, file))));
+    }
   }
 
   /** Opens the log of a stopped server while `use` runs. @param name of the log's directory */
@@ -273,8 +275,9 @@ export class ServerFolder {
       ...(await this.writeIdentity(identity)),
       ...(memory.groupId === undefined ? [] : await this.#write([groupFile], this.#format.encode(memory))),
     ];
-    if (files.length > 0)
+    if (files.length > 0) {
       this.#report(`These files were removed or changed: ${files.join(', ')}.`, 'This server has written them again.');
+    }
   }
 
   #report(problem: string, hint: string): void {

@@ -30,11 +30,12 @@ export function applyCommitted(state: RaftState): void {
       const to = Math.min(commit, log.cacheFrom - 1);
       const bytesMax = batchBytesMax;
       emit(state, { type: 'read-log', ticket, from, to, bytesMax });
-    } else
+    } else {
       apply(
         state,
         entries.filter(({ index }) => index <= commit),
       );
+    }
   }
 }
 
@@ -86,8 +87,9 @@ export function forgetOpen({ applier }: RaftState): void {
 export function evictEntries({ log, applying, config, leading, now }: RaftState): void {
   if (log.cacheBytes > spareCacheBytes) {
     let through = applying;
-    for (const { heardAt, match } of leading.followers.values())
+    for (const { heardAt, match } of leading.followers.values()) {
       if (now - heardAt <= config.quorumTimeoutMs) through = Math.min(through, match);
+    }
     log.evict(through, spareCacheBytes);
   }
   log.evict(applying, config.cacheBytesMax);
@@ -181,8 +183,9 @@ function notNeededThrough({ config, now, log, leading }: RaftState, index: LogIn
   let through = index - Math.min(config.trailingEntries, Math.floor(config.trailingBytes / Math.max(1, meanBytes)));
   for (const { heardAt, match, transfer } of leading.followers.values()) {
     const needed = transfer === undefined ? match : transfer.snapshot.index;
-    if (now - heardAt <= config.quorumTimeoutMs && log.lastIndex - needed <= 2 * config.snapshotEntries)
+    if (now - heardAt <= config.quorumTimeoutMs && log.lastIndex - needed <= 2 * config.snapshotEntries) {
       through = Math.min(through, needed);
+    }
   }
   return through;
 }

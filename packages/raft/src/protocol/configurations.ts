@@ -35,8 +35,9 @@ export class Configurations {
   }
 
   append(entries: readonly Entry[]): void {
-    for (const { index, payload } of entries)
+    for (const { index, payload } of entries) {
       if (payload.type === 'configuration') this.#entries.push({ index, configuration: payload.configuration });
+    }
   }
 
   truncateFrom(index: LogIndex): void {

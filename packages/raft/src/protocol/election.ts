@@ -181,11 +181,12 @@ export function countVotes(state: RaftState): void {
     return side.length > 0 && side.length - refusals < majority(side.length);
   });
   // A lost round ends at once. The next one starts after a random time, so that two candidates do not collide again.
-  if (isLost && (state.deadlines.get('election') ?? 0) > now + config.heartbeatMs * 3)
+  if (isLost && (state.deadlines.get('election') ?? 0) > now + config.heartbeatMs * 3) {
     waitForElection(
       state,
       now + config.heartbeatMs + below(state.random, (config.heartbeatMs + election.lateVoteMs) * 2),
     );
+  }
 }
 
 function preCampaign(state: RaftState): void {

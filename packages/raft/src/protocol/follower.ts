@@ -112,8 +112,9 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
   if (following.staging.saving !== undefined) return; // the response follows when the current chunk is stored
   if (following.staging.offset !== offset) return sendOffset(state, from, snapshot.id, following.staging.offset);
   const saving = offset + bytes.length;
-  if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes))
+  if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes)) {
     return drop(state, 'snapshot-chunk-beyond-end');
+  }
   emit(state, { type: 'save-chunk', snapshot, offset, bytes });
   following.staging = { snapshot, offset, saving };
 }

@@ -109,12 +109,14 @@ export function changeConfiguration(state: RaftState, ticket: Ticket, steps: rea
   const { configuration, configurations, commit, commitTerm, term } = state;
   const configurationIndex = configurations.newest.index;
   const isJoint = configuration.outgoing.length > 0;
-  if (isJoint || !state.rules.mayChange({ commit, commitTerm, term, configurationIndex }))
+  if (isJoint || !state.rules.mayChange({ commit, commitTerm, term, configurationIndex })) {
     return refuse(state, ticket, 'change-pending');
+  }
   const target = targetOf(configuration, steps);
   if (typeof target === 'string') return refuse(state, ticket, target);
-  if (target.voters.some((id) => !configuration.voters.includes(id) && !isCaughtUp(state, id)))
+  if (target.voters.some((id) => !configuration.voters.includes(id) && !isCaughtUp(state, id))) {
     return refuse(state, ticket, 'not-caught-up');
+  }
   const index = putConfiguration(state, transition(configuration, target));
   emit(state, { type: 'accepted', ticket, index, term });
 }
@@ -238,8 +240,9 @@ export function onHeartbeat(state: RaftState): void {
     return stepDown(state);
   }
   peerBackoff.calm(now);
-  for (const progress of leading.followers.values())
+  for (const progress of leading.followers.values()) {
     if (now - progress.heardAt > config.electionTimeoutMs) progress.stableSince = undefined;
+  }
   beat(state);
 }
 
@@ -274,8 +277,9 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
  * older releases only catch up.
  */
 function isSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
-  if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound)
+  if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound) {
     progress.lost(unnoticedLife, log.lastIndex);
+  }
   return progress.recovery?.life === unnoticedLife && match < progress.recovery.through;
 }
 
@@ -359,8 +363,9 @@ export function replicate(state: RaftState): void {
   leading.mustBeat = false;
   leading.mustSendCommit = false;
   let isBehind = false;
-  for (const progress of leading.followers.values())
+  for (const progress of leading.followers.values()) {
     isBehind = feed(state, progress, isBeat, mustSendCommit) || isBehind;
+  }
   // The next entries usually follow at once and carry the new commit index. This saves a message to each follower.
   if (!isBehind) deadlines.delete('news');
   else if (deadlines.get('news') === undefined) deadlines.set('news', now + config.commitNewsMs);
@@ -394,8 +399,9 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustSendCom
   }
   const isNews = (): boolean =>
     progress.mode === 'replicate' && progress.sentCommit < Math.min(commit, progress.next - 1);
-  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustSendCommit && isNews())))
+  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustSendCommit && isNews()))) {
     sendEntries(state, progress, []);
+  }
   return isNews();
 }
 
@@ -461,8 +467,9 @@ function rankOf({ leading: { ranks, followers }, configuration }: RaftState, pro
   if (known !== undefined) return known;
   const voters = allVoters(configuration);
   let rank = 0;
-  for (const other of followers.values())
+  for (const other of followers.values()) {
     if (voters.includes(other.id) && comparePriorities(other, progress) < 0) rank++;
+  }
   ranks.set(progress.id, rank);
   return rank;
 }

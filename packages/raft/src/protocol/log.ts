@@ -95,8 +95,9 @@ export class LogView {
     for (const entry of entries) {
       invariant(entry.index === this.lastIndex + 1, 'entries follow each other without a gap');
       invariant(entry.term >= this.lastTerm, 'terms in a log never fall');
-      if (entry.term !== this.lastTerm || this.runs.length === 0)
+      if (entry.term !== this.lastTerm || this.runs.length === 0) {
         this.runs.push({ from: entry.index, term: entry.term });
+      }
       this.lastIndex = entry.index;
       this.#cache.push(entry);
       this.cacheBytes += entryBytes(entry);

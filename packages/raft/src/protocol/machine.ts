@@ -99,8 +99,9 @@ export class RaftMachine implements Machine<Input, Effect> {
     const state = this.#state;
     const pausedMs = now - (this.nextDeadline() ?? now);
     state.now = now;
-    for (const input of inputs)
+    for (const input of inputs) {
       if (state.stoppedFor === undefined) (inputHandlers[input.type] as InputHandler<never>)(state, input as never);
+    }
     if (state.stoppedFor === undefined) {
       if (pausedMs > lateMs) {
         election.postponeElection(state, pausedMs);
@@ -349,8 +350,9 @@ function endStep(state: RaftState): void {
   checkInvariants(state);
   // Messages come first, because the peers must write to their disks and respond. This server's own write follows,
   // before entries are applied.
-  if (write !== undefined)
+  if (write !== undefined) {
     state.effects.splice(state.effects.findLastIndex(({ type }) => type === 'send') + 1, 0, write);
+  }
 }
 
 function watchDisk(state: RaftState): void {

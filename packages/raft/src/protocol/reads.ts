@@ -24,8 +24,9 @@ export function askToRead(state: RaftState, ticket: Ticket, mode: 'read-index' |
 }
 
 export function onReadIndexRequest(state: RaftState, from: ServerId, { ticket }: ReadIndexRequest): void {
-  if (state.role !== 'leader' || areTooMany(state))
+  if (state.role !== 'leader' || areTooMany(state)) {
     return send(state, from, { type: 'read-index-response', term: state.term, ticket });
+  }
   state.reads.unproven.push({ ticket, from, mode: 'read-index', index: undefined, round: undefined });
 }
 
@@ -43,16 +44,17 @@ export function onReadIndexResponse(state: RaftState, from: ServerId, { ticket, 
 export function onReadDone(state: RaftState, ticket: Ticket): void {
   const { role, rules, now, reads } = state;
   if (!reads.unconfirmed.delete(ticket)) return;
-  if (role === 'leader' && rules.leaseStillHolds(now, leaseUntil(state)))
+  if (role === 'leader' && rules.leaseStillHolds(now, leaseUntil(state))) {
     emit(state, { type: 'read-confirmed', ticket });
-  else askToRead(state, ticket, 'read-index');
+  } else askToRead(state, ticket, 'read-index');
 }
 
 /** Whether the state machine has everything that is committed now, and no other server can lead yet. */
 export function isLeased(state: RaftState, now: Millis): boolean {
   const { role, rules, commitTerm, term, applied, commit, installing } = state;
-  if (role !== 'leader' || !rules.mayRead(commitTerm, term) || applied < commit || installing !== undefined)
+  if (role !== 'leader' || !rules.mayRead(commitTerm, term) || applied < commit || installing !== undefined) {
     return false;
+  }
   return rules.leaseHolds(now, leaseUntil(state));
 }
 

@@ -86,8 +86,9 @@ function hasAllCommitted(state: RaftState, candidate: ServerId, last: LogPositio
 
 /** The leader has seen that this server lacks entries that it has acknowledged. */
 export function heedSetBack(state: RaftState, leader: ServerId, { recovery }: AppendRequest): void {
-  if (recovery?.life !== unnoticedLife || state.recovery.isNeeded || state.following.verified >= recovery.through)
+  if (recovery?.life !== unnoticedLife || state.recovery.isNeeded || state.following.verified >= recovery.through) {
     return;
+  }
   state.recovery.isNeeded = true;
   state.recovery.goal = undefined;
   state.repair.reports.clear();

@@ -51,13 +51,14 @@ function mayRepair(state: RaftState): boolean {
 
 function requestEntries(state: RaftState, to: ServerId, wanted: LogPosition | undefined): void {
   if (to === state.id) readEntries(state, to, wanted);
-  else
+  else {
     send(state, to, {
       type: 'repair-request',
       term: state.term,
       lacksEntries: lacksEntries(state),
       ...(wanted && { wanted }),
     });
+  }
 }
 
 export function onRepairRequest(state: RaftState, from: ServerId, request: RepairRequest): void {

@@ -14,8 +14,9 @@ export function becomeFollower(state: RaftState, term: Term, leader: ServerId | 
     endLeadership(state);
     state.election.rank = undefined;
   }
-  if (wasLeader || state.deadlines.get('election') === undefined)
+  if (wasLeader || state.deadlines.get('election') === undefined) {
     waitForElection(state, state.now + electionTimeoutMs(state));
+  }
 }
 
 export function stepDown(state: RaftState): void {

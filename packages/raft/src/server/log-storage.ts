@@ -372,8 +372,9 @@ export class LogStorage implements RaftStorage {
   #repair({ entries, truncateFrom, reset, repairThrough = 0 }: PersistWrite): readonly Entry[] {
     const log = this.#log;
     const shown = this.#shown;
-    if (shown === undefined || this.#corrupt.length === 0 || truncateFrom !== undefined || reset !== undefined)
+    if (shown === undefined || this.#corrupt.length === 0 || truncateFrom !== undefined || reset !== undefined) {
       return entries;
+    }
 
     const matching = entries.findLast(({ index, term }) => log.entries.term(index) === term)?.index ?? 0;
     const through = Math.min(Math.max(matching, repairThrough), log.entries.lastIndex);
@@ -469,8 +470,9 @@ async function scan(log: LogInspection, base: LogPosition, end: LogIndex, payloa
 function newest(entries: readonly Entry[]): Entry[] {
   let from = entries.length;
   let bytes = 0;
-  while (from > 0 && entries.length - from < tailEntriesMax && bytes < tailBytesMax)
+  while (from > 0 && entries.length - from < tailEntriesMax && bytes < tailBytesMax) {
     bytes += entryBytes(entries[--from] as Entry);
+  }
   return entries.slice(from);
 }
 

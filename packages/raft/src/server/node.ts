@@ -87,8 +87,9 @@ const snapshotReportMs: Millis = 60_000;
 export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
   const checked = checkOptions('createRaft', options, optionChecks);
   checkMachine('createRaft', 'stateMachine', checked.stateMachine);
-  if (checked.stateMachine.inPieces !== undefined)
+  if (checked.stateMachine.inPieces !== undefined) {
     checkValue('createRaft', 'stateMachine.inPieces', checked.stateMachine.inPieces, is.boolean);
+  }
   return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
 }
 
@@ -260,8 +261,9 @@ class RaftNode implements Raft {
     const { configuration, configurationIndex } = machine.status();
     peers.configure(configuration);
     // A corrupt log of an older release may show outdated voters.
-    if (restored?.damage.committed === undefined)
+    if (restored?.damage.committed === undefined) {
       storage.saveConfiguration({ index: configurationIndex, configuration });
+    }
     this.#parts = { replica, storage, scrubber: this.#watchDamage(replica, storage), peers };
     storage.onSpace = (isLow) => replica.setLowOnSpace(isLow);
     storage.onUnsaved = (error) => this.#snapshotFailed(error);
@@ -271,10 +273,11 @@ class RaftNode implements Raft {
 
   #onEffect(effect: Effect, storage: LogStorage): void {
     if (effect.type === 'configuration') storage.saveConfiguration(effect);
-    if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered')
+    if (effect.type === 'role' || effect.type === 'configuration' || effect.type === 'recovered') {
       this.#announce(effect);
-    else if (effect.type === 'apply') this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
-    else if (effect.type === 'stopped') this.#fault(effect.reason);
+    } else if (effect.type === 'apply') {
+      this.#events.emit({ type: 'applied', index: effect.entries.at(-1)?.index ?? 0 });
+    } else if (effect.type === 'stopped') this.#fault(effect.reason);
   }
 
   #announce(event: RaftEvent): void {
@@ -296,9 +299,9 @@ class RaftNode implements Raft {
 
   async #restore(sessioned: SessionedStateMachine, opened: OpenedStorage): Promise<void> {
     const { id, bootstrap, onDisk } = this.#options;
-    if (onDisk !== undefined)
+    if (onDisk !== undefined) {
       await onDisk.resume(sessioned, opened, hasOtherVoters(id, opened.restored, bootstrap?.voters));
-    else if (opened.snapshot !== undefined) await sessioned.restore(opened.snapshot);
+    } else if (opened.snapshot !== undefined) await sessioned.restore(opened.snapshot);
     this.#isRestoring = false;
   }
 
@@ -429,8 +432,9 @@ class RaftNode implements Raft {
   }
 
   async #stop(): Promise<void> {
-    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader')
+    if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader') {
       await this.transfer(undefined, { isLasting: false });
+    }
     if (this.#endedFor === undefined) {
       this.#end('it was told to');
       await this.#ending.end(() => this.#events.close());
@@ -553,10 +557,12 @@ class RaftNode implements Raft {
     if (ended.type === 'refused') return sessionRefused(ended.reason);
     const { reason, leader } = ended;
     if (reason === 'stopped') return stopped(id, this.#endedFor ?? 'its disk failed', this.#faultCause);
-    if (reason === 'not-leader' && leader !== undefined && leader !== id)
+    if (reason === 'not-leader' && leader !== undefined && leader !== id) {
       return raftError('RAFT_NOT_LEADER', { context: { id, leader } });
-    if (reason === 'not-leader' && this.#isOnlyVoterFull())
+    }
+    if (reason === 'not-leader' && this.#isOnlyVoterFull()) {
       return raftError('RAFT_NO_LEADER', { context: { id }, hint: fullDiskHint });
+    }
     return hasOwnCode(reason) ? raftError(refusals[reason], { context: { id } }) : changeRefused(reason);
   }
 

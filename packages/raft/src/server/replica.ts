@@ -123,10 +123,11 @@ export class Replica {
     this.#callers.clear();
     this.#accepted.clear();
     for (const waiting of accepted) notifyCallers(waiting, () => ({ type: 'unknown' }));
-    for (const caller of callers)
+    for (const caller of callers) {
       caller.done(
         caller.query === undefined ? { type: 'unknown' } : { type: 'not-done', reason: 'stopped', leader: undefined },
       );
+    }
   }
 
   receive(from: ServerId, message: Message): void {
@@ -374,6 +375,7 @@ export class Replica {
 }
 
 function notifyCallers(waiting: AcceptedProposal, ended: (term: Term) => Ended): void {
-  for (let one: AcceptedProposal | undefined = waiting; one !== undefined; one = one.other)
+  for (let one: AcceptedProposal | undefined = waiting; one !== undefined; one = one.other) {
     one.caller.done(ended(one.term));
+  }
 }

@@ -85,8 +85,9 @@ export class Scrubber {
     if (recovered.damage === undefined) return;
     const { uncertainFrom } = recovered.damage;
     const files = damageSites?.files.join(', ') || 'log';
-    if (uncertainFrom === undefined)
+    if (uncertainFrom === undefined) {
       return this.#report(`Its start found corruption in ${files}.`, 'No entry is lost. Check the disk for errors.');
+    }
     this.#report(
       `Its start found an incomplete end in ${files}, and dropped any entries from ${uncertainFrom} on.`,
       'After a power cut, this is a write that was never acknowledged. Otherwise, check the disk and your last writes.',
@@ -106,8 +107,9 @@ export class Scrubber {
     try {
       const reader = await snapshots.open();
       try {
-        for (let offset = 0; offset < latest.sizeBytes && snapshots.latest === latest && (await this.#pause(stepMs));)
+        for (let offset = 0; offset < latest.sizeBytes && snapshots.latest === latest && (await this.#pause(stepMs));) {
           offset += (await reader.read(offset, stepBytes)).length;
+        }
       } finally {
         reader.close();
       }

@@ -41,8 +41,9 @@ export function serveClient(
     // The leader decides whether clients are served.
     return respond(refusal(server, role === 'leader' || leader === undefined ? 'no-clients' : 'not-leader', leader));
   }
-  if (payload.type === 'command' && payload.command.length > commandBytesMax)
+  if (payload.type === 'command' && payload.command.length > commandBytesMax) {
     return respond({ type: 'session-refused', reason: `${finalReasons.tooLong}:${commandBytesMax}` });
+  }
   if (payload.type !== 'query') return proposeAdmitted(server, payload, respond, position);
   if (server.mayRead?.() === false) return respond(refusal(server, 'not-leader', replica.status().leader));
   if (stateMachine.query === undefined) return respond(refusal(server, 'no-queries'));

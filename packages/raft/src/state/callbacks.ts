@@ -154,13 +154,14 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
 
 /** The result of a function that must return bytes. @throws GrpError CALLBACK_ASYNC, ARGUMENT_INVALID */
 export function bytesFrom(what: string, result: unknown): Uint8Array {
-  if (!(result instanceof Uint8Array))
+  if (!(result instanceof Uint8Array)) {
     checkValue(
       what,
       'its result',
       callNow(what, () => result),
       is.bytes,
     );
+  }
   return result as Uint8Array;
 }
 

@@ -26,8 +26,9 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
     return {};
   }
 
-  for (const name of names)
+  for (const name of names) {
     if (machine[name] !== undefined) checkValue('The state machine', name, machine[name], is.function);
+  }
   const { appliedIndex, isFatal, isCorruption, digest } = machine;
   // A released database may have a field with this name.
   const hasCheck = typeof isCorruption === 'function';

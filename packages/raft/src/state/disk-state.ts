@@ -114,15 +114,17 @@ export class DiskState {
 
     if (isMarked || index === midMigration) {
       if (snapshot !== undefined) return machine.restore(snapshot);
-      if (index > 0)
+      if (index > 0) {
         throw unfit(
           index,
           'it is corrupt, or a restore, recovery or migration was interrupted, and the server has no snapshot',
         );
+      }
       return this.trust();
     }
-    if (index > last && !(mayRefetch && restored?.damage.log === true))
+    if (index > last && !(mayRefetch && restored?.damage.log === true)) {
       throw unfit(index, last === 0 ? 'the log of the server is empty' : `the log of the server ends at entry ${last}`);
+    }
 
     this.#continueAfter(index, restored, index <= last);
     if (snapshot !== undefined) await this.#restoreOwn(machine, snapshot, snapshotIndex);
@@ -195,10 +197,12 @@ export class DiskState {
 
   /** Call it after each entry. @throws GrpError RAFT_STATE_UNFIT */
   passed(index: LogIndex): void {
-    if (index === this.#through && this.#skipped !== index)
+    if (index === this.#through && this.#skipped !== index) {
       throw unfit(index, 'that entry of the log is no command for it');
-    if (this.#replay !== undefined && (index >= this.#replay.until || this.unconfirmed === undefined))
+    }
+    if (this.#replay !== undefined && (index >= this.#replay.until || this.unconfirmed === undefined)) {
       this.#endReplay();
+    }
   }
 
   #endReplay(): void {

@@ -40,8 +40,9 @@ export function encodeMapCommand(command: MapCommand): Uint8Array {
   checkValue(call, 'type', command.type, typeCheck);
   checkValue(call, 'key', command.key, textCheck);
   if (command.type === 'put' || command.type === 'compare-and-set') checkValue(call, 'value', command.value, textCheck);
-  if (command.type === 'compare-and-set' && command.expected !== undefined)
+  if (command.type === 'compare-and-set' && command.expected !== undefined) {
     checkValue(call, 'expected', command.expected, textCheck);
+  }
   const writer = new ByteWriter(64).varint(commandTypes.indexOf(command.type)).text(command.key);
   if (command.type === 'compare-and-set') {
     writer.varint(command.expected === undefined ? 0 : 1).text(command.expected ?? '');
@@ -131,8 +132,9 @@ export class MapStateMachine implements StateMachine {
     if (command === undefined) return encodeResult({ holds: false, value: undefined });
     const { type, key } = command;
     if (type === 'get') return encodeResult({ holds: true, value: this.get(key) });
-    if (type === 'compare-and-set' && this.get(key) !== command.expected)
+    if (type === 'compare-and-set' && this.get(key) !== command.expected) {
       return encodeResult({ holds: false, value: undefined });
+    }
     const value = type === 'delete' ? undefined : command.value;
     this.#bytes += sizeOf(key, value) - sizeOf(key, this.get(key));
     if (this.#isDrawn) this.#changes.set(key, value);

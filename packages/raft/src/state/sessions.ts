@@ -148,8 +148,9 @@ export class SessionTable {
     this.#resultCount++;
     this.#resultBytes += result.length;
     this.#evict();
-    if (this.#lostResult !== undefined && this.#resultBytes > this.#limits.resultBytesMax)
+    if (this.#lostResult !== undefined && this.#resultBytes > this.#limits.resultBytesMax) {
       this.#forgetLong(this.#lostResult);
+    }
   }
 
   /** Writes all current sessions after the content of `writer`. The pieces can be read later. */

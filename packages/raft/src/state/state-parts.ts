@@ -114,8 +114,9 @@ export class PartsReader {
     if (this.#isPlain) return undefined;
     const reader = new ByteReader(bytes, head.length);
     const level = reader.u8();
-    if (level < extendedLevel || level !== stateLevelAt(level))
+    if (level < extendedLevel || level !== stateLevelAt(level)) {
       throw new Error(`the snapshot has the format level ${level}, of a newer release`);
+    }
     this.header = { level, version: (reader.u8() << 8) + reader.u8(), isInParts: reader.u8() === 1 };
     this.#held = [];
     return bytes.subarray(headerBytes);

@@ -127,8 +127,9 @@ export function valueMachine<Command, Answer, Query, Result>(
   const stateMachine: StateMachine = {
     apply(bytes, index) {
       const version = levels === undefined ? undefined : versionInEntry(bytes);
-      if (version === undefined && levelInEntry(bytes) === undefined)
+      if (version === undefined && levelInEntry(bytes) === undefined) {
         return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
+      }
       if (version !== undefined) {
         const migrate = onDisk === undefined ? calls.migrate : migrationOnDisk(calls, onDisk, { version, index });
         migrateTo(version, { migrate, isFatal }, numbers);
@@ -229,8 +230,9 @@ function commandsOf<Command>(
     try {
       const command = decoded(bytes, codec) as Command;
       // A leader with older code has stored it.
-      if (neededBy(command) > numbers.version)
+      if (neededBy(command) > numbers.version) {
         throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
+      }
       isCalled = true;
       result = applyCommand(command, index);
     } catch (thrown) {
@@ -336,8 +338,9 @@ function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator
       yield* computeDigests(isThenable(given) ? await given : given, jsonCodec);
       hasReported = false;
     } catch (cause) {
-      if (!hasReported)
+      if (!hasReported) {
         report(callbackError('The digest of the state machine, by which replicas are compared,', cause));
+      }
       hasReported = true;
       throw cause;
     }

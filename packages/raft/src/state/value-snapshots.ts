@@ -150,8 +150,9 @@ export class ValueSnapshots {
     );
     this.#isKept = applied !== undefined && onDisk?.keepsState(applied) === true;
     const isFed = header.isInParts && this.#readsOneByOne;
-    if (isFed || isLast || this.#isKept)
+    if (isFed || isLast || this.#isKept) {
       Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
+    }
     if (this.#isKept) return undefined;
 
     // The frame with the applied index may be in the next piece.

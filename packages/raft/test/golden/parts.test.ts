@@ -25,8 +25,9 @@ test.each([
   for await (const piece of writer.snapshot() as AsyncIterable<Uint8Array>) pieces.push(piece);
   const bytes = Buffer.concat(pieces);
   expect(bytes.toString('latin1')).toBe(golden[name]);
-  for (const [at, byte] of bytes.entries())
+  for (const [at, byte] of bytes.entries()) {
     reader.restore(Uint8Array.of(byte), { isFirst: at === 0, isLast: at === bytes.length - 1 });
+  }
   expect(reader.restored).toEqual([state, 2]);
   expect(() => reader.restore(bytes.subarray(0, -5), { isFirst: true, isLast: true })).toThrow('not complete');
 });

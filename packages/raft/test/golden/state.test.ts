@@ -31,8 +31,9 @@ test('a plain state stays the JSON of 0.1.0 until the level has risen', () => {
   const plain = { text: '$n1' };
   expect(encodeState(plain)).toEqual({ bytes: new TextEncoder().encode('{"text":"$n1"}'), level: 1 });
   expect(decodeState(encodeState(plain).bytes)).toEqual({ state: plain, level: 1 });
-  for (const value of [plain, undefined])
+  for (const value of [plain, undefined]) {
     expect(decodeState(encodeState(value, 4).bytes)).toEqual({ state: value, level: 4 });
+  }
 });
 
 test('NaN and Infinity survive, and need level 4', () => {
@@ -55,7 +56,8 @@ test('a value that raises the level of a group is named in one warning', () => {
 test('a state is refused if a part would be lost, and so is a snapshot of a newer level', () => {
   const ring = new Map<string, unknown>();
   ring.set('self', ring);
-  for (const value of [new Map([['a', /a/]]), new Set([Symbol('a')]), ring])
+  for (const value of [new Map([['a', /a/]]), new Set([Symbol('a')]), ring]) {
     expect(() => encodeState(value)).toThrow(expect.objectContaining({ code: 'VALUE_NOT_JSON' }));
+  }
   expect(() => decodeState(Uint8Array.of(...head.subarray(0, -1), 5, 0x31))).toThrow('format level 5');
 });

@@ -25,8 +25,9 @@ async function serve(id: string, servers: Record<string, string>, dataDir: strin
   const stateMachine = {
     version: 1,
     apply(megabytes: number) {
-      for (let left = megabytes * recordsPerMb; left > 0; left--)
+      for (let left = megabytes * recordsPerMb; left > 0; left--) {
         records.push(Buffer.alloc(10_000, `${records.length} `).toString('latin1'));
+      }
     },
     snapshot: () => records.slice().values(),
     async restore(parts: AsyncIterable<string>) {

@@ -108,8 +108,9 @@ async function startAll({ cluster, random, names, firstVoters, committed, violat
       for (applied = Math.max(applied, raft.status().snapshotIndex); applied < index; applied++) {
         const term = log.entries.term(applied + 1);
         if (term === undefined) break;
-        if ((committed.get(applied + 1) ?? term) !== term)
+        if ((committed.get(applied + 1) ?? term) !== term) {
           violations.push(`${id} applies another entry ${applied + 1}`);
+        }
         committed.set(applied + 1, term);
       }
     });
@@ -232,8 +233,9 @@ async function corrupt(run: Run, earlier?: readonly Copies[]): Promise<Copies[]>
     run.victims ?? sample(random, names, chance(random, 0.4) ? names.length : 1 + below(random, names.length));
   for (const id of chance(random, 0.5) ? names : victims) cluster.cut(id);
   await readDisks(run, earlier);
-  for (const id of victims)
+  for (const id of victims) {
     for (let left = 1 + below(random, 2); left > 0; left--) await cluster.settle(damageFile(run, id));
+  }
 
   const disks = await readDisks(run);
   world.network.heal();

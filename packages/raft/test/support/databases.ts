@@ -144,11 +144,12 @@ export async function powerFailures(seed: number, steps = 40) {
     for (const name of victims) world.restart(name);
     counts.starts += victims.length;
     await world.run(draw(120));
-    if (step > steps / 3)
+    if (step > steps / 3) {
       world
         .node('b')
         .overseer.versions.raise(3)
         .catch(() => {});
+    }
     if (draw(3) > 0) await world.run(draw(1_200));
   }
   clients.isRunning = false;

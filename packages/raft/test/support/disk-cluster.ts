@@ -67,8 +67,9 @@ export class Cluster {
 
   async write(some: readonly string[]): Promise<void> {
     const raft = await this.leader();
-    for (const key of some)
+    for (const key of some) {
       await this.settle(raft.propose(encodeMapCommand({ type: 'put', key, value: 'v'.repeat(200) })));
+    }
   }
 
   /** Every server gets several segments and a snapshot. */

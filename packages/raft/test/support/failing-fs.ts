@@ -16,7 +16,7 @@ export async function withFault<Value>(given: Fault, work: () => Promise<Value>)
 
 function intercept(owner: object, names: string, fail: (error: Error, args: unknown[]) => unknown): void {
   const functions = owner as Record<string, Call>;
-  for (const name of names.split(' '))
+  for (const name of names.split(' ')) {
     functions[name] = new Proxy(functions[name] as Call, {
       apply(real, self, args: unknown[]) {
         const code = fault?.(name, args);
@@ -24,6 +24,7 @@ function intercept(owner: object, names: string, fail: (error: Error, args: unkn
         return fail(Object.assign(new Error(`${code}: ${name}`), { code, syscall: name }), args);
       },
     });
+  }
 }
 
 const reject = (error: Error): Promise<never> => Promise.reject(error);

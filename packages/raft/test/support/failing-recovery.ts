@@ -61,8 +61,9 @@ async function createSurvivor(path: string): Promise<void> {
   levelMark(path).write(5);
   await folderAt(path).writeIdentity(firstVoter(owner));
   await folderAt(path).saveMemory({ groupId: { value: '0123', state: 'final' } });
-  for (const [name, text] of Object.entries(readFiles(path)))
+  for (const [name, text] of Object.entries(readFiles(path))) {
     writeFileSync(join(path, name), text.replace('rotten', 'ROTTEN'), 'latin1');
+  }
 }
 
 function readFiles(path: string): Record<string, string> {

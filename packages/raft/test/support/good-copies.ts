@@ -37,8 +37,9 @@ export async function readCopies(disk: Disk): Promise<Copies> {
     const term = entries.term(index);
     if (term !== undefined) terms.set(index, term);
     if (index < entries.firstIndex || readable.has(index)) continue;
-    for (const entry of await entries.read(index, Infinity, Infinity).catch(() => []))
+    for (const entry of await entries.read(index, Infinity, Infinity).catch(() => [])) {
       readable.set(entry.index, entry.term);
+    }
   }
   return {
     snapshot: snapshot?.index ?? 0,

@@ -238,10 +238,11 @@ export class Platform {
   async stop(...names: readonly string[]): Promise<void> {
     const left = new Set(names.filter((name) => this.isRunning(name)));
     const ended: string[] = [];
-    for (const name of left)
+    for (const name of left) {
       void this.host(name)
         .stop()
         .then(() => ended.push(name));
+    }
     const deadline = this.world.now + 6_000;
     while (left.size > 0) {
       await this.world.runUntil(() => ended.length > 0 || this.world.now >= deadline, { withinMs: 7_000 });

@@ -210,8 +210,9 @@ export class Operator {
       if (
         action === 'set-aside' &&
         platform.host(node).commands.some((one) => needed.includes(one) && !elsewhere.has(one))
-      )
+      ) {
         this.violate('advice', `${node} is told to set aside the last copy of a write`);
+      }
       if (action === 'fork') await platform.fork(node);
       platform.start(node, action === 'fork' ? undefined : this.flags, action === 'fork' ? {} : { disk: 'empty' });
     }
@@ -234,12 +235,12 @@ export class Operator {
     const [beginsAt, lastsMs] = [world.now + this.below(1_000), 200 + this.below(5_000)];
     this.counts[kind] = (this.counts[kind] ?? 0) + 1;
     world.at(beginsAt, () => {
-      if (kind === 'partition')
+      if (kind === 'partition') {
         world.network.partition(
           [victim],
           world.names.filter((name) => name !== victim),
         );
-      else if (platform.isRunning(victim)) world.crash(victim, kind === 'crash' ? 'process' : 'host');
+      } else if (platform.isRunning(victim)) world.crash(victim, kind === 'crash' ? 'process' : 'host');
     });
     this.faultEndsAt = beginsAt + lastsMs;
     world.at(this.faultEndsAt, () => {
@@ -285,8 +286,9 @@ export class Operator {
       const commands = new Set(platform.host(name).commands);
       const lost = acknowledged.filter((command) => !commands.has(command));
       if (lost.length > 0) this.violate('no loss', `${name} lacks ${lost.length} acknowledged writes`);
-      if ([...commands].some((command) => !command.startsWith('main')))
+      if ([...commands].some((command) => !command.startsWith('main'))) {
         this.violate('one group', `${name} has commands of another group`);
+      }
     }
   }
 }
@@ -322,11 +324,12 @@ export const faults = {
     platform.setFull(name, true);
     const ballast = new TextEncoder().encode(JSON.stringify('main'.padEnd(3_000)));
     await operator.until(`${name} full`, () => {
-      for (const other of platform.running)
+      for (const other of platform.running) {
         platform
           .host(other)
           .raft?.propose(ballast)
           .catch(() => {});
+      }
       const lastOf = (one: string): number => platform.host(one).status()?.lastIndex ?? 0;
       return platform.running.some((other) => lastOf(other) > lastOf(name) + 30);
     });
@@ -473,8 +476,9 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     const kinds = operator.shuffled(Object.keys(faults) as (keyof typeof faults)[]).slice(0, operator.below(3));
     const victims = operator.shuffled(operator.nodes);
     // Only a cluster that works can fill a disk.
-    for (const kind of kinds.toSorted((a, b) => Number(b === 'full disk') - Number(a === 'full disk')))
+    for (const kind of kinds.toSorted((a, b) => Number(b === 'full disk') - Number(a === 'full disk'))) {
       await faults[kind](operator, victims.pop() as string);
+    }
     await world.run(operator.below(4_000));
     const action = (['stop', 'discard-disk', 'fail'] as const)[operator.below(3)] ?? 'stop';
     world.note(`${kinds.join(', ')}; ${action}`);
@@ -570,8 +574,9 @@ export const deeds: Readonly<Record<string, (operator: Operator, hasFault: boole
     await world.run(3_000);
     const { commands } = platform.host(name);
     if (platform.host(name).isReady()) operator.violate('one group', `${name} is ready with a group of its own`);
-    if (commands.length === 0 || commands.some((command) => command.startsWith('main')))
+    if (commands.length === 0 || commands.some((command) => command.startsWith('main'))) {
       operator.violate('one group', `the directory of ${name} was changed`);
+    }
     await operator.restart(name, { disk: 'empty' });
   },
 };

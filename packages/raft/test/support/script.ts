@@ -294,8 +294,9 @@ export class Script {
       case 'persist': {
         const { truncateFrom, entries } = effect;
         disk.open.push(effect);
-        if (truncateFrom !== undefined || entries.length > 0)
+        if (truncateFrom !== undefined || entries.length > 0) {
           this.#event(id, { type: 'log', entries, ...(truncateFrom !== undefined && { truncateFrom }) });
+        }
         return;
       }
       case 'apply':

@@ -109,9 +109,9 @@ function inRecords(handlers: StreamHandlers, wire: Wire): StreamHandlers {
   const parts: Uint8Array[] = [];
   const onData = (bytes: Uint8Array): void => {
     parts.push(bytes);
-    if (wire.hasRecords && bytes.length >= 500 && Buffer.concat(parts).length < 16_384)
+    if (wire.hasRecords && bytes.length >= 500 && Buffer.concat(parts).length < 16_384) {
       handlers.onPartialRecord?.(bytes.length);
-    else for (const part of parts.splice(0)) handlers.onData?.(part);
+    } else for (const part of parts.splice(0)) handlers.onData?.(part);
   };
   return { ...handlers, onData };
 }

@@ -17,8 +17,9 @@ export class TableDisk {
     }
     if (truncateFrom !== undefined) this.entries.length = Math.max(0, truncateFrom - this.base.index - 1);
     // Behind a write that was lost, entries are out of place.
-    for (const entry of entries)
+    for (const entry of entries) {
       if (entry.index === this.base.index + this.entries.length + 1) this.entries.push(entry);
+    }
     if (hardState !== undefined) this.hardState = hardState;
     this.commit = commit;
   }

@@ -52,8 +52,9 @@ async function runCounter(seed: number, save: Save): Promise<SeedOutcome> {
       const [stored = 0] = exists ? await disk.read('count', 0, 1) : [];
       if (exists && stored === 0) exit('the file is corrupt');
       else if (stored < acknowledged) violations.push({ checker: 'durability', message: `${acknowledged} is lost.` });
-      for (let count = stored + 1; count <= 5; count++)
+      for (let count = stored + 1; count <= 5; count++) {
         await save(disk, Uint8Array.of(count), () => acknowledge(count));
+      }
       return { isDone: true };
     },
   });

@@ -136,7 +136,7 @@ async function runStore(seed: number, store: Store): Promise<SeedOutcome> {
   chaos(world, { kinds: store.faults });
 
   let doneCount = 0;
-  for (const process of store.clients)
+  for (const process of store.clients) {
     world.addNode(process, async (host) => {
       const ask = connect(host, messages.over(host.transport(1)), store);
       const record: Recorder = async (f, value, request) => {
@@ -149,6 +149,7 @@ async function runStore(seed: number, store: Store): Promise<SeedOutcome> {
       }
       doneCount++;
     });
+  }
   await world.runUntil(() => doneCount === store.clients.length);
   return { traceHash: world.traceHash(), violations: checkLinearizability(history.all(), counterModel).violations };
 }

@@ -45,8 +45,9 @@ export function boundedQueues(options: {
       }
       for (const event of last.values()) {
         const { node, queue, size } = event;
-        if (size > restMax)
+        if (size > restMax) {
           findings.add(`${queue} of ${node} still holds ${size} at the end; ${restMax} would be right.`, event);
+        }
       }
     },
   );

@@ -181,11 +181,12 @@ export class DeliveriesByView {
 
   observe(event: GroupEvent): void {
     if (event.type === 'calm') this.isCalm = true;
-    else if (event.type === 'install')
+    else if (event.type === 'install') {
       this.participants.of(event.node).own.views.push({ view: event.view.id, delivered: new Map() });
-    else if (event.type === 'state') this.participants.of(event.node).own.covered = event.sequence;
-    else if (event.type === 'deliver')
+    } else if (event.type === 'state') this.participants.of(event.node).own.covered = event.sequence;
+    else if (event.type === 'deliver') {
       this.participants.of(event.node).own.views.at(-1)?.delivered.set(event.message, event);
+    }
     this.participants.note(event);
   }
 }
@@ -201,8 +202,9 @@ export function firstMissing(
   own: ViewDeliveries,
   inView: ReadonlyMap<string, DeliverEvent>,
 ): DeliverEvent | undefined {
-  for (const [message, event] of inView)
+  for (const [message, event] of inView) {
     if (!own.delivered.has(message) && !isCovered(participant, event)) return event;
+  }
   return undefined;
 }
 
@@ -252,8 +254,9 @@ export class Sends {
     else if (event.type === 'deliver') {
       const sent = this.find(event.message);
       const { delivered } = this.participants.of(event.node).own;
-      if (sent !== undefined && (delivered.get(sent.sender)?.index ?? -1) < sent.index)
+      if (sent !== undefined && (delivered.get(sent.sender)?.index ?? -1) < sent.index) {
         delivered.set(sent.sender, sent);
+      }
     } else if (event.type === 'install') {
       const { own } = this.participants.of(event.node);
       own.since = Math.min(own.since, this.#order);
@@ -321,8 +324,9 @@ export function confirmed(
         calmLeavers.clear();
       } else if (event.type === 'leave') {
         const leaver = participants.of(event.node);
-        if (event.at >= calmAt && leaver.end === undefined && leaver.view?.id === participants.latest)
+        if (event.at >= calmAt && leaver.end === undefined && leaver.view?.id === participants.latest) {
           calmLeavers.add(leaver);
+        }
       } else if (isEnd(event)) participants.of(event.node).own.length = 0;
       participants.note(event);
     },

@@ -81,10 +81,11 @@ function integrity(): Checker<GroupEvent> {
     delivered.add(message);
     const origin = sent.get(message);
     if (origin === undefined) findings.add(`${node} delivered ${message}, which nobody had sent.`, event);
-    else if (origin.node !== sender)
+    else if (origin.node !== sender) {
       findings.add(`${node} delivered ${message} as if from ${sender}; ${origin.node} sent it.`, event);
-    else if (origin.payload !== payload && origin.payload !== undefined && payload !== undefined)
+    } else if (origin.payload !== payload && origin.payload !== undefined && payload !== undefined) {
       findings.add(`${node} delivered ${message} with other bytes than ${sender} had sent.`, event);
+    }
   }
 
   return findings.checker((event) => {
@@ -103,8 +104,9 @@ function validity(): Checker<GroupEvent> {
   return findings.checker(
     (event) => {
       if (event.type === 'send') participants.of(event.node).own.add(event.message);
-      else if (event.type === 'deliver' && event.sender === event.node)
+      else if (event.type === 'deliver' && event.sender === event.node) {
         participants.of(event.node).own.delete(event.message);
+      }
       participants.note(event);
     },
     () => {
@@ -181,13 +183,14 @@ function uniformAgreement(): Checker<GroupEvent> {
     (event) => byView.observe(event),
     () => {
       const anyone = new Map<number, Map<string, DeliverEvent>>();
-      for (const { own } of byView.participants.all)
+      for (const { own } of byView.participants.all) {
         for (const { view, delivered } of own.views) {
           const union = anyone.get(view) ?? new Map<string, DeliverEvent>();
           for (const [message, event] of delivered) if (!union.has(message)) union.set(message, event);
           anyone.set(view, union);
         }
-      for (const participant of byView.participants.all)
+      }
+      for (const participant of byView.participants.all) {
         for (const [index, inView] of participant.own.views.entries()) {
           const isLast = index === participant.own.views.length - 1;
           if (isLast && (participant.end !== undefined || !byView.isCalm)) continue;
@@ -203,6 +206,7 @@ function uniformAgreement(): Checker<GroupEvent> {
             },
           );
         }
+      }
     },
   );
 }
@@ -263,8 +267,9 @@ function totalOrder(guarantees: GroupGuarantees): Checker<GroupEvent> {
     if (sequence === undefined) return;
     const first = bySequence.get(sequence);
     if (first === undefined) bySequence.set(sequence, event);
-    else if (first.message !== message)
+    else if (first.message !== message) {
       findings.add(`Place ${sequence} is ${first.message} at ${first.node} and ${message} at ${node}.`, event);
+    }
   }
 
   const { observe, finish } = confirmed(guarantees, (participant, event) => {
@@ -299,8 +304,9 @@ function noGaps(): Checker<GroupEvent> {
       const { own } = participants.of(event.node);
       const { node, sequence, type } = event;
       const what = type === 'deliver' ? event.message : `view ${event.view.id}`;
-      if (own.next !== undefined && own.next !== sequence)
+      if (own.next !== undefined && own.next !== sequence) {
         findings.add(`${node} came to ${what} at place ${sequence}; ${own.next} was the next.`, event);
+      }
       own.next = sequence + 1;
     }
     participants.note(event);
@@ -334,8 +340,9 @@ function fifoOrder(): Checker<GroupEvent> {
     const { sender, index } = sent;
     const last = own.delivered.get(sender);
     const before = sender.own.sent[index - 1];
-    if (last !== undefined && last.index > index)
+    if (last !== undefined && last.index > index) {
       return `${node} delivered ${message} after ${last.message}, which ${name} sent later.`;
+    }
     if (last === sent || last === before || before === undefined) return undefined;
     if (last === undefined && before.order <= own.since) return undefined;
     return `${node} delivered ${message} of ${name} without ${before.message}, which came before.`;
@@ -349,9 +356,11 @@ function fifoOrder(): Checker<GroupEvent> {
  */
 function causalOrder(): Checker<GroupEvent> {
   return orderOfSends('causal order', true, ({ node, message, sender }, { past }, own) => {
-    for (const [origin, needed] of past)
-      if (needed.order >= own.since && (own.delivered.get(origin)?.index ?? -1) < needed.index)
+    for (const [origin, needed] of past) {
+      if (needed.order >= own.since && (own.delivered.get(origin)?.index ?? -1) < needed.index) {
         return `${node} delivered ${message} before ${needed.message}, which ${sender} had delivered when it sent ${message}.`;
+      }
+    }
     return undefined;
   });
 }
@@ -369,8 +378,9 @@ function sameViewDelivery(guarantees: GroupGuarantees): Checker<GroupEvent> {
     const { message, node, view } = event;
     const known = first.get(message);
     if (known === undefined) first.set(message, event);
-    else if (known.view !== view)
+    else if (known.view !== view) {
       findings.add(`${message} was delivered in view ${known.view} at ${known.node} and in ${view} at ${node}.`, event);
+    }
   });
   return findings.checker((event) => {
     if (event.type === 'deliver') {
@@ -399,23 +409,27 @@ function viewAgreement(): Checker<GroupEvent> {
     const { node, view } = event;
     const { id, members } = view;
     const before = participants.of(node).view;
-    if (before !== undefined && before.id >= id)
+    if (before !== undefined && before.id >= id) {
       findings.add(`${node} installed view ${id} after ${before.id}.`, event);
-    if (!members.includes(node))
+    }
+    if (!members.includes(node)) {
       findings.add(`${node} installed view ${id} of ${members.join(', ')}, without itself.`, event);
+    }
     const known = views.get(id);
     if (known === undefined) views.set(id, { ...view, node });
-    else if (known.members.join() !== members.join())
+    else if (known.members.join() !== members.join()) {
       findings.add(
         `View ${id} is ${known.members.join(', ')} at ${known.node} and ${members.join(', ')} at ${node}.`,
         event,
       );
+    }
   }
 
   return findings.checker((event) => {
     if (event.type === 'install') install(event);
-    else if (event.type === 'deliver' && participants.of(event.node).view === undefined)
+    else if (event.type === 'deliver' && participants.of(event.node).view === undefined) {
       findings.add(`${event.node} delivered ${event.message} before its first view.`, event);
+    }
     participants.note(event);
   });
 }
@@ -462,11 +476,12 @@ function primaryUniqueness(): Checker<GroupEvent> {
     const countsAnew = view.id < (lastViews.get(node)?.id ?? -Infinity);
     if (!hasOnlyNewMembers && !countsAnew) return;
     connected.add(view.id);
-    if (founding !== undefined)
+    if (founding !== undefined) {
       findings.add(
         `${node} founded a group with view ${view.id}; ${founding.node} had founded one with view ${founding.view.id}.`,
         event,
       );
+    }
     founding ??= event;
   }
 
@@ -578,31 +593,17 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
     const names = living.map(({ node }) => node).toSorted();
     for (const { node, view, own } of living) {
       if (view === undefined) findings.add(`${node} never came into the group.`, { node });
-      else if (view.id !== participants.latest)
+      else if (view.id !== participants.latest) {
         findings.add(`${node} stayed behind in view ${view.id}; view ${String(participants.latest)} is the last.`, {
           node,
         });
-      else if (view.members.toSorted().join() !== names.join())
+      } else if (view.members.toSorted().join() !== names.join()) {
         findings.add(`${node} ended in view ${view.id} of ${view.members.join(', ')}; ${names.join(', ')} live.`, {
           node,
         });
-      else if (own.installedAt > calm + withinMs)
+      } else if (own.installedAt > calm + withinMs) {
         findings.add(`${node} came to the last view only ${own.installedAt - calm} ms after the faults.`, { node });
-    }
-  }
-
-  function checkDelivered(calm: Millis): void {
-    const correct = participants.all.filter(({ end }) => end === undefined || end === 'leave');
-    for (const { node, own, endedAt } of correct) {
-      const missing = correct.flatMap((sender) =>
-        sender.own.sent
-          .filter((sent) => sent.order > own.since && !own.delivered.has(sent.message))
-          .filter(({ at }) => Math.max(at, calm) + withinMs <= Math.min(endedAt, sender.endedAt))
-          .map(({ message }) => `${message} of ${sender.node}`),
-      );
-      if (missing.length === 0) continue;
-      const more = missing.length > 1 ? `, nor ${missing.length - 1} more` : '';
-      findings.add(`${node} never delivered ${String(missing[0])}${more}.`, { node });
+      }
     }
   }
 
@@ -630,10 +631,29 @@ function groupLiveness({ withinMs }: { readonly withinMs: Millis }): Checker<Gro
       else {
         if (living.length === 0) checkEndedGroup(findings, participants, { calm: calmAt, withinMs });
         checkViews(living, calmAt);
-        checkDelivered(calmAt);
+        checkDelivered(findings, participants, { calm: calmAt, withinMs });
       }
     },
   );
+}
+
+function checkDelivered(
+  findings: Findings,
+  participants: Participants<Progress>,
+  { calm, withinMs }: { readonly calm: Millis; readonly withinMs: Millis },
+): void {
+  const correct = participants.all.filter(({ end }) => end === undefined || end === 'leave');
+  for (const { node, own, endedAt } of correct) {
+    const missing = correct.flatMap((sender) =>
+      sender.own.sent
+        .filter((sent) => sent.order > own.since && !own.delivered.has(sent.message))
+        .filter(({ at }) => Math.max(at, calm) + withinMs <= Math.min(endedAt, sender.endedAt))
+        .map(({ message }) => `${message} of ${sender.node}`),
+    );
+    if (missing.length === 0) continue;
+    const more = missing.length > 1 ? `, nor ${missing.length - 1} more` : '';
+    findings.add(`${node} never delivered ${String(missing[0])}${more}.`, { node });
+  }
 }
 
 /** Judges a run at whose end no process lives. That alone is no violation, because a test may close all members. */
@@ -647,6 +667,7 @@ function checkEndedGroup(
   const hasSurvived = members.some(({ own }) => !own.hasEndedBeforeCalm);
   const hasEndedInOrder = leavers.some(({ view }) => view?.id === participants.latest);
   if (!hasSurvived && !hasEndedInOrder) findings.add('The group has no member after the faults.');
-  else if (!leavers.some(({ endedAt }) => endedAt >= calm + withinMs))
+  else if (!leavers.some(({ endedAt }) => endedAt >= calm + withinMs)) {
     warnOfNothingChecked('The liveness of a group', `all members crashed, or left within ${withinMs} ms after calm`);
+  }
 }

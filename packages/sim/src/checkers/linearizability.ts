@@ -45,8 +45,9 @@ export function checkLinearizability<Value, State>(
 ): LinearizabilityReport {
   warnOfUnknown('checkLinearizability', options, ['statesMax']);
   const { statesMax = 2_000_000 } = options;
-  if (!operations.some(({ type }) => type === 'ok'))
+  if (!operations.some(({ type }) => type === 'ok')) {
     warnOfNothingChecked('checkLinearizability', 'no operation has succeeded');
+  }
 
   const unordered = unorderedInstants(operations);
   const objects = groupBy(
@@ -133,8 +134,9 @@ class Search<Value, State> {
         node = node.next;
       } else {
         // A return whose call was not chosen yet, or the end: something before must have been chosen wrongly.
-        if (node !== undefined && (node.operation.return ?? 0) >= (this.stuckAt?.return ?? 0))
+        if (node !== undefined && (node.operation.return ?? 0) >= (this.stuckAt?.return ?? 0)) {
           this.stuckAt = node.operation;
+        }
         const last = stack.pop();
         if (last === undefined) return 'violated';
         state = last.state;

@@ -76,8 +76,9 @@ export function leaderAppendOnly(): Checker<RaftEvent> {
       }
       if (cuts.has(node) && (cuts.get(node)?.at !== at || event.type === 'log')) settle(node);
       const term = leading.get(node);
-      if (event.type === 'log' && event.truncateFrom !== undefined && term !== undefined)
+      if (event.type === 'log' && event.truncateFrom !== undefined && term !== undefined) {
         cuts.set(node, { from: event.truncateFrom, term, at });
+      }
     },
     () => {
       for (const node of cuts.keys()) settle(node);
@@ -108,13 +109,14 @@ export function logMatching(): Checker<RaftEvent> {
       known.set(key, { payload, before, by: node });
       return;
     }
-    if (other.payload !== payload)
+    if (other.payload !== payload) {
       findings.add(`${node} and ${other.by} have different entries at ${key}.`, { at, node });
-    else if (before !== undefined && other.before !== undefined && before !== other.before)
+    } else if (before !== undefined && other.before !== undefined && before !== other.before) {
       findings.add(`the entry ${key} follows term ${other.before} at ${other.by}, but term ${before} at ${node}.`, {
         at,
         node,
       });
+    }
     if (other.before === undefined && before !== undefined) known.set(key, { payload, before, by: node });
   }
 
@@ -286,10 +288,12 @@ export function exactlyOnce(): Checker<CommandEvent | { readonly type: string }>
       }
     },
     () => {
-      for (const [command, at] of acknowledged)
+      for (const [command, at] of acknowledged) {
         if (!indexes.has(command)) findings.add(`${command} was acknowledged and never carried out.`, { at });
-      for (const [command, at] of denied)
+      }
+      for (const [command, at] of denied) {
         if (indexes.has(command)) findings.add(`${command} was denied and carried out.`, { at });
+      }
     },
   );
 }

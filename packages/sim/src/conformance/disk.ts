@@ -86,8 +86,9 @@ const contentCases: Cases<OpenDisk> = {
     const { disk } = opened;
     for (let salt = 0; salt < 20; salt++) await done(opened, disk.append('log', pattern(33, salt)));
     checkEqual(await done(opened, disk.size('log')), 20 * 33, 'all of it');
-    for (let salt = 0; salt < 20; salt++)
+    for (let salt = 0; salt < 20; salt++) {
       checkBytes(await done(opened, disk.read('log', salt * 33, 33)), pattern(33, salt), `record ${salt}`);
+    }
   },
   async 'preallocates zeros, and never shrinks by it'(opened) {
     const { disk } = opened;
@@ -118,8 +119,9 @@ const nameCases: Cases<OpenDisk> = {
       () => disk.rename('none', 'other'),
       () => disk.remove('none'),
       () => disk.truncate('none', 0),
-    ])
+    ]) {
       await fails(opened, operation(), 'DISK_NOT_FOUND');
+    }
     checkEqual(await done(opened, disk.list('')), [], 'a failed operation creates nothing');
   },
   async 'lists by prefix, sorted by code unit'(opened) {
@@ -196,8 +198,9 @@ const optionalCases: CasesByFeature<DiskFeature, OpenDisk> = {
       check(small !== undefined, 'the environment has a small disk');
       await done(opened, small.preallocate('reserved', 65_536));
       await fails(opened, small.write('f', 0, new Uint8Array(2_097_152)), 'DISK_FULL');
-      for (let free = await done(opened, small.freeBytes()); free > 0; free = await done(opened, small.freeBytes()))
+      for (let free = await done(opened, small.freeBytes()); free > 0; free = await done(opened, small.freeBytes())) {
         await done(opened, small.append('rest', new Uint8Array(free)));
+      }
       await fails(opened, small.append('rest', new Uint8Array(65_536)), 'DISK_FULL');
       await done(opened, small.write('reserved', 0, pattern(65_536, 1)));
       await done(opened, small.remove('rest'));

@@ -30,16 +30,18 @@ function draw(random: Random, count: number): number[] {
 
 const cases: Cases<OpenRandom> = {
   'gives whole numbers of 32 bits'({ random }) {
-    for (const number of draw(random, 1_000))
+    for (const number of draw(random, 1_000)) {
       check(Number.isInteger(number) && number >= 0 && number < 2 ** 32, `${number} is a whole number below 2³²`);
+    }
   },
   'spreads them evenly, bit by bit and in value'({ random }) {
     const count = 16_384;
     const numbers = draw(random, count);
     // Six standard deviations of a fair coin (64): a good stream fails once in half a billion runs.
     const isFair = (ones: number): boolean => Math.abs(ones - count / 2) < 6 * 64;
-    for (let bit = 0; bit < 32; bit++)
+    for (let bit = 0; bit < 32; bit++) {
       check(isFair(numbers.filter((number) => (number >>> bit) % 2 === 1).length), `bit ${bit} is fair`);
+    }
     const rises = numbers.filter((number, index) => number > (numbers[index - 1] ?? 0)).length;
     check(isFair(rises), 'a number says nothing about the next');
     check(new Set(numbers).size > count - 100, 'numbers hardly ever repeat');

@@ -174,8 +174,9 @@ const openingCases: Cases<OpenStreams> = {
 function fill({ stream }: Side): number {
   const chunk = new Uint8Array(65_536);
   let bytes = chunk.length;
-  for (; stream?.write(chunk) === true; bytes += chunk.length)
+  for (; stream?.write(chunk) === true; bytes += chunk.length) {
     check(bytes < 33_554_432, 'write returns false before 32 MiB');
+  }
   return bytes;
 }
 
@@ -285,8 +286,9 @@ const bytesCases: Cases<OpenStreams> = {
     await until(opened, () => dialler.drained > drained, 'onDrain is called after a write that returned false');
     checkEqual(acceptor.size, written * chunk.length, 'no byte too many');
     const bytes = acceptor.bytes;
-    for (let index = 0; index < written; index++)
+    for (let index = 0; index < written; index++) {
       checkBytes(bytes.subarray(index * chunk.length, (index + 1) * chunk.length), chunk, `chunk ${index}`);
+    }
   },
   async 'never calls a handler during write'(opened) {
     const { dialler, acceptor } = await connect(opened);
@@ -365,8 +367,9 @@ function halfCloseCase(reading: keyof Link, moment: (typeof moments)[number], si
     });
     const begin = (side: Side): void => {
       // Several writes, so that an encrypted stream has several records.
-      if (side === writer)
+      if (side === writer) {
         for (let at = 0; at < size; at += size / 4) side.stream?.write(sent.slice(at, at + size / 4));
+      }
       if (side === reader && moment === 'paused') side.stream?.pause();
       if (side === writer || moment === 'at once' || moment === 'paused') side.stream?.end();
     };

@@ -200,8 +200,9 @@ const optionalCases: CasesByFeature<TransportFeature, OpenTransports> = {
         buffer.fill(255);
       }
       await until(opened, () => received.length > 0, 'the datagram arrives');
-      for (const { payload } of received)
+      for (const { payload } of received) {
         checkBytes(payload, pattern(32, 9), 'the bytes are those at the time of send');
+      }
     },
   },
   empty: {

@@ -97,11 +97,12 @@ export async function* raftBackup(
 export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<BackupPart> {
   const decoder = createDecoder('backupParts', chunks, file);
   let held: BackupPart | undefined;
-  for await (const bytes of chunks)
+  for await (const bytes of chunks) {
     for (const part of decoder.push(bytes)) {
       if (held !== undefined) yield held;
       held = part;
     }
+  }
   decoder.finish();
   if (held !== undefined) yield held;
 }

@@ -58,8 +58,9 @@ async function tryLock(file: string, take: () => Promise<() => Promise<void>>): 
   } catch (cause) {
     const code = Number((cause as { readonly errcode?: unknown }).errcode);
     if ((code & primaryCodeMask) === busyCode) return { state: 'busy' };
-    if (systemErrorCode(cause) === 'ERR_UNKNOWN_BUILTIN_MODULE' || lockFailures.includes(code))
+    if (systemErrorCode(cause) === 'ERR_UNKNOWN_BUILTIN_MODULE' || lockFailures.includes(code)) {
       return { state: 'unsupported' };
+    }
     await access(dirname(file), constants.W_OK); // throws the reason if the directory is not writable, which SQLite does not report
     throw cause;
   }

@@ -187,8 +187,9 @@ async function read({ descriptor }: OpenFile, offset: number, lengthBytes: numbe
 
 function writeInline({ descriptor }: OpenFile, offset: number, bytes: Uint8Array): void {
   let done = 0;
-  while (done < bytes.length)
+  while (done < bytes.length) {
     done += requireProgress(fs.writeSync(descriptor, bytes, done, bytes.length - done, offset + done));
+  }
 }
 
 /** Throws if a write has no effect and no error, because further attempts would never end. */
@@ -237,8 +238,9 @@ async function listEntries(folder: string): Promise<fs.Dirent[] | undefined> {
 
 async function syncFolders(folder: string): Promise<void> {
   const entries = await listEntries(folder);
-  for (const entry of entries ?? [])
+  for (const entry of entries ?? []) {
     if (entry.isDirectory() && !isReservedName(entry.name)) await syncFolders(join(folder, entry.name));
+  }
   if (entries !== undefined) await syncFolder(folder);
 }
 

@@ -44,8 +44,9 @@ export async function* salvagedParts(
 
       if (!isIntact(bytes, number)) {
         const next: number | undefined = await skipCorrupt(input, number);
-        if (next === undefined && bytes.length < size)
+        if (next === undefined && bytes.length < size) {
           throw storageError('STORAGE_BACKUP_INCOMPLETE', { context: { file, bytes: at + bytes.length } });
+        }
         if (number === 0) throw corrupt(at, 'a checksum does not match');
         yield { type: 'gap', at, lostBytes: next ? input.offset - at - (next - number) * headBytes : Infinity };
         number = next;
@@ -134,11 +135,12 @@ function followHeads(bytes: Buffer, from: number, refuted: Set<number>) {
 /** The number of a part is the seed of its CRC-32, so this computes the CRC backwards. A corrupt part gets any number. */
 function numberOf(part: Buffer): number {
   let crc = ~part.readUInt32LE(8);
-  for (const bytes of [part.subarray(headBytes, sizeAt(part, 0)), part.subarray(0, 8)])
+  for (const bytes of [part.subarray(headBytes, sizeAt(part, 0)), part.subarray(0, 8)]) {
     for (let at = bytes.length - 1; at >= 0; at--) {
       for (let bit = 0; bit < 8; bit++) crc = crc < 0 ? ((crc ^ 0xed_b8_83_20) << 1) | 1 : crc << 1;
       crc ^= bytes[at] as number;
     }
+  }
   return ~crc >>> 0;
 }
 

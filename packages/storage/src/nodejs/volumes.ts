@@ -134,8 +134,9 @@ async function refuseOtherOwner(dataDir: string, path: string): Promise<void> {
   if (typeof owner !== 'string' || typeof name !== 'string') return;
 
   const isOther = (await inodeOf(owner)) !== (await inodeOf(dataDir));
-  if (isOther && (await inodeOf(join(owner, name))) === (await inodeOf(path)))
+  if (isOther && (await inodeOf(join(owner, name))) === (await inodeOf(path))) {
     throw volumeError('DISK_SHARED', { context: { path, owner } });
+  }
 }
 
 async function recordOwner(dataDir: string, volume: string): Promise<void> {

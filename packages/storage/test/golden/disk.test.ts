@@ -42,8 +42,9 @@ async function write(): Promise<void> {
   const log = await openLog({ disk, clock: systemClock(), config });
   const add = (from: number, to: number, term: number): Ticket => {
     let ticket = 0;
-    for (let index = from; index <= to; index++)
+    for (let index = from; index <= to; index++) {
       ticket = log.append([{ index, term, payload: bytes(`entry ${index} of term ${term}`) }], bytes(`term ${term}`));
+    }
     return ticket;
   };
   await durable(log, add(1, 30, 1));

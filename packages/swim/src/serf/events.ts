@@ -46,9 +46,11 @@ export function mergeEvents(swim: SwimState, { eventTime, events }: SharedEvents
     swim.events.clock.witness(eventTime - 1);
     if (ignoreOld) closeBefore(swim, eventTime);
   }
-  for (const { time, events: atTime } of events)
-    for (const { name, payload } of atTime)
+  for (const { time, events: atTime } of events) {
+    for (const { name, payload } of atTime) {
       takeEvent(swim, { type: 'user-event', time, name, payload, coalesce: false });
+    }
+  }
 }
 
 /** True for an event that is new: it has been handed to the application. */

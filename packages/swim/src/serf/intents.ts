@@ -66,9 +66,9 @@ export function repeatPrune(swim: SwimState, { name, incarnation }: NodeState): 
 export function receiveIntent(swim: SwimState, message: Leave | Join, body: Uint8Array): void {
   const news = message.type === 'leave' ? takeLeave(swim, message) : takeJoin(swim, message);
   if (!news) return;
-  if (body.length <= passOnBytesMax)
+  if (body.length <= passOnBytesMax) {
     broadcastIntent(swim, body.slice(), message.node, 'prune' in message && message.prune);
-  else refuse(swim, 'too-long-to-pass-on');
+  } else refuse(swim, 'too-long-to-pass-on');
 }
 
 /** A member has joined or returned. An intent that arrived before it counts now. */
@@ -100,8 +100,9 @@ export function intentState(swim: SwimState): MemberState {
 export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }: MemberState): void {
   if (isLamportTime(time) && time > 0) swim.intents.clock.witness(time - 1);
   // A push-pull has no time for a leave, so this takes the earliest possible one: the member's last time plus 1.
-  for (const node of leftMembers)
+  for (const node of leftMembers) {
     takeLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false }, 'list');
+  }
   const left = new Set(leftMembers);
   for (const [node, statusTime] of statusTimes) {
     if (!left.has(node)) takeJoin(swim, { type: 'join', time: statusTime, node });
@@ -168,8 +169,9 @@ function takeJoin(swim: SwimState, { time, node }: Join): boolean {
   // The intent is buffered until the member is alive here, also if it is listed as left. Example: bob has left, and
   // rejoins at time 7. If 7 were stored now, the next push-pull would say "bob, 7, left". Its receiver would date the
   // leave 8, and that would override the join.
-  if (node !== swim.self.name && (member === undefined || member.status === 'left'))
+  if (node !== swim.self.name && (member === undefined || member.status === 'left')) {
     return time > (swim.intents.statuses.get(node)?.time ?? 0) && keepEarly(swim, node, { time, leaving: false });
+  }
   const status = swim.intents.statuses.get(node);
   if (time <= (status?.time ?? 0)) return false;
   swim.intents.statuses.set(node, { time, leaving: swim.leaving && node === swim.self.name });

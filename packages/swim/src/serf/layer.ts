@@ -72,9 +72,9 @@ export function manageKeys(
 /** Passes a response on for another member; nothing else, and to nobody but members. */
 function onRelay(swim: SwimState, { to, body }: Relay): void {
   const message = decodeSerf(body);
-  if (isMalformed(message) || message.type !== 'query-response' || body.length > responseBytesMax)
+  if (isMalformed(message) || message.type !== 'query-response' || body.length > responseBytesMax) {
     refuse(swim, 'relay-content');
-  else if (to === swim.self.address) takeResponse(swim, message);
+  } else if (to === swim.self.address) takeResponse(swim, message);
   else if (swim.list.at(to) !== undefined) sendTo(swim, to, body.slice());
   else refuse(swim, 'relay-target');
 }

@@ -204,8 +204,9 @@ function takeAck(swim: SwimState, asked: Asked, { from }: ResponseMessage): bool
 function storeResponse(swim: SwimState, asked: Asked, { from, payload }: ResponseMessage): boolean {
   if (asked.responses.has(from)) return false;
   const bytes = asked.responseBytes + payload.length;
-  if (asked.responses.size >= asked.responsesMax || bytes > asked.responsesMax * responseBytesMax)
+  if (asked.responses.size >= asked.responsesMax || bytes > asked.responsesMax * responseBytesMax) {
     return refuse(swim, 'responses-limit');
+  }
   asked.responses.set(from, payload.slice());
   asked.responseBytes = bytes;
   return asked.awaited.delete(from);

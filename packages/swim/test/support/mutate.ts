@@ -12,8 +12,9 @@ export function mutate(random: Random, genuine: readonly Uint8Array[]): Uint8Arr
       }
       return bytes;
     case 1: // other bytes
-      for (let count = 1 + below(random, 4); count > 0; count--)
+      for (let count = 1 + below(random, 4); count > 0; count--) {
         bytes[below(random, bytes.length)] = below(random, 256);
+      }
       return bytes;
     case 2: // cut short
       return bytes.subarray(0, below(random, bytes.length));

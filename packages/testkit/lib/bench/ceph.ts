@@ -23,8 +23,9 @@ const upWithinMs = 60_000;
 
 /** Why Ceph cannot be measured here, or undefined when it can. */
 export function whyNoCeph(folder: string): string | undefined {
-  if (['ceph', 'ceph-mon', 'ceph-osd', 'rados'].some((command) => spawnSync(command, ['-v']).status !== 0))
+  if (['ceph', 'ceph-mon', 'ceph-osd', 'rados'].some((command) => spawnSync(command, ['-v']).status !== 0)) {
     return 'it is not installed (Debian: apt-get install --no-install-recommends ceph-mon ceph-osd ceph-common)';
+  }
   const { bavail, bsize } = statfsSync(folder);
   const free = Math.floor((bavail * bsize) / 1_073_741_824);
   const wanted = osds.length * osdGiB + 8;

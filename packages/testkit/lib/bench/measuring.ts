@@ -45,8 +45,9 @@ export class BenchProcess<Responses extends object> {
   async response<Type extends keyof Responses & string>(type: Type): Promise<Responses[Type]> {
     if (!this.#child.connected) throw new Error(`a process ended before it was asked for "${type}"`);
     const signal = AbortSignal.timeout(responseTimeoutMs);
-    for await (const [message] of on(this.#child, 'message', { signal, close: ['exit'] }))
+    for await (const [message] of on(this.#child, 'message', { signal, close: ['exit'] })) {
       if ((message as { readonly type: string }).type === type) return message as Responses[Type];
+    }
     throw new Error(`a process did not answer "${type}"`);
   }
 

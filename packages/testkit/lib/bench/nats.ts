@@ -25,8 +25,9 @@ export function hasNats(): boolean {
   const { stdout, status } = spawnSync('nats-server', ['--version'], { encoding: 'utf8' });
   if (status !== 0) return false;
   const isOld = /v(1\.|2\.\d\.)/.test(stdout);
-  if (isOld)
+  if (isOld) {
     process.stderr.write(`NATS is not measured: ${stdout.trim()} has no sync_interval. Install 2.10 or later.\n`);
+  }
   return !isOld;
 }
 

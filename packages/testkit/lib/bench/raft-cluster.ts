@@ -44,8 +44,9 @@ export async function startRaft(size: number, folder: string, { hasKey = false }
   await Promise.all(endpoints.map((_, index) => restart(index)));
   const leader = (from = 0): Promise<number> =>
     until(async () => {
-      for (let index = from; index < size; index++)
+      for (let index = from; index < size; index++) {
         if ((await servers[index]?.ask('status'))?.leads === true) return index;
+      }
       return undefined;
     }, 'a leader');
   // The greatest id takes over once all have been in good order for a while; leaders do not change after that.

@@ -364,12 +364,13 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
     state.motd = safeMotd(notice.text);
     return event(state, { type: 'motd', text: state.motd });
   }
-  if (notice.on === 'invite')
+  if (notice.on === 'invite') {
     return event(state, {
       type: 'invite',
       group: groups.safe(notice.group, nameLengthMax),
       by: groups.safe(notice.by, nameLengthMax),
     });
+  }
   if (notice.on === 'relay') {
     const payload = fromBase64(notice.payload);
     const group = groups.joinedGroup(state.groups, notice.group)?.info.group;
@@ -386,8 +387,9 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
 function isWanted(state: ClientMachine, { on, group }: { readonly on: string; readonly group: string }): boolean {
   const joining = find(state, 'join', group);
   if (joining !== undefined) groups.expectGroup(state.groups, joining);
-  else if ((on === 'members' || on === 'view') && find(state, 'leave', group) === undefined)
+  else if ((on === 'members' || on === 'view') && find(state, 'leave', group) === undefined) {
     ask(state, { do: 'leave', group });
+  }
   return joining !== undefined;
 }
 
@@ -396,8 +398,9 @@ function onGreeting(state: ClientMachine, greeting: Extract<Notice, { on: 'greet
   if (state.link !== 'greeting') return;
   const { trackerKey: wanted } = state.options;
   const trackerKey = fromBase64(key) ?? new Uint8Array(0);
-  if (wanted !== undefined && !sameBytes(wanted, trackerKey))
+  if (wanted !== undefined && !sameBytes(wanted, trackerKey)) {
     return refused(state, trackerError('TRACKER_KEY_CHANGED', { found: key }));
+  }
   state.trackerKey = trackerKey;
   state.nonce = fromBase64(nonce) ?? new Uint8Array(0);
   state.greetedMotd = safeMotd(motd);
@@ -448,8 +451,9 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   const { session: id, observed, token, nickToken = state.session?.nickToken, n = 0 } = welcome;
   if (state.link !== 'registering') return;
   const message = statement(welcomeDomain, [nonce, options.signer.publicKey, id]);
-  if (!options.crypto.verify(trackerKey, message, fromBase64(welcome.proof) ?? new Uint8Array(0)))
+  if (!options.crypto.verify(trackerKey, message, fromBase64(welcome.proof) ?? new Uint8Array(0))) {
     return hangUp(state, 'the tracker does not hold its key');
+  }
   if (token !== undefined) state.credentials = { id, token };
   const isFirst = state.session === undefined;
   const session = { id, nick: groups.safe(welcome.nick, nameLengthMax), observed, trackerKey, motd, nickToken };
@@ -476,8 +480,9 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
 function restore(state: ClientMachine, isResumed: boolean): void {
   if (!isResumed) dropOldRequests(state);
   if (state.adminToken !== undefined) {
-    for (const pending of state.requests.values())
+    for (const pending of state.requests.values()) {
       if (pending.command.do === 'admin' && pending.caller === undefined) remove(state, pending);
+    }
     enqueue(state, { do: 'admin', token: state.adminToken });
   }
 
@@ -486,24 +491,28 @@ function restore(state: ClientMachine, isResumed: boolean): void {
   state.address = address;
 
   if (!isResumed) joinAgain(state);
-  else
-    for (const { successions } of groups.joinedGroups(state.groups))
+  else {
+    for (const { successions } of groups.joinedGroups(state.groups)) {
       for (const succession of successions) ask(state, { do: 'adopt', ...succession });
+    }
+  }
   writeWaiting(state);
 }
 
 /** Requests that were sent and depend on the old session fail. */
 function dropOldRequests(state: ClientMachine): void {
-  for (const pending of state.requests.values())
+  for (const pending of state.requests.values()) {
     if (pending.caller === undefined && pending.command.do !== 'leave') remove(state, pending);
     else if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
+  }
 }
 
 /** Joins the groups again with a new session. */
 function joinAgain(state: ClientMachine): void {
   const again = groups.joinedGroups(state.groups).map((group) => groups.rejoinOf(group));
-  for (const group of state.groups.values())
+  for (const group of state.groups.values()) {
     Object.assign(group, { ticket: undefined, parts: undefined, successions: [] });
+  }
 
   if (state.away !== '') request(state, { do: 'away', text: state.away });
   // Without a timeout, because nothing else would bring this client back into its groups.

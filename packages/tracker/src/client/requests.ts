@@ -63,8 +63,9 @@ function isRegistration(command: Command): boolean {
 
 /** Sends a command, or keeps it until there is a session. @param timeoutMs undefined: the caller has its own timeout */
 export function request(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
-  if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration(command))
+  if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration(command)) {
     return respond(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
+  }
   enqueue(state, command, caller, timeoutMs);
 }
 
@@ -72,8 +73,9 @@ export function request(state: RequestState, command: Command, caller?: Caller, 
 export function enqueue(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   const id = ++state.lastId;
   const line = lineOf(id, command);
-  if (utf8(line).length > lineBytesMax)
+  if (utf8(line).length > lineBytesMax) {
     return respond(state, caller, trackerError('TRACKER_LINE_TOO_LONG', { max: lineBytesMax }));
+  }
   const times = { timeoutMs, createdAt: state.now, dueAt: state.now };
   const pending = { id, firstId: id, caller, command, line, ...times, isSent: false, wasSent: false };
   add(state, pending);
@@ -194,9 +196,11 @@ export function expire(state: RequestState, id: number): void {
 /** A pending request of this kind for this group. */
 export function find<Name extends 'join' | 'leave'>({ requests }: RequestState, name: Name, group: string) {
   const folded = foldName(group);
-  for (const { command } of requests.values())
-    if (command.do === name && 'group' in command && foldName(command.group) === folded)
+  for (const { command } of requests.values()) {
+    if (command.do === name && 'group' in command && foldName(command.group) === folded) {
       return command as Extract<Command, { do: Name }>;
+    }
+  }
   return undefined;
 }
 

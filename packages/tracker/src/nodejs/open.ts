@@ -211,15 +211,17 @@ export async function openTrackerClient<Message = unknown>(
   const { address = nowhere, seed: ownSeed, dataDir, tls, codec = jsonCodec, timeoutMs, signal, ...given } = all;
   const { clock, onError } = given;
   const logger = guardedLogger(given.logger);
-  if (ownSeed !== undefined && ownSeed.length !== seedBytes)
+  if (ownSeed !== undefined && ownSeed.length !== seedBytes) {
     throw trackerError('TRACKER_SEED_INVALID', { bytes: ownSeed.length });
-  if (ownSeed !== undefined)
+  }
+  if (ownSeed !== undefined) {
     checkValue(
       'openTrackerClient',
       'dataDir',
       dataDir,
       is.such('left out if seed is given', (value) => value === undefined),
     );
+  }
   signal?.throwIfAborted();
   const crypto = nodeCrypto();
   const signer = crypto.signer(

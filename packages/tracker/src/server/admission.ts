@@ -28,8 +28,9 @@ const orderedMembersMax = 256;
 export function admissionOf(group: Group, person: Person, given: Credentials, membersMax: number): Admission {
   const { access, allow, deny, limit } = group.policy;
   const isNewcomer = !given.isMember && rankOf(group, person) < ranks.moderator;
-  if (isNewcomer ? isBanned(group, person) || isListed(deny, person) : isTargetOfBan(group, person))
+  if (isNewcomer ? isBanned(group, person) || isListed(deny, person) : isTargetOfBan(group, person)) {
     return 'TRACKER_BANNED';
+  }
 
   const placesOfMembers = limit <= orderedMembersMax ? orderedMembersMax : membersMax;
   const places = isNewcomer && given.isExpected !== true ? limit : placesOfMembers;

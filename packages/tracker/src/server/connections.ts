@@ -164,8 +164,9 @@ export class ConnectionEdge {
       open.cancelLine?.();
       open.cancelLine = undefined;
       // An empty line is not a command, but counts for the rate limit.
-      if (line.bytes.length > 0)
+      if (line.bytes.length > 0) {
         this.#push({ type: 'line', connection: open.number, decoded: decodeCommand(line.bytes) });
+      }
     }
   }
 

@@ -106,8 +106,9 @@ function requireRole(group: Group, actor: Actor, role: GroupRole): void {
 function requireAbove(group: Group, actor: Actor, target: Person): void {
   requireRole(group, actor, 'moderator');
   const { session, isAdmin } = actor;
-  if (!isAdmin && session !== undefined && rankOf(group, session) <= rankOf(group, target))
+  if (!isAdmin && session !== undefined && rankOf(group, session) <= rankOf(group, target)) {
     throw trackerError('TRACKER_NOT_ALLOWED', { group: group.name });
+  }
 }
 
 function byWhom({ session }: Actor): string {
@@ -335,8 +336,9 @@ export function invite(tracker: TrackerState, actor: Actor, { group: name, nick 
   requireRole(group, actor, group.policy.access === 'open' ? 'member' : 'moderator');
   const folded = foldNick(nick);
   const { listedMax: max } = tracker.config;
-  if (group.invited.size >= max && !group.invited.has(folded))
+  if (group.invited.size >= max && !group.invited.has(folded)) {
     throw trackerError('TRACKER_LIMIT', { max, what: 'invitations' });
+  }
 
   if (checkRole(group, actor, 'moderator') === 'allowed') group.invited.set(folded, { nick: shown(nick) });
   else if (!group.invited.has(folded)) group.invited.set(folded, { nick: shown(nick), byMember: byWhom(actor) });
@@ -356,13 +358,15 @@ export function uninvite(tracker: TrackerState, actor: Actor, { group: name, nic
 
 export function claim(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'claim'>): Reply {
   const group = tracker.groups.get(foldName(command.group));
-  if (group === undefined || tracker.hashOf(command.ownerToken) !== group.ownerHash)
+  if (group === undefined || tracker.hashOf(command.ownerToken) !== group.ownerHash) {
     throw trackerError('TRACKER_OWNER_TOKEN', { group: shown(command.group) });
+  }
   if (isTargetOfBan(group, session)) throw trackerError('TRACKER_BANNED', { group: group.name });
 
   setRole(tracker, group, session.key, 'owner');
-  for (const [key, held] of group.roles)
+  for (const [key, held] of group.roles) {
     if (held === 'owner' && key !== session.key) setRole(tracker, group, key, 'moderator');
+  }
   return {};
 }
 
@@ -414,8 +418,9 @@ function makeGroup(
   const { session, isAdmin } = actor;
   const { groupsMax, groupMembersMax: limit, groupKeepMs } = tracker.config;
   const known = tracker.groups.get(folded);
-  if (known !== undefined && !(known.name === name.name && isUnused(known, session)))
+  if (known !== undefined && !(known.name === name.name && isUnused(known, session))) {
     throw trackerError('TRACKER_GROUP_TAKEN', { group: name.name });
+  }
   if (known === undefined && tracker.groups.size >= groupsMax) throw trackerError('TRACKER_BUSY', { what: 'groups' });
   limitCreations(tracker, actor);
   const ownerToken = tracker.newSecret();
@@ -457,8 +462,9 @@ function changePolicy(tracker: TrackerState, group: Group, { key, ...change }: P
   const { policy: old, folded } = group;
   const access = change.access ?? (key === undefined ? old.access : 'key');
   const keyHash = key === undefined ? old.keyHash : hashGroupKey(tracker, folded, key);
-  if (access === 'key' && keyHash === undefined)
+  if (access === 'key' && keyHash === undefined) {
     throw trackerError('TRACKER_COMMAND_INVALID', { field: 'key', command: 'policy' });
+  }
   const limit = Math.min(change.limit ?? old.limit, tracker.config.groupMembersMax);
   const allow = change.allow?.map(foldPattern) ?? old.allow;
   const deny = change.deny?.map(foldPattern) ?? old.deny;
@@ -481,8 +487,9 @@ function foldPattern(pattern: string): string {
 function setRole(tracker: TrackerState, group: Group, key: string, to: GroupRole): void {
   const { listedMax: max } = tracker.config;
   const { roles } = group;
-  if (to !== 'member' && roles.size >= max && !roles.has(key))
+  if (to !== 'member' && roles.size >= max && !roles.has(key)) {
     throw trackerError('TRACKER_LIMIT', { max, what: 'roles' });
+  }
   if (to === 'member') roles.delete(key);
   else roles.set(key, to);
   saveGroup(tracker, group);
@@ -540,8 +547,9 @@ export function relay(tracker: TrackerState, { session }: MemberActor, command: 
   const { length } = command.payload;
   const { connection, enforcesModeration = false } = group.members.get(command.to)?.session ?? {};
   // A listener must acknowledge messages, and only the receiver can tell that from speaking.
-  if (group.policy.moderated && rankOf(group, session) < ranks.voice && !enforcesModeration)
+  if (group.policy.moderated && rankOf(group, session) < ranks.voice && !enforcesModeration) {
     throw trackerError('TRACKER_NOT_ALLOWED', { group: name });
+  }
   if (connection === undefined) throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: name });
   const all = config.relayTotalBytesPerSecond;
   const retryAfterMs =
@@ -568,8 +576,9 @@ export function adopt(tracker: TrackerState, { session }: MemberActor, command: 
   const stranded = command.removed.flatMap((id) => group.members.get(id)?.session ?? []);
   adoptView(tracker, group, command.number, command.removed);
   // These members were removed although they are running. They return with the next view.
-  for (const one of stranded)
+  for (const one of stranded) {
     if (one.connection !== undefined && one.groups.has(group.folded)) rejoin(tracker, group, one);
+  }
   tracker.log('info', 'tracker.adopt', { group: name, number: group.number, removed: command.removed.length });
   return { isAdopted: true, number: group.number };
 }

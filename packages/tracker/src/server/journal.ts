@@ -197,8 +197,9 @@ export class Journal {
     let isWhole: boolean;
     try {
       isWhole = (await disk.size(file)) === this.bytes;
-      if (isWhole && what === 'content')
+      if (isWhole && what === 'content') {
         isWhole = new Journal(this.#options).#replay(await disk.read(file, 0, this.bytes), new Map()) === this.bytes;
+      }
     } catch (cause) {
       // With ESTALE, the whole directory is gone, and may belong to another process by now.
       if (!(cause instanceof GrpError) || cause.context['problem'] === 'ESTALE') throw cause;

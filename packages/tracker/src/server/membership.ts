@@ -41,8 +41,9 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   const { session, answer } = actor;
   const { key, back: isReturn = false } = command;
   const { groupsPerSessionMax: max, groupMembersMax } = tracker.config;
-  if (!session.groups.has(group.folded) && session.groups.size >= max)
+  if (!session.groups.has(group.folded) && session.groups.size >= max) {
     throw trackerError('TRACKER_LIMIT', { max, what: 'channels at a time' });
+  }
 
   const isExpected = takeExpected(tracker, group, session, command);
   const { keyHash, hasKey, retryAfterMs } = tryKey(tracker, group, session, key);
@@ -64,8 +65,9 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   const isMember = session.groups.has(group.folded) || (isReturn && departure !== undefined && isAbsent(departure));
   const credentials = { isMember, hasKey, isExpected };
   const admission = admissionOf(group, session, credentials, groupMembersMax);
-  if (admission === 'TRACKER_GROUP_KEY' && retryAfterMs > 0)
+  if (admission === 'TRACKER_GROUP_KEY' && retryAfterMs > 0) {
     throw trackerError('TRACKER_RATE', { what: 'wrong keys', retryAfterMs });
+  }
   if (admission !== 'admitted') {
     if (isMember && isReturn) saveDeparture(tracker, group, session, { reason: 'leave' });
     throw trackerError(admission, { group: group.name });
@@ -140,9 +142,11 @@ export function expelDenied(tracker: TrackerState, group: Group, by: string): vo
 
 /** For a session whose notices are lost. */
 export function repeatRemovals(tracker: TrackerState, session: Session): void {
-  for (const departure of tracker.departures.values())
-    if (departure.id === session.id && isExpelled(departure) && !session.groups.has(departure.group))
+  for (const departure of tracker.departures.values()) {
+    if (departure.id === session.id && isExpelled(departure) && !session.groups.has(departure.group)) {
       notifyRemoved(tracker, session, departure);
+    }
+  }
 }
 
 function notifyRemoved(tracker: TrackerState, session: Session, { name, reason, by, text }: Departure): void {
@@ -166,8 +170,9 @@ export function departuresOf({ departures }: TrackerState, { folded }: Group): r
 
 /** The group has ended. Expelled members may still have to learn that they are out. */
 export function forgetMembers(tracker: TrackerState, group: Group): void {
-  for (const departure of departuresOf(tracker, group))
+  for (const departure of departuresOf(tracker, group)) {
     if (!isExpelled(departure)) forgetDeparture(tracker, departureKey(group.folded, departure));
+  }
 }
 
 export function isAbsent({ reason }: Departure): boolean {

@@ -141,9 +141,11 @@ export function saveDeparture(
   const recordKey = departureKey(group.folded, departure);
   forgetDeparture(tracker, recordKey); // the new one comes last, also in the journal
   // A script can come with a new key each time. A ban needs only the last one.
-  for (const old of hasLeft(departure) ? departures.values() : [])
-    if (old.folded === folded && old.group === group.folded && isDispensable(tracker, old))
+  for (const old of hasLeft(departure) ? departures.values() : []) {
+    if (old.folded === folded && old.group === group.folded && isDispensable(tracker, old)) {
       forgetDeparture(tracker, departureKey(old.group, old));
+    }
+  }
   if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeeded(tracker));
 
   departures.set(recordKey, departure);

@@ -76,8 +76,9 @@ function summaryOf({ sent, received, durationMs, latency }: GroupReport): LogFie
 
 /** False reports can make a sum useless, but it stays a number. */
 function add(totals: GroupTotals, { latency, ...given }: GroupReport): void {
-  for (const name of ['sent', 'received', 'bytesSent', 'bytesReceived', 'durationMs'] as const)
+  for (const name of ['sent', 'received', 'bytesSent', 'bytesReceived', 'durationMs'] as const) {
     totals[name] = Math.min(totals[name] + given[name], Number.MAX_SAFE_INTEGER);
+  }
   totals.reports++;
   totals.latency.merge(latency);
 }

@@ -307,8 +307,9 @@ class TrackerServer implements Tracker {
   #onDurable(record: number): void {
     this.#durable = record;
     this.#push({ type: 'durable', record });
-    for (const response of this.#held)
+    for (const response of this.#held) {
       if (response.after <= record && this.#held.delete(response)) this.#perform(response);
+    }
   }
 
   #persist({ record, key, value }: Extract<Effect, { type: 'persist' }>): void {
@@ -317,8 +318,9 @@ class TrackerServer implements Tracker {
 
     const now = this.#clock.now();
     if (this.#journal.waitingCount <= this.#config.recordsWaitingMax) this.#belowLimitAt = now;
-    else if (now - this.#belowLimitAt > burstMs)
+    else if (now - this.#belowLimitAt > burstMs) {
       this.#fail(trackerError('TRACKER_DISK', { problem: 'it has not responded for a long time' }));
+    }
   }
 
   /** The tracker has everything in memory, so it can write a corrupt file again as long as it runs. */
@@ -328,8 +330,9 @@ class TrackerServer implements Tracker {
       const hint =
         'The file was corrupt, missing, or not the one that the tracker wrote. The tracker has written it again.';
       // After an error, the next check tries again.
-      for (const file of await restoreKeys().catch(() => []))
+      for (const file of await restoreKeys().catch(() => [])) {
         this.#logger.log('error', 'tracker.damage', { file, hint });
+      }
       if (!this.#isStopped()) this.#watchFiles(restoreKeys, count + 1);
     };
     this.#cancelCheck = this.#clock.wakeAt(this.#clock.now() + checkIntervalMs, () => void (this.#checking = check()));

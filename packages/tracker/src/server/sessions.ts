@@ -32,12 +32,14 @@ export function hello(tracker: TrackerState, { connection }: Actor, command: Com
   const name = checkName(command.nick);
   if (typeof name === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem: name });
   if (!isOwnAddress(given, connection.peer)) throw foreign(given);
-  if (!hasKey(tracker, connection, key, proof, [command.nick, given]))
+  if (!hasKey(tracker, connection, key, proof, [command.nick, given])) {
     throw trackerError('TRACKER_PROOF_INVALID', { problem: 'hello' });
+  }
   const { name: nick, folded } = name;
   freeNick(tracker, folded, { ...command, nick });
-  if (tracker.sessions.size >= tracker.config.sessionsMax && !makeRoom(tracker))
+  if (tracker.sessions.size >= tracker.config.sessionsMax && !makeRoom(tracker)) {
     throw trackerError('TRACKER_BUSY', { what: 'sessions' });
+  }
   const token = tracker.newSecret();
   const id = freshId(tracker);
   const identity = { id, nick, folded, key, tokenHash: tracker.hashOf(token), address: given, host: connection.host };
@@ -57,11 +59,13 @@ export function hello(tracker: TrackerState, { connection }: Actor, command: Com
 export function resume(tracker: TrackerState, { connection, answer }: Actor, command: CommandBody<'resume'>): Reply {
   if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
   const session = tracker.sessions.get(command.session);
-  if (session === undefined || !sameBytes(utf8(tracker.hashOf(command.token)), utf8(session.tokenHash)))
+  if (session === undefined || !sameBytes(utf8(tracker.hashOf(command.token)), utf8(session.tokenHash))) {
     throw trackerError('TRACKER_SESSION_UNKNOWN');
+  }
   const { id, nick, key } = session;
-  if (!hasKey(tracker, connection, key, command.proof, [id]))
+  if (!hasKey(tracker, connection, key, command.proof, [id])) {
     throw trackerError('TRACKER_PROOF_INVALID', { problem: 'resume' });
+  }
   const wasLost = session.state === 'lost';
   const hasMoved = session.host !== connection.host;
   if (session.connection !== undefined) replaceConnection(tracker, session.connection);
@@ -99,8 +103,9 @@ function catchUp(tracker: TrackerState, session: Session, connection: Connection
   const missed = session.notices.after(seen);
   if (missed === 'gap') {
     tracker.notify([session], 'gap', {});
-    for (const group of session.groups.values())
+    for (const group of session.groups.values()) {
       if (group.members.has(session.id)) sendState(tracker, group, session, true);
+    }
     repeatRemovals(tracker, session);
   } else for (const line of missed) tracker.send(connection, line);
   for (const group of session.groups.values()) rejoin(tracker, group, session);
@@ -184,8 +189,9 @@ export function onSilence(tracker: TrackerState, session: Session): void {
   tracker.counts.lost++;
   tracker.log('info', 'tracker.lost', { nick, session: id });
   saveSession(tracker, session);
-  for (const group of session.groups.values())
+  for (const group of session.groups.values()) {
     removeMember(tracker, group, session, { reason: 'lost', mayReturn: true });
+  }
   if (session.connection !== undefined) replaceConnection(tracker, session.connection);
 }
 
@@ -227,8 +233,9 @@ function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'h
   if (reserved !== undefined && !hasToken && reserved.key !== key) throw trackerError('TRACKER_NICK_OWNED', { nick });
   if (session === undefined) return;
   const hasRight = hasToken || session.key === key || reserved?.key === key;
-  if (!hasRight || (yields === true && session.connection !== undefined))
+  if (!hasRight || (yields === true && session.connection !== undefined)) {
     throw trackerError('TRACKER_NICK_TAKEN', { nick });
+  }
   const { connection } = session;
   endSession(tracker, session, 'reclaimed', '');
   if (connection !== undefined) replaceConnection(tracker, connection, 'reclaimed');

@@ -20,8 +20,9 @@ export async function storedSeed(
     names.includes(file) ? new TextDecoder().decode(await disk.read(file, 0, 64)).trim() : undefined;
   const [secret, known] = [await read(keyFile), await read(publicFile)];
   const seed = (secret ?? known) === undefined ? fresh : fromBase64(secret ?? '');
-  if (seed?.length !== 32 || (known !== undefined && known !== toBase64(publicOf(seed))))
+  if (seed?.length !== 32 || (known !== undefined && known !== toBase64(publicOf(seed)))) {
     throw trackerError('TRACKER_KEY_DAMAGED');
+  }
   if (secret === undefined) await write(disk, keyFile, seed);
   if (known === undefined) await write(disk, publicFile, publicOf(seed));
   return seed;

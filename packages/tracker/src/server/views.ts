@@ -210,8 +210,9 @@ export function sendState(tracker: TrackerState, group: Group, session: Session,
 export function sendSnapshot(tracker: TrackerState, group: Group, session: Session): void {
   const { name, number } = group;
   const parts = pack([...group.members.values()].map((member) => memberOf(group, member.session, member.since)));
-  for (const [part, members] of parts.entries())
+  for (const [part, members] of parts.entries()) {
     tracker.notify([session], 'members', { group: name, number, part, parts: parts.length, members });
+  }
 }
 
 /** Splits a list into parts that each fit into one notice. Returns at least one part, which can be empty. */

@@ -333,12 +333,14 @@ export function decodeCommand(bytes: Uint8Array): DecodedCommand {
   const object = parseRecord(bytes);
   if (object === undefined) return { id: undefined, refusal: trackerError('TRACKER_LINE_INVALID') };
   const id = whole().read(object['id']);
-  if (object['v'] !== protocolVersion)
+  if (object['v'] !== protocolVersion) {
     return { id, refusal: trackerError('TRACKER_VERSION', { version: protocolVersion }) };
+  }
   if (id === undefined) return { id, refusal: trackerError('TRACKER_LINE_INVALID') };
   const name = object['do'];
-  if (typeof name !== 'string' || !Object.hasOwn(commandShapes, name))
+  if (typeof name !== 'string' || !Object.hasOwn(commandShapes, name)) {
     return { id, refusal: trackerError('TRACKER_COMMAND_UNKNOWN') };
+  }
   const body = readShape(commandShapes[name as CommandName] as Shape, object);
   const code = name === 'report' ? 'TRACKER_METRICS_INVALID' : 'TRACKER_COMMAND_INVALID';
   if (isWrong(body)) return { id, refusal: trackerError(code, { command: name, field: body.wrong }) };

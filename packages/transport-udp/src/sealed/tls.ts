@@ -207,8 +207,9 @@ export class TlsSession implements Session {
     this.#mark = noBytes;
     let hasRoom = true;
     // Only `give` says when a connection has finished with the memory.
-    for (const bytes of pieces)
+    for (const bytes of pieces) {
       hasRoom = this.#connection.give?.(bytes, () => freeMemory(bytes)) ?? this.#connection.write(bytes);
+    }
     if (hasRoom) written();
     else this.#onRoom = written;
   }

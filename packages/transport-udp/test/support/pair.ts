@@ -81,8 +81,9 @@ class End implements ByteStream {
     for (const [end, reason] of [
       [this, 'aborted'],
       [this.other, 'reset'],
-    ] as const)
+    ] as const) {
       setImmediate(() => end?.close(reason));
+    }
   }
   close(reason: StreamEnd): void {
     if (this.#isOver) return;

@@ -49,8 +49,9 @@ export function firstBytes(clusterKey: Uint8Array, publicKey: Uint8Array | undef
 /** The TLS records at the start of these bytes, with their heads, and without ChangeCipherSpec. */
 export function tlsRecords(bytes: Buffer): Buffer[] {
   const records: Buffer[] = [];
-  for (let at = 0; bytes[at + 1] === 3; at += 5 + bytes.readUInt16BE(at + 3))
+  for (let at = 0; bytes[at + 1] === 3; at += 5 + bytes.readUInt16BE(at + 3)) {
     if (bytes[at] !== 20) records.push(bytes.subarray(at, at + 5 + bytes.readUInt16BE(at + 3)));
+  }
   return records;
 }
 

@@ -29,8 +29,9 @@ export function linkDependencies(root: string, release: string, ours: string): v
     symlinkSync(realpathSync(source), join(target, name));
   };
   for (const name of readdirSync(join(ours, 'packages'))) link(`@grp/${name}`, join(ours, 'packages', name));
-  for (const folder of globSync(join(root, '{.,tools,packages/*}/node_modules')))
+  for (const folder of globSync(join(root, '{.,tools,packages/*}/node_modules'))) {
     for (const name of globSync('{[a-z]*,@*/*}', { cwd: folder })) link(name, join(folder, name));
+  }
 }
 
 interface Entry {

@@ -105,8 +105,9 @@ function prepare(root: string, release: string): void {
   }
 
   // Helpers of the tests start the built command by its path.
-  for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root }))
+  for (const file of globSync('packages/*/{dist,oclif.manifest.json}', { cwd: root })) {
     if (existsSync(dirname(join(release, file)))) symlinkSync(join(root, file), join(release, file));
+  }
   // Others start its sources with the Node.js of the checkout.
   symlinkSync(join(root, 'node_modules/.bin'), join(release, 'node_modules/.bin'));
   // A test gives its programs the dependencies of the command through this directory.

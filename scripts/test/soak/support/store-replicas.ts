@@ -154,15 +154,17 @@ export async function compareReplicas(seed: number) {
   await (hasFoundPlanted ??= findPlanted());
   Object.assign(counts, { commands: 0, restores: 0, comparisons: 0 });
   const violations: string[] = [];
-  for (const [name, store] of Object.entries(stores))
+  for (const [name, store] of Object.entries(stores)) {
     violations.push(...(await run(store, seed)).map((problem) => `${name}: ${problem}`));
+  }
   return { violations, counts: { ...counts } };
 }
 
 async function findPlanted(): Promise<void> {
   for (const [name, store] of Object.entries(stores)) {
     const planted = await run(store, 1, 10);
-    if (!planted.some((problem) => problem.includes('disagrees with a')))
+    if (!planted.some((problem) => problem.includes('disagrees with a'))) {
       throw new Error(`${name}: a server that skips commands was not found: ${planted.join()}`);
+    }
   }
 }

@@ -34,13 +34,14 @@ export async function openTrialRegistry(): Promise<TrialRegistry> {
     const respond = (status: number): unknown =>
       response.writeHead(status, { 'content-type': 'application/json' }).end('{}');
     if (request.method !== 'PUT') respond(404);
-    else
+    else {
       void text(request)
         .then(receive)
         .then(
           () => respond(201),
           () => respond(400),
         );
+    }
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   const { port } = server.address() as AddressInfo;

@@ -87,8 +87,9 @@ export async function survey(clients: readonly NodeClient[]) {
   const unreached = [];
   for (const [at, { url }] of clients.entries()) {
     const result = results[at];
-    if (result?.status === 'rejected')
+    if (result?.status === 'rejected') {
       unreached.push({ url, ...defined({ name: await nameAt(url, peers) }), problem: problemOf(result.reason) });
+    }
   }
   return { asked, census: { known, silent, unreached } satisfies Census, leftOut: leftOutOf(statuses) };
 }

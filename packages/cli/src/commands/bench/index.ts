@@ -156,8 +156,9 @@ async function benchSwim(grp: GrpCommand, flags: BenchFlags & { readonly against
 /** The arguments of a benchmark. @throws GrpError BENCH_PEER_UNKNOWN, BENCH_PEER_MISSING, BENCH_FLAG, BENCH_SIZE */
 export function buildArguments(name: string, against: string | undefined, flags: BenchFlags): readonly string[] {
   const { args = [], peers, takes = [], sizeMax = 32 } = sourceBenches[name] as SourceBench;
-  if (against !== undefined && !Object.hasOwn(peers, against))
+  if (against !== undefined && !Object.hasOwn(peers, against)) {
     throw cliError('BENCH_PEER_UNKNOWN', { context: { peer: against, name, peers: Object.keys(peers).join(', ') } });
+  }
   const given = Object.entries(flags).filter(([, value]) => value !== undefined && value !== false);
   const foreign = given.find(([flag]) => !takes.includes(flag as keyof BenchFlags));
   if (foreign !== undefined) {
@@ -167,8 +168,9 @@ export function buildArguments(name: string, against: string | undefined, flags:
   const size = flags.sizes?.find((one) => !/^\d+$/.test(one) || Number(one) < 3 || Number(one) > sizeMax);
   if (size !== undefined) throw cliError('BENCH_SIZE', { context: { size, max: sizeMax } });
   const peer = against === undefined ? undefined : commandsOfPeers[against];
-  if (peer !== undefined && spawnSync(peer, ['--version']).error !== undefined)
+  if (peer !== undefined && spawnSync(peer, ['--version']).error !== undefined) {
     throw cliError('BENCH_PEER_MISSING', { context: { command: peer } });
+  }
   const shown = given.flatMap(([flag, value]) => {
     if (value === true) return [`--${flag}`];
     return [`--${flag}`, flag === 'steady' ? `${String(value)}ms` : String(value)];

@@ -73,9 +73,11 @@ export function grpDriver(dir: string, version: string): Driver {
     const kinds = ['join', 'suspect', 'down', 'leave'];
     const events = await clientOf(slot).events({ kinds, signal: new AbortController().signal });
     const follow = async (): Promise<void> => {
-      for await (const { type, member } of events)
-        if (member !== undefined)
+      for await (const { type, member } of events) {
+        if (member !== undefined) {
           onNews({ at: performance.now(), observer: slot.name, about: member.name, kind: type as News['kind'] });
+        }
+      }
     };
     follow().catch(() => {}); // it was killed, so its list no longer matters
   };
@@ -147,7 +149,7 @@ export function serfDriver(dir: string, version: string): Driver {
       const log = createWriteStream(resolve(dir, `${name}.log`), { flags: 'a' });
       const ready = new Promise<void>((done, reject) => {
         exitCode.then(() => reject(new Error(`the serf agent ${name} ended by itself; its log is in ${dir}`)), reject);
-        for (const stream of [child.stdout, child.stderr])
+        for (const stream of [child.stdout, child.stderr]) {
           createInterface({ input: stream as NodeJS.ReadableStream }).on('line', (line) => {
             const news = newsOfLine(name, line, performance.now());
             log.write(`${line}\n`);
@@ -155,6 +157,7 @@ export function serfDriver(dir: string, version: string): Driver {
             // The last line of its banner; everything after it is log.
             if (line.includes('Log data will now stream in')) done();
           });
+        }
       });
       ready.catch(() => {}); // it may end long after it was ready
       return { pid: child.pid ?? 0, kill, ended: exitCode, ready };
@@ -321,8 +324,9 @@ class Cluster {
       return wrong?.length === 0 && isQuiet();
     };
     const everyMs = Math.min(250, plan.quietMs + 1);
-    if (!(await waitFor(poll, { timeoutMs: plan.wholeTimeoutMs, everyMs, signal })))
+    if (!(await waitFor(poll, { timeoutMs: plan.wholeTimeoutMs, everyMs, signal }))) {
       throw new NotWhole(`${driver.system}: the lists were not complete and stable in time: ${reason}`);
+    }
   }
 
   async close(): Promise<void> {

@@ -235,8 +235,9 @@ export async function hasCreatedRoom(client: ChatClient, { room, at, sequence }:
 
 /** The servers of `--servers` or of the cluster file. */
 async function namedServers(flags: ChatFlagValues): Promise<readonly string[] | undefined> {
-  if (flags.servers !== undefined)
+  if (flags.servers !== undefined) {
     return withoutBarePorts(flags.servers).map((server) => withDefaultPort(server, 'chat'));
+  }
   const file = flags['cluster-config'];
   if (file !== undefined) {
     const named = await readClusterFile(file, warn);

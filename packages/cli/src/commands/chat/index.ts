@@ -76,8 +76,9 @@ function openLinksText(name: string, { invitations = [], invitationCount = 0 }: 
     `These links still work. If ${name} knows one, its author can end it with: grp chat uninvite ID`,
     ...invitations.map(({ id, room, from }) => `  ${id} to ${room}, from ${from}`),
   ];
-  if (invitationCount > invitations.length)
+  if (invitationCount > invitations.length) {
     lines.push(`  and ${invitationCount - invitations.length} more: see "grp chat members ROOM"`);
+  }
   return lines.map((line) => sanitizeText(line)).join('\n');
 }
 
@@ -358,10 +359,11 @@ export const chatCommands = {
         (client) => client.ask(chatApi.closeAccount, { name }, { timeoutMs }),
         options,
       );
-      if (!keysEnded)
+      if (!keysEnded) {
         this.say(
           `If the cluster stores files and @${sanitizeText(name)} has S3 keys, check with "grp dfs keys" that they have ended; "grp dfs revoke" ends one.`,
         );
+      }
       if (invitationCount > 0) this.say(openLinksText(name, { invitations, invitationCount }));
       return this.show(
         document('grp.chat.close-account/1', {
@@ -445,11 +447,12 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
     oneNode: false,
     async run({ args, argv, flags }) {
       const typed = argv.slice(1).join(' ');
-      if (args.text === '-' && typed !== '-')
+      if (args.text === '-' && typed !== '-') {
         throw usageError(
           'No words may follow -, which reads the messages from stdin.',
           'Put the whole text in quotes.',
         );
+      }
 
       const messages = await this.withChat(flags, async (client) => {
         const sent = [];
@@ -458,8 +461,9 @@ Exit code 7: no majority within --timeout (10s). Exit code 5: no server responde
           sent.push(message);
           if (sent.length > 1 || args.room.startsWith('@')) continue;
           if (await hasCreatedRoom(client, message)) warnOfNewRoom(args.room);
-          else if (message.sequence === 1)
+          else if (message.sequence === 1) {
             this.say(`The room ${sanitizeText(args.room)} is new: this is its first message.`);
+          }
         }
         return sent;
       });
@@ -527,8 +531,9 @@ With --local, the server in --node responds from its own replica. This works wit
     formatLevel: 2,
     shared: { sets: ['days', 'page'] },
     async run({ args: { room }, flags }) {
-      if (flags.page !== undefined && !URL.canParse(flags.page))
+      if (flags.page !== undefined && !URL.canParse(flags.page)) {
         throw usageError('--page is not a URL.', 'Write it like https://chat.example.org');
+      }
 
       const page = new URL(flags.page ?? (await this.webPage(flags)));
       const expiresAt = Date.now() + (flags.days ?? 7) * 86_400_000;

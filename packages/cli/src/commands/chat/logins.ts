@@ -115,8 +115,9 @@ export async function keepLogin(dir: string, login: Login): Promise<void> {
 export async function keepLearnt(dir: string, { name, token }: Login, learnt: readonly string[]): Promise<void> {
   for (const file of [...(namePattern.test(name) ? [fileOf(dir, name)] : []), join(dir, lastFile)]) {
     const kept = await readLoginFile(file);
-    if (kept?.token === token && String(kept.learnt?.toSorted()) !== String(learnt.toSorted()))
+    if (kept?.token === token && String(kept.learnt?.toSorted()) !== String(learnt.toSorted())) {
       await writeAtomically(file, { ...kept, learnt }, 0o600);
+    }
   }
 }
 

@@ -112,10 +112,11 @@ export const roomCommands = {
     async run({ args: { room }, flags }) {
       await this.withChat(flags, async (client) => {
         const { invitedOnly, members } = await client.describeRoom(room);
-        if (invitedOnly && members.length === 1 && !flags.force)
+        if (invitedOnly && members.length === 1 && !flags.force) {
           throw usageError(
             `You are the last member of ${sanitizeText(room)}, so it would be deleted. Add --force to leave it.`,
           );
+        }
         await client.leave(room);
       });
       return this.show(document('grp.chat.leave/1', { room }), () => `You have left ${sanitizeText(room)}.`);

@@ -197,8 +197,9 @@ async function greet(
 ): Promise<void> {
   const leaving = process.stdin.isTTY ? ' /quit or Ctrl-D leaves. /help lists the commands.' : '';
   grp.say(`You write as ${sanitizeText(name)}.${leaving}`);
-  if (incarnation === undefined && (await isMissingRoom(client, room)))
+  if (incarnation === undefined && (await isMissingRoom(client, room))) {
     warn(`The room ${sanitizeText(room)} does not exist. If your message creates it, it is public.`);
+  }
 }
 
 /** Returns a function for the incarnation of the first room that has this name. It asks until there is one. */
@@ -241,8 +242,9 @@ export const ChatWatch = command(ChatCommand, {
       const isTyped = flags.talk && process.stdin.isTTY;
       const { after, skipped } = await readingStart(client, args.room, flags.after, isTyped);
       if (flags.talk) await greet(this, client, { name, room: args.room, incarnation });
-      if (skipped > 0)
+      if (skipped > 0) {
         this.say(`For earlier unread messages: ${suggest(`history ${args.room} --from ${after - skipped + 1}`)}`);
+      }
 
       const mark = readMark(client, args.room);
       const over = new AbortController();
@@ -257,10 +259,11 @@ export const ChatWatch = command(ChatCommand, {
       const editor = isTyped ? talkTyped(talk, screen, () => over.abort()) : undefined;
       let hasBacklog = editor === undefined && flags.talk && signal.aborted;
       if (editor !== undefined) void announceDirect(talk, editor);
-      else if (flags.talk)
+      else if (flags.talk) {
         talkPiped({ ...talk, onRefused: warn }, (value) => (hasBacklog = value))
           .then(() => outputClosed)
           .then(() => over.abort(), fail);
+      }
 
       const layout = { lines: screen === process.stdout };
       const show = (message: ChatMessage): void => {

@@ -73,8 +73,9 @@ export async function observe(dir: string, node: ClusterNode): Promise<ObservedN
   ]);
   if (status === undefined) return { ...seen, state: node.intended === 'stopped' ? 'stopping' : 'starting' };
   // Without /proc, another process may have this id now, so the node itself is asked.
-  if (running.startTicks === null && (status.pid !== pid || status.name !== id))
+  if (running.startTicks === null && (status.pid !== pid || status.name !== id)) {
     return { ...seen, ...(await ended(dir, node)) };
+  }
   const alive = members?.members.filter((member) => member.status === 'alive').length;
   return { ...seen, state: status.state, ...defined({ alive }) };
 }
@@ -302,8 +303,9 @@ export async function restartNode(dir: string, id: string, options: RestartOptio
   const files = nodeFiles(dir, id);
   if (empty) await rm(files.data, { recursive: true, force: true });
   const spec = (await readJsonFile(files.options)) as unknown as NodeSpec | undefined;
-  if (spec === undefined)
+  if (spec === undefined) {
     throw cliError('CLI_FILE_UNREADABLE', { context: { file: files.options, reason: 'missing' } });
+  }
   const join = state.nodes.filter((other) => other.id !== id && isAlive(other)).map(({ bind }) => bind);
   // A raft server without its log must be a new one. With the old id, it could vote twice.
   const bootstrap = empty ? false : spec.options.bootstrap;

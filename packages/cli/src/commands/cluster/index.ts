@@ -143,8 +143,9 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
   async run({ flags }) {
     const dir = dirOf(flags);
     const interruption = this.armSignals(() => killClusterNow(dir));
-    if (flags['token-file'] !== undefined)
+    if (flags['token-file'] !== undefined) {
       this.say('The nodes of a local cluster listen on loopback and ask for no token, so --token-file is not used.');
+    }
     if (flags.role?.includes('chat') === true) await buildPage(this);
     const progress = await openProgress(!this.jsonEnabled());
     try {
@@ -168,14 +169,15 @@ Logs, data and recordings are in --dir. "lab replay" and "lab export" read the r
         this.print(`\n${pagesText(up, dirHint(flags), isByInvitation)}`);
       }
       const absent = await absentVoters(dir, up.nodes);
-      if (absent !== undefined)
+      if (absent !== undefined) {
         this.say(
           `${dir} has the data of a larger cluster. Its voters ${absent.names} count as failed, so this one tolerates fewer failures. To run them too, start it with -n ${absent.count}. For a new cluster, use another --dir.`,
         );
+      }
       if (flags.record) this.say(`Recording. See it at any time: ${invocation()} lab replay ${shellWord(dir)}`);
-      if (flags.detach)
+      if (flags.detach) {
         this.say(`Running in the background. Stop it with: ${invocation()} cluster down${dirHint(flags)}`);
-      else await attend(this, dir, interruption, dirHint(flags));
+      } else await attend(this, dir, interruption, dirHint(flags));
     } catch (cause) {
       progress.close();
       // After an interrupted start, everything has been stopped again.
@@ -194,13 +196,15 @@ function pagesText({ nodes }: ClusterDocument, hint: string, isByInvitation: boo
   // From sources, the pages are built when somebody opens the console for the first time.
   const lines = [isBuilt ? `Console: ${first.http}/` : `Open the console with: ${invocation()} console${hint}`];
   const chat = first.roles.includes('dfs') ? 'Chat and files' : 'Chat';
-  if (web !== undefined && isBuilt)
+  if (web !== undefined && isBuilt) {
     lines.push(
       `${chat}: http://127.0.0.1:${web}/`,
       `  Make an account first: ${invocation()} chat ${isByInvitation ? 'create-account' : 'register'} NAME${hint}`,
     );
-  if (s3 !== undefined)
+  }
+  if (s3 !== undefined) {
     lines.push(`S3 clients: http://127.0.0.1:${s3}`, `  Make a key first: ${invocation()} dfs key NAME${hint}`);
+  }
   return lines.join('\n');
 }
 
@@ -217,8 +221,9 @@ async function attend(grp: GrpCommand, dir: string, { signal }: Interruption, hi
     for (const node of nodes.filter((one) => !isAlive(one) && one.intended === 'up' && !reported.has(one.pid))) {
       reported.add(node.pid);
       const { exitCode } = await observe(dir, node);
-      if (exitCode !== undefined)
+      if (exitCode !== undefined) {
         grp.say(`${node.id} ended by itself (${exitCode ?? 'no code'}); its log: ${nodeFiles(dir, node.id).log}`);
+      }
     }
     await sleep(500, undefined, { signal }).catch(() => {});
   }

@@ -65,8 +65,9 @@ async function withDependencies(folder: string): Promise<ReadonlySet<string>> {
     const manifest = JSON.parse(await readFile(join(one, 'package.json'), 'utf8')) as {
       readonly dependencies?: object;
     };
-    for (const name of Object.keys(manifest.dependencies ?? {}))
+    for (const name of Object.keys(manifest.dependencies ?? {})) {
       if (name.startsWith('@grp/')) found.add(join(folder, '..', name.slice('@grp/'.length)));
+    }
   }
   return found;
 }

@@ -234,13 +234,15 @@ export class GroupRecord {
 
   delivered(node: string, sequence: number, payload: string, colour?: string): void {
     this.deliveries++;
-    if (colour !== undefined)
+    if (colour !== undefined) {
       this.#colours.set(node, (this.#colours.get(node) ?? new Map<number, string>()).set(sequence, colour));
+    }
     const known = this.bySequence.get(sequence);
     const earlier = this.#sequences.get(payload);
     if (known === undefined) this.bySequence.set(sequence, { payload, at: performance.now() });
-    else if (known.payload !== payload)
+    else if (known.payload !== payload) {
       this.#problems.push(`${node} delivered ${payload} as ${sequence}, another node ${known.payload}`);
+    }
     if (earlier === undefined) this.#sequences.set(payload, sequence);
     else if (earlier !== sequence) this.#problems.push(`${payload} was delivered twice, as ${earlier} and ${sequence}`);
   }
@@ -277,9 +279,11 @@ type GroupNode = Pick<ObservedNode, 'id' | 'http'>;
 export async function follow(record: GroupRecord, { id, http }: GroupNode, signal: AbortSignal): Promise<void> {
   const client = NodeClient.local(http, 5_000);
   const read = async (): Promise<void> => {
-    for await (const { type, sequence, payload, colour } of await client.events({ kinds: ['message'], signal }))
-      if (type === 'message' && typeof sequence === 'number')
+    for await (const { type, sequence, payload, colour } of await client.events({ kinds: ['message'], signal })) {
+      if (type === 'message' && typeof sequence === 'number') {
         record.delivered(id, sequence, String(payload), typeof colour === 'string' ? colour : undefined);
+      }
+    }
   };
   await repeat(read, 50, signal); // the node may be killed or paused
 }
@@ -450,8 +454,9 @@ export function judge(
     if (places.has(text)) problems.push(`${text} is there twice`);
     places.set(text, sequence);
   }
-  for (const { text, sequence } of writers.flatMap(({ acknowledged }) => acknowledged))
+  for (const { text, sequence } of writers.flatMap(({ acknowledged }) => acknowledged)) {
     if (places.get(text) !== sequence) problems.push(`${text} was acknowledged as ${sequence}: ${places.get(text)}`);
+  }
   return problems;
 }
 
@@ -603,8 +608,9 @@ async function talkAct({ dir, nodes, narrator, signal }: Stage): Promise<Act> {
     const countOfCid = (): number => ann.transcript.filter((line) => line.startsWith('cid: ')).length;
     for (let round = 0; round < rounds; round++) {
       if (round === lastRound) await untilTalker(ann, 'a message of cid', () => countOfCid() > 0, signal);
-      for (const { nick, say } of all)
+      for (const { nick, say } of all) {
         say(Array.from({ length: linesPerRound }, (_, index) => `${nick} ${round * linesPerRound + index + 1}`));
+      }
       await sleep(20, undefined, { signal });
       if (round !== lastRound) continue;
       killedAt = performance.now();

@@ -66,8 +66,9 @@ export async function backUpStore(options: StoreBackupOptions) {
   const body = await firstResponse(clients, ask, movesOn).catch((cause: unknown) => {
     if (!hasOlder || !movesOn(cause)) throw cause;
   });
-  if (body !== undefined)
+  if (body !== undefined) {
     return { ...(await copyInstant(body, options)), replaced: 0, isInstant: true, notes: [] as string[] };
+  }
 
   const report = await backUpByCopies(options);
   const isInstant = report.replaced === 0;
@@ -123,8 +124,9 @@ async function copyInstant(body: AsyncIterable<Uint8Array>, { write, onHead }: S
     for (const facts of decoder.push(bytes).flatMap((part) => (part.type === 'facts' ? [part.facts] : []))) {
       if (head === undefined) onHead((head = facts as StoreFacts));
       const record = facts as StoreRecord;
-      if (record.type === 'missing')
+      if (record.type === 'missing') {
         missing.push({ name: record.name, version: record.version, problem: record.problem });
+      }
     }
     await write(bytes);
   }
@@ -197,11 +199,13 @@ export async function checkStoreBackup(path: string, onBytes: (bytes: number) =>
 
 async function isIntact(saved: SavedVersion): Promise<boolean> {
   const { sha256, parts } = saved.facts;
-  if (saved.parts.length === 0)
+  if (saved.parts.length === 0) {
     return (await computeSha256(saved.content)) === sha256 || sha256 === '' || parts === true;
+  }
 
   let isGood = true;
-  for await (const { part, content } of contentOfParts(saved))
+  for await (const { part, content } of contentOfParts(saved)) {
     if ((await computeSha256(content)) !== part.sha256) isGood = false;
+  }
   return isGood;
 }

@@ -43,8 +43,9 @@ export abstract class DfsCommand extends GrpCommand {
     };
     const ask = (given: Given<Args, Flags>) => this.ask(flags, (client) => client.ask(route, given));
     let response = await allPages(route, stored, ask);
-    for (const form of unicodeVariants(prefix))
+    for (const form of unicodeVariants(prefix)) {
       if (hasNoFiles(response)) response = await allPages(route, { ...stored, prefix: form }, ask);
+    }
     return response;
   }
 

@@ -376,8 +376,9 @@ function parseBegun({ headers }: IncomingMessage, isWhole: boolean): Begun {
 
 function checked({ version, sha256, bytes, isWhole }: Begun, found: string): Found {
   // The node compares each part with its own SHA-256.
-  if (isWhole && sha256 !== '' && found !== sha256)
+  if (isWhole && sha256 !== '' && found !== sha256) {
     throw cliError('DFS_ALTERED', { context: { found, expected: sha256 } });
+  }
   return { version, sha256: isWhole ? found : sha256, bytes };
 }
 

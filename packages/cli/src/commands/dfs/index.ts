@@ -259,11 +259,12 @@ With -r, stores all files below a directory; DIR/. leaves the directory's own na
   async run({ args, flags }) {
     const conditions = { ifAbsent: flags['if-absent'], replicas: flags.replicas, keep: flags.keep };
     if (flags.recursive && args.src !== '-' && (await stat(args.src).catch(() => undefined))?.isDirectory()) {
-      if (flags['if-version'] !== undefined)
+      if (flags['if-version'] !== undefined) {
         throw usageError(
           '--if-version is for a single file.',
           'To keep the files that the store has, use --if-absent.',
         );
+      }
       const { leftoverOfPut, mayBeLost, prefixOfPut, putDirectory, putReportText } = await import('./put-directory.ts');
       const place = { dir: args.src, prefix: await prefixOfPut(args.src, args.name) };
       const storedName = (name: string) => this.storedName(flags, name);
@@ -383,10 +384,11 @@ To list them: grp dfs versions NAME`,
     const version = parseWhole(args.version, 1, Number.MAX_SAFE_INTEGER);
     const name = await this.storedName(flags, args.name);
     const put = await this.ask(flags, (client) => client.ask(dfsApi.restoreVersion, { name, version }), false);
-    if (put.loweredFrom !== undefined)
+    if (put.loweredFrom !== undefined) {
       this.say(
         `Too few file servers run for its ${put.loweredFrom} replicas, so it has the default number. "dfs setrep" changes that.`,
       );
+    }
     return this.show(put, () => `Version ${version} is the newest one again, as version ${put.version}.`);
   },
 });
@@ -465,8 +467,9 @@ With --json, prints one document with text, or base64 if the content is not UTF-
         local: flags.local,
         range: flags.range === undefined ? undefined : parseRange(flags.range),
         onFound: (found) => {
-          if (isJson && found.bytes > jsonBytesMax)
+          if (isJson && found.bytes > jsonBytesMax) {
             throw cliError('DFS_JSON_TOO_LONG', { context: { max: jsonBytesMax, bytes: found.bytes } });
+          }
         },
         write: isJson ? async (piece) => void parts.push(piece) : writeToStdout,
         freesPieces: !isJson,

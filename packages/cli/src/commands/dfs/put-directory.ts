@@ -104,8 +104,9 @@ export async function putDirectory(options: PutOptions): Promise<PutReport> {
   await Promise.all(Array.from({ length: filesAtOnce }, () => work().catch((cause: unknown) => failures.push(cause))));
 
   signal.throwIfAborted();
-  if (failures.length > 0)
+  if (failures.length > 0) {
     throw withCount(failures[0], report.files + report.existing + (report.unchanged ?? 0), files.length);
+  }
   report.missing.sort((a, b) => (a.path < b.path ? -1 : 1));
   return report;
 }

@@ -115,8 +115,9 @@ async function removeDirectory(grp: DfsCommand, name: string, flags: RemoveFlags
   const { signal, cutShort } = grp.armSignals();
   const report: RemovalReport = { files: 0, bytes: 0, changed: [] };
   await removeFiles({ files, erase, send, signal, report });
-  if (report.files + report.changed.length < files.length)
+  if (report.files + report.changed.length < files.length) {
     throw cutShort(`${report.files} of the ${files.length} files are removed`, repeatHint);
+  }
 
   if (report.changed.length > 0) process.exitCode = 1;
   const changed = new Set(report.changed);
@@ -149,8 +150,9 @@ async function listDirectory(grp: DfsCommand, name: string, flags: RemoveFlags):
 
 /** Asks the person at the terminal. Ctrl-C and Ctrl-D decline. @throws GrpError CLI_USAGE if nobody can be asked */
 async function confirm(grp: DfsCommand, action: string): Promise<boolean> {
-  if (!process.stdin.isTTY || !process.stderr.isTTY || grp.jsonEnabled())
+  if (!process.stdin.isTTY || !process.stderr.isTTY || grp.jsonEnabled()) {
     throw usageError(`This would ${action}.`, 'Nothing was removed. To confirm without a terminal, add --yes.');
+  }
 
   grp.say(`This will ${action}.`);
   const terminal = createInterface({ input: process.stdin, output: process.stderr });

@@ -39,13 +39,15 @@ abstract class ReplicasCommand extends DfsCommand {
     const checked = begun.checked?.map((one) => later?.find(({ node }) => node === one.node) ?? one);
     const hasNames = end?.gone !== undefined || checked?.some(({ unrepairable }) => unrepairable !== undefined);
     if (hasNames || end?.isStuckOnCorruption) process.exitCode = 1;
-    if (!hasNames && end?.isStuckOnCorruption)
+    if (!hasNames && end?.isStuckOnCorruption) {
       this.say(
         `The repair finds no intact replica of some versions. To save the readable files and list the others: ${invocation()} dfs export DIR`,
       );
+    }
 
-    if (checking !== undefined && notAsked !== undefined)
+    if (checking !== undefined && notAsked !== undefined) {
       return () => ({ checking, notAsked, ...(checked && { checked }) });
+    }
     return this.#checkEach(flags, begun.node);
   }
 
@@ -90,11 +92,12 @@ abstract class ReplicasCommand extends DfsCommand {
       stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
       before = now;
 
-      if ((idle && !isDamaged) || stillCount >= stillMax || reportCounts.size > futileReportsMax)
+      if ((idle && !isDamaged) || stillCount >= stillMax || reportCounts.size > futileReportsMax) {
         return {
           ...status,
           isStuckOnCorruption: (lost > 0 && corrupt > 0) || (underReplicated > 0 && reportCounts.size > 1),
         };
+      }
       onStatus?.(status);
     }
   }
@@ -132,7 +135,7 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
       this.say(line);
     };
     const counts = { found: 0, changed: 0, higher: 0 };
-    for (const form of [prefix, ...unicodeVariants(prefix)])
+    for (const form of [prefix, ...unicodeVariants(prefix)]) {
       for (let place: object | undefined = {}; place !== undefined;) {
         const input: { replicas: number; prefix: string; lower: boolean } = {
           replicas,
@@ -145,12 +148,14 @@ Exit code 1: replicas are still missing, and the store makes no progress or has 
         place = page.next;
         report(`${plural(counts.changed, 'version')} changed so far.`);
       }
+    }
     const { found, changed, higher } = counts;
-    if (found === 0 && prefix !== '')
+    if (found === 0 && prefix !== '') {
       throw (await import('@grp/dfs/portable')).dfsError('DFS_NOT_FOUND', {
         context: { name: `${prefix}…` },
         hint: `No name begins with this prefix. To list the files: ${invocation()} dfs ls`,
       });
+    }
     const onStatus = ({ underReplicated, overReplicated }: RepairDocument): void => {
       if (underReplicated > 0) report(`Replicas are missing for ${plural(underReplicated, 'version')}.`);
       else if (overReplicated) report(`Surplus replicas remain for ${plural(overReplicated, 'version')}.`);

@@ -73,8 +73,9 @@ export async function restoreFiles(
   const { result: report } = await (dryRun ? restore() : whileRestoring(dirname(file), restore, { isLastStep }));
 
   const { conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets } = report;
-  if ([conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets].some(({ length }) => length > 0))
+  if ([conflicts, missing, unmatched, unreadable, corrupt, gaps, skippedBuckets].some(({ length }) => length > 0)) {
     process.exitCode = 1;
+  }
   if (report.lacksKeys) {
     process.exitCode = 1;
     process.stderr.write(

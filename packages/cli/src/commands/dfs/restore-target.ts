@@ -77,8 +77,9 @@ export async function someAtOnce<Item, Result>(
   run: (item: Item) => Promise<Result>,
 ): Promise<Result[]> {
   const results: Result[] = [];
-  for (let from = 0; from < items.length; from += requestsAtOnce)
+  for (let from = 0; from < items.length; from += requestsAtOnce) {
     results.push(...(await Promise.all(items.slice(from, from + requestsAtOnce).map(run))));
+  }
   return results;
 }
 
@@ -151,7 +152,7 @@ async function* encoded(versions: readonly SavedVersion[]): AsyncGenerator<reado
 async function* gathered(lists: AsyncIterable<readonly Uint8Array[]>): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let bytes = 0;
-  for await (const pieces of lists)
+  for await (const pieces of lists) {
     for (const piece of pieces) {
       bytes += piece.length;
       if (bytes < gatheredBytes) held.push(piece);
@@ -160,6 +161,7 @@ async function* gathered(lists: AsyncIterable<readonly Uint8Array[]>): AsyncGene
         [held, bytes] = [[], 0];
       }
     }
+  }
   yield Buffer.concat(held);
 }
 
@@ -189,10 +191,11 @@ export async function storeRenumbered(
   signal: AbortSignal,
 ): Promise<Stored> {
   await someAtOnce([...groupBy(versions, ({ file }) => file.name).values()], async (ofFile) => {
-    for (const saved of ofFile)
+    for (const saved of ofFile) {
       await (saved.facts.deleted === true
         ? removeAgain(client, saved.file, saved.facts)
         : putAgain(client, saved, signal));
+    }
   });
   return { stored: versions.length, refused: [] };
 }

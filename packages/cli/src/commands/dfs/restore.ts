@@ -427,8 +427,9 @@ async function isDue(run: Run, file: CurrentFile, saved: SavedVersion, unreadabl
 
 /** A file has a conflict if the store has a version after those of the backup. */
 function endFile({ file, choice, tally }: Run): void {
-  if (file !== undefined && file.passed < file.stored.length && isChosen(choice, file.name))
+  if (file !== undefined && file.passed < file.stored.length && isChosen(choice, file.name)) {
     tally.conflicts.add(file.name);
+  }
 }
 
 /** The next version in the store that has the same content. Reads the content of `saved`. @throws Discarded */
@@ -459,8 +460,9 @@ async function indexOfSame(
   let first = passed;
   while ((stored[first]?.version ?? Infinity) < facts.version) first++;
   if (stored[first]?.version !== facts.version || stored[first]?.at !== facts.at) first = passed;
-  for (let index = first; index < stored.length; index++)
+  for (let index = first; index < stored.length; index++) {
     if (await isSame(stored[index] as StoredVersion)) return index;
+  }
   return undefined;
 }
 
@@ -478,8 +480,9 @@ function parseSettings({ attributes = '{}' }: StoredVersion): object {
 async function keepsNumber(run: Run, version: number): Promise<boolean> {
   const { target, head, numbers } = run;
   const mayAsk = run.dryRun !== true || target.isOlder;
-  if (mayAsk && numbers.problem === undefined && version > numbers.position)
+  if (mayAsk && numbers.problem === undefined && version > numbers.position) {
     run.numbers = await advance(target, Math.max(version, head.position ?? 0), head.at);
+  }
 
   if (run.numbers.problem !== undefined) run.tally.renumbered = run.numbers.problem;
   return run.numbers.problem === undefined;

@@ -87,8 +87,9 @@ export async function checkDisk(given: string | undefined): Promise<readonly Fin
   } catch (cause) {
     const { code, message } = cause as NodeJS.ErrnoException;
     // Not every node stores data, and no directory was named.
-    if (given === undefined)
+    if (given === undefined) {
       return [ok('disk', `${folder} is not writable (${code ?? message}). To check a disk, use --data-dir.`)];
+    }
     return [
       problem(
         'disk',
@@ -156,8 +157,9 @@ export async function checkKeyFile(file: string): Promise<Finding> {
     if (keys.some((key) => seemsHandmade(key))) {
       return problem('key', `A key in ${file} does not look random: it can be guessed.`, `Make one: ${fix}`);
     }
-    if (short !== undefined)
+    if (short !== undefined) {
       return warning('key', `A key in ${file} has ${short.length} bytes; 32 are better.`, `Make one: ${fix}`);
+    }
     return ok(
       'key',
       `${file} holds ${keys.length === 1 ? 'a key' : `${keys.length} keys`} of 32 bytes, readable by its owner only.`,
@@ -221,7 +223,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
   ];
   const cluster = await clusterFindings(grp, { ...flags, node });
   if (status.s3 !== undefined) findings.push(checkS3(status.s3, ready && cluster.isServing));
-  if (health?.unreachedAt !== undefined)
+  if (health?.unreachedAt !== undefined) {
     findings.push(
       problem(
         'advertise',
@@ -229,6 +231,7 @@ async function checkNode(grp: GrpCommand, flags: GlobalFlags, port: number): Pro
         'Start it with --advertise and an address that the others can reach, and allow UDP and TCP to its port.',
       ),
     );
+  }
   return { node: { name, ports }, findings: [...findings, ...cluster.findings] };
 }
 

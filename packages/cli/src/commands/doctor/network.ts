@@ -47,8 +47,9 @@ export async function checkMtu(
         true,
     )
     .map(([name]) => name);
-  if (names.length === 0 && !every)
+  if (names.length === 0 && !every) {
     return ok('mtu', `${host} is not an address of this machine, so its network is not checked.`);
+  }
   const small: string[] = [];
   for (const name of names) {
     const mtu = Number(await readMtu(name).catch(() => '')) || undefined;
@@ -56,11 +57,13 @@ export async function checkMtu(
     if (mtu < linkBytesWanted) small.push(`${name} ${mtu}`);
   }
   // If the node listens on all addresses, its peers may be reachable through another interface.
-  if (every && small.length > 0 && small.length < names.length)
+  if (every && small.length > 0 && small.length < names.length) {
     return ok('mtu', `Datagrams of 1,200 bytes are split on ${small.join(', ')}, and whole on the others.`);
+  }
   if (names.length === 0) return ok('mtu', 'This machine has no network except loopback.');
-  if (small.length === 0)
+  if (small.length === 0) {
     return ok('mtu', `The network of ${host} carries datagrams of 1,200 bytes without splitting them.`);
+  }
   return warning(
     'mtu',
     `The network carries packets of at most ${small.join(', ')} bytes. Datagrams of 1,200 bytes are split, and one lost part loses all of them.`,
@@ -97,10 +100,12 @@ export async function checkDatagrams(host: string, check: string): Promise<Findi
 
 function bindFix(host: string, code: string | undefined): string {
   if (isLoopback(host)) return 'The loopback interface is down or has no such address. As root: ip link set lo up';
-  if (code === 'EPERM' || code === 'EACCES')
+  if (code === 'EPERM' || code === 'EACCES') {
     return 'This user may not open the socket. Check the limits of the container or service.';
-  if (code === 'EAFNOSUPPORT')
+  }
+  if (code === 'EAFNOSUPPORT') {
     return `This machine has no IPv${isIPv6(host) ? 6 : 4}: use an address of the other kind.`;
+  }
   return `Use an address of this machine in --bind (${ownAddresses()}). If others use another address, set it with --advertise.`;
 }
 
@@ -113,18 +118,20 @@ export async function checkPorts(
   if (base === 0) return ok('ports', 'Port 0 takes free ports.');
   // A node need not have a role at its base port.
   const used = node?.ports.find((port) => port >= base && port < base + portsPerNode);
-  if (node !== undefined && used !== undefined)
+  if (node !== undefined && used !== undefined) {
     return ok('ports', `Port ${used} is in use by the node ${node.name}, which runs here.`);
+  }
   if (!(await isHere(host))) return ok('ports', `${host} cannot be used here, so its ports are not checked.`);
   const taken = await takenPort(host, base);
   const range = `${base} to ${base + portsPerNode - 1}`;
   if (taken === undefined) return ok('ports', `Ports ${range} on ${host} are free.`);
-  if (taken < 1_024 && process.getuid?.() !== 0)
+  if (taken < 1_024 && process.getuid?.() !== 0) {
     return warning(
       'ports',
       `Port ${taken} on ${host} is taken, or only root may use it.`,
       `Choose a base port above 1023: --bind ${formatAddress(host, 7_946)}`,
     );
+  }
   return warning(
     'ports',
     `Port ${taken} on ${host} is taken: a second node with this base port cannot start here.`,

@@ -184,24 +184,28 @@ function tcpFinding(where: string, { role, tcp, udp = 'none', isListed }: Outcom
   if (tcp === 'open') return ok('peer-tcp', `TCP reaches ${where}.`);
   const message = `TCP to ${where}: ${tcp === 'timeout' ? `no response within ${timeoutMs} ms` : tcp}.`;
   const allow = 'Allow TCP to this port on the peer.';
-  if (role === 'gms' && udp === 'all')
+  if (role === 'gms' && udp === 'all') {
     return warning('peer-tcp', message, `Without it, the multicast group is slower. ${allow}`);
+  }
   if (isListed) return problem('peer-tcp', message, `${allow} If it has another address, start it with --advertise.`);
-  if (tcp === 'timeout' || udp !== 'none')
+  if (tcp === 'timeout' || udp !== 'none') {
     return problem('peer-tcp', message, `Probably a firewall stops it. ${allow}`);
-  if (tcp === 'ECONNREFUSED')
+  }
+  if (tcp === 'ECONNREFUSED') {
     return problem('peer-tcp', message, 'Is the peer running, and is this the port of its --bind?');
+  }
   return problem('peer-tcp', message, 'Check the route to the peer, and whether both use IPv4 or both IPv6.');
 }
 
 function udpFinding(where: string, { udp, isListed }: Outcome, { timeoutMs, keyring, label }: Probing): Finding {
   if (udp === 'all') return ok('peer-udp', `UDP reaches ${where}, also with ${pathBytes} bytes.`);
-  if (udp === 'short')
+  if (udp === 'short') {
     return problem(
       'peer-udp',
       `UDP to ${where}: it responded to a short datagram, but not to one of ${pathBytes} bytes.`,
       'The network drops long datagrams. Increase the MTU of the tunnel to 1280, or find it with tracepath and lower the setting host.network.datagramBytesMax on all nodes.',
     );
+  }
   const message = `UDP to ${where}: no response within ${timeoutMs} ms.`;
   const allow = 'Allow UDP to this port on the peer, both ways.';
   // A peer that has sent its list runs, and has the same key and label.
@@ -222,8 +226,9 @@ const skewMsMax = 2_000;
 export async function checkSkew(host: string, swimPort: number, timeoutMs: number): Promise<Finding> {
   const where = formatAddress(host, swimPort + httpOffset);
   const response = (await fetchDate(`http://${where}`, timeoutMs)) ?? (await fetchDate(`https://${where}`, timeoutMs));
-  if (response === undefined)
+  if (response === undefined) {
     return ok('clock-skew', `The HTTP API at ${where} is not reachable, so its clock is not compared.`);
+  }
   // The header was created during the request, and was rounded down to a second.
   const early = response.sentAt - (response.theirMs + 1_000);
   const late = response.theirMs - response.heardAt;

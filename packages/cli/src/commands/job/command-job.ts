@@ -39,8 +39,9 @@ export type JobValues = Partial<Interfaces.InferredFlags<typeof jobFlags>>;
 
 /** @throws GrpError CLI_USAGE without a schedule */
 export function jobOptions(values: JobValues): JobOptions {
-  if (values.cron === undefined)
+  if (values.cron === undefined) {
     throw usageError('It is not known when the job runs.', 'Add --cron "0 2 * * *", as in the crontab.');
+  }
   return {
     cron: values.cron,
     timeZone: values['time-zone'],

@@ -178,8 +178,9 @@ function relay(source: Readable, descriptor: 1 | 2, pipe: Pipe | undefined): Pip
     : undefined;
   const target: Writable = writer?.stdin ?? (descriptor === 1 ? process.stdout : process.stderr);
   const ended = new Promise<void>((resolve) => writer?.once('exit', () => resolve()).once('error', () => resolve()));
-  if (descriptor === 1 && isOutputFile())
+  if (descriptor === 1 && isOutputFile()) {
     writer?.once('exit', (code) => code === 1 && failOutput('a write has failed'));
+  }
   let isHurried = false;
   // The reader has gone. The command gets SIGPIPE, as without grp.
   target.on('error', () => source.destroy());

@@ -21,8 +21,9 @@ function tookText({ startedAt, endedAt }: Pick<JobRun, 'startedAt' | 'endedAt'>)
 function endedText(name: string, run: JobRun | undefined): string {
   if (run === undefined) return `${name} is paused, and has never run.`;
   const { host, startedAt, result } = run;
-  if (result === undefined || run.retryAt !== undefined)
+  if (result === undefined || run.retryAt !== undefined) {
     return `Nothing to do for ${name}: its run on ${host} at ${timeOf(startedAt)} has not ended.`;
+  }
   return `${name} ran on ${host} at ${timeOf(startedAt)}: ${result}.`;
 }
 
@@ -113,8 +114,9 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       }
       const options = jobOptions(flags);
       const wrongHook = flags.hook === undefined ? undefined : hookProblem(flags.hook);
-      if (wrongHook !== undefined)
+      if (wrongHook !== undefined) {
         throw usageError(`--hook cannot be used: ${wrongHook}.`, 'Give a command, or a URL with http or https.');
+      }
       const { checkJob, listJobs, openJobs } = await import('@grp/jobs');
       checkJob(name, options);
       const interruption = this.armSignals();

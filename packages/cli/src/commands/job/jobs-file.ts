@@ -78,9 +78,9 @@ async function readValues(name: string, given: Record<string, unknown>, problems
       );
       problems.push(`${name}.${key} is not an option${near === undefined ? '' : `; did you mean ${near}?`}`);
     } else if (typeof value !== 'string') problems.push(`${name}.${key} must be a text or a number`);
-    else if (flag.options !== undefined && !flag.options.includes(value))
+    else if (flag.options !== undefined && !flag.options.includes(value)) {
       problems.push(`${name}.${key} must be one of ${flag.options.join(', ')}`);
-    else {
+    } else {
       const parse = flag.parse as unknown as (value: string, context: object, options: object) => Promise<unknown>;
       try {
         values[key] = await parse(value, {}, flag);

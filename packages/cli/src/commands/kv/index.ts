@@ -180,8 +180,9 @@ async function explainFailure(
   const asked = await Promise.allSettled(urls.map(ask));
   const failures = asked.flatMap((one) => (one.status === 'rejected' ? [one.reason as GrpError] : []));
   const [problem] = asked.flatMap((one) => (one.status === 'fulfilled' && one.value.notReady) || []);
-  if (problem !== undefined)
+  if (problem !== undefined) {
     return (await import('@grp/kv/api')).kvError('KV_UNAVAILABLE', { context: { problem: entryText(problem) } });
+  }
   if (failures.length < urls.length) return undefined;
   // A node that runs says more than one that is down.
   const failure =
@@ -471,10 +472,11 @@ export const kvCommands = {
               const { type, key } = change;
               const entry = change.type === 'put' ? entryFields(change.entry) : { key, revision: change.revision };
               if (this.jsonEnabled()) this.emit({ schema: 'grp.kv.watch/1', type, ...entry });
-              else
+              else {
                 this.print(
                   `${type} ${entryText(key)}${change.type === 'put' ? ` ${entryText(change.entry.value)}` : ''}`,
                 );
+              }
             }
             left -= changes.length;
             if (left <= 0) return;
@@ -525,20 +527,22 @@ export const kvCommands = {
     oneNode: false,
     async run({ args, flags }) {
       const { what, value } = args;
-      if (!['grant', 'renew', 'revoke', 'list'].includes(what))
+      if (!['grant', 'renew', 'revoke', 'list'].includes(what)) {
         throw cliError('CLI_ARGUMENT', {
           context: { what: `"${what}" is not possible here: use grant, renew, revoke or list.` },
         });
+      }
       if (what === 'list') {
         const leases = (await this.withKv(flags, (kv) => kv.leases())).map((id) => id.toString(16));
         if (leases.length === 0) this.say('There are no leases.');
         for (const id of leases) this.print(id);
         return document('grp.kv.leases/1', { leases });
       }
-      if (value === undefined)
+      if (value === undefined) {
         throw cliError('CLI_ARGUMENT', {
           context: { what: `Say ${what === 'grant' ? 'how many seconds' : 'which lease'}.` },
         });
+      }
       const { id, ttl } = await this.withKv(flags, async (kv) => {
         if (what === 'grant') return kv.grantLease(parseSeconds(value));
         const lease = parseLeaseId(value);

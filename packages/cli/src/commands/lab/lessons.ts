@@ -69,8 +69,9 @@ export function requireLesson(name: string): Lesson {
 
 /** Runs a lesson, by default under the level and from the seed for which it was made. @throws GrpError LAB_LEVEL */
 export async function runLesson(lesson: Lesson, level = lesson.variant, seed = lesson.seed): Promise<LessonRun> {
-  if (!Object.hasOwn(lesson.variants, level))
+  if (!Object.hasOwn(lesson.variants, level)) {
     throw cliError('LAB_LEVEL', { context: { level, levels: Object.keys(lesson.variants).join(', ') } });
+  }
   const { name: scenario, plan, kind } = lesson;
   return run({ schema: 'grp.lab.recording/1', scenario, level, seed, ...(kind === 'group' && plan && { plan }) });
 }
@@ -96,8 +97,9 @@ type Recorded = Readonly<Record<string, unknown>>;
 function requireHash({ traceHash: hash }: { readonly traceHash: string }, file: Recorded, replay: Replay): void {
   const { traceHash: recorded, release } = file;
   if (typeof recorded !== 'string' || recorded === hash) return;
-  if (release === replay.release)
+  if (release === replay.release) {
     throw cliError('LAB_HASH_DIFFERS', { context: { hash: hash.slice(0, 16), recorded: recorded.slice(0, 16) } });
+  }
   replay.say('Another release of grp has recorded this run. With this one, the same seed gives other events.');
 }
 
@@ -349,8 +351,9 @@ export async function openSource(sources: readonly string[], replay: Replay): Pr
   const head: Readonly<Record<string, unknown>> = parseRecord(text.split('\n', 1)[0] ?? '') ?? {};
   const { schema } = head;
   if (schema === 'grp.node.recording/1') return recordings([file, ...more]);
-  if (more.length > 0)
+  if (more.length > 0) {
     throw cliError('LAB_RECORDING_INVALID', { context: { file, problem: 'only recordings of nodes go together' } });
+  }
   if (schema === 'grp.sim.trace/1') {
     const run = replaySeed(file, head, replay);
     return { type: 'seed', run, trace: run.trace };
@@ -368,8 +371,9 @@ async function listFiles(sources: readonly string[]): Promise<readonly string[]>
       continue;
     }
     const recordings = await findRecordings(source);
-    if (recordings.length === 0)
+    if (recordings.length === 0) {
       throw cliError('LAB_RECORDING_INVALID', { context: { file: source, problem: 'no file in it ends in .trace' } });
+    }
     for (const file of recordings) files.add(normalize(file));
   }
   return [...files];
@@ -391,10 +395,11 @@ function replaySeed(file: string, head: Recorded, replay: Replay): SeedRun {
   const known = Object.hasOwn(simProtocols, String(protocol)) ? simProtocols[String(protocol)] : undefined;
   const what = { protocol: String(protocol), scenario: String(scenario), seed: Number(seed) };
   const isRight = known?.scenarios.includes(what.scenario) === true && [seed, nodes, loss, durationMs].every(isNumber);
-  if (!isRight)
+  if (!isRight) {
     throw cliError('LAB_RECORDING_INVALID', {
       context: { file, problem: 'its first line names no run of this version' },
     });
+  }
   const options = { nodeCount: Number(nodes), loss: Number(loss), durationMs: Number(durationMs) };
   const report = known.run(what.scenario, { seed: what.seed, ...options, trace: { recordMax: simEventsMax } });
   requireHash(report, head, replay);
@@ -507,8 +512,9 @@ export async function traceToExport(
  * @throws GrpError LAB_NO_OPERATIONS: Porcupine checks operations of clients, and this trace has none; CONSOLE_NONE
  */
 export async function exportText(trace: LabTrace, format: ExportFormat, say?: (text: string) => void): Promise<string> {
-  if (format === 'porcupine' && trace.operations.length === 0)
+  if (format === 'porcupine' && trace.operations.length === 0) {
     throw cliError('LAB_NO_OPERATIONS', { context: { title: trace.title } });
+  }
   if (format !== 'html') return exportTrace(trace, format);
   return exportTrace(trace, format, await readFile(join(await builtConsole(say), 'trace.html'), 'utf8'));
 }

@@ -102,8 +102,9 @@ export class Conversation {
     options.messenger.on((event) => {
       const output = outputOf(event);
       if (output !== undefined) this.#show(output);
-      if (event.type === 'trouble')
+      if (event.type === 'trouble') {
         for (const line of event.messages ?? []) this.#name('possibly-not-delivered', line, event.group);
+      }
       options.screen.refresh?.();
     });
   }
@@ -134,8 +135,9 @@ export class Conversation {
       if (!(cause instanceof GrpError)) throw cause;
       this.#show({ type: 'error', error: cause.toJSON() });
       if (typed.type === 'text') this.drop(typed.text);
-      else if (typed.type === 'command' && (typed.name === 'join' || typed.name === 'write'))
+      else if (typed.type === 'command' && (typed.name === 'join' || typed.name === 'write')) {
         [this.#meant] = typed.words;
+      }
     }
     this.#options.screen.refresh?.();
   }
@@ -255,12 +257,13 @@ export class Conversation {
       await this.#join(need(group, 'join'), key);
       this.#write(need(group, 'join'));
       const { info, view } = this.#tracker.group(need(group, 'join')) ?? {};
-      if (key !== undefined && info?.access === 'key' && view?.members.length === 1)
+      if (key !== undefined && info?.access === 'key' && view?.members.length === 1) {
         this.#note(
           'locked',
           'others need a key to join: the second word after !j is the key, not part of the name',
           info.group,
         );
+      }
     },
     write: (group) => this.#write(need(group, 'write')),
     exit: async (group, ...reason) => {
@@ -284,18 +287,20 @@ export class Conversation {
       const groups = this.#options.messenger.groups();
       const [word = ''] = words;
       const named = words.length === 1 ? this.#tracker.group(word)?.info.group : undefined;
-      if (named !== undefined && groups.length > 1)
+      if (named !== undefined && groups.length > 1) {
         throw usageError('!q leaves all your channels.', `To leave only this one: !e ${named}. To end: !q.`);
+      }
       this.quit = { reason: named === undefined ? words.join(' ') : '' };
     },
     statistics: () => this.#show({ type: 'metrics', ...this.#options.messenger.metrics() }),
     ignore: (nick) => {
       const ignored = this.#ignored;
-      if (nick === undefined)
+      if (nick === undefined) {
         return this.#note(
           'ignored',
           ignored.size === 0 ? 'you ignore nobody' : `you ignore ${[...ignored].join(', ')}`,
         );
+      }
       const isIgnored = !ignored.delete(foldName(nick));
       if (isIgnored) ignored.add(foldName(nick));
       this.#options.messenger.ignore(nick, isIgnored);
@@ -427,8 +432,9 @@ export class Conversation {
   }
 
   #markRead(group: string): void {
-    if (this.#options.messenger.groups().some((state) => state.group === group))
+    if (this.#options.messenger.groups().some((state) => state.group === group)) {
       this.#options.messenger.group(group).markRead();
+    }
   }
 
   #note(code: string, text: string, group = ''): void {

@@ -77,8 +77,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
   nodeFile: { skips: ['group'], alwaysSkips: ['data-dir'] },
   async run({ flags }) {
     const isTerminal = process.stdin.isTTY && process.stdout.isTTY && !flags.plain && !this.jsonEnabled();
-    if (flags.nick === undefined && !isTerminal)
+    if (flags.nick === undefined && !isTerminal) {
       throw usageError('Your name is missing.', 'Set it, for example: --nick ann');
+    }
     const [{ openMessenger }, run] = await Promise.all([import('@grp/messenger'), import('./run.ts')]);
     const { signal, cutShort } = this.armSignals();
     const tracker = await findTracker(this, flags);
@@ -90,8 +91,9 @@ Without a terminal, or with --plain or --json, the command reads lines from stdi
       const identity = await run.loadIdentity(nick, flags['data-dir'], (warning) =>
         process.stderr.write(`${warning}\n`),
       );
-      if (flags.reserve && identity.seed === undefined)
+      if (flags.reserve && identity.seed === undefined) {
         throw usageError('--reserve needs a key that outlasts this run.', 'Give --data-dir.');
+      }
       const opened = await openMessenger({ ...given, ...identity, nick, reserve: flags.reserve });
       const cancel = opened.on((event) => (event.type === 'motd' || event.type === 'trouble') && early.push(event));
       const wait = { what: 'a tracker', servers: [given.tracker], timeoutMs };

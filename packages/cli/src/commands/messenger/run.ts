@@ -361,8 +361,9 @@ function promptText(messenger: Messenger, current: string | undefined, overdue: 
   const states = messenger.groups();
   const state = states.find(({ group }) => group === current);
   const notes: string[] = [];
-  if (messenger.tracker.state === 'lost')
+  if (messenger.tracker.state === 'lost') {
     notes.push(`tracker lost, peers ${state?.reached ?? 0}/${state?.others ?? 0}`);
+  }
   if (state?.status === 'blocked') notes.push('blocked');
   if (current !== undefined && state === undefined) notes.push('not a member');
   if (overdue > 0) notes.push(`${overdue} not acknowledged`);

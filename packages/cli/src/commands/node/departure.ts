@@ -30,8 +30,9 @@ const safe = (words: string): string => sanitizeText(words, { lengthMax: 1_000 }
 
 function verdictText({ name, obstacles }: StopCheckDocument): string {
   const stop = stopVerdict(obstacles, 'stop');
-  if (stop !== 'yes')
+  if (stop !== 'yes') {
     return stop === 'no' ? `Do not stop ${name} now.` : `It is not known whether ${name} may be stopped.`;
+  }
   const disk = {
     yes: 'and its disk may be given up',
     no: 'but keep its disk',

@@ -176,8 +176,9 @@ function messengerStep({ advertised, ports }: ScreenStatus): Step | undefined {
 
 /** All addresses in the family of `host`. If this node listens on only one, the other host must name its own. */
 function bindLike(bind: unknown, host: string, port: number): string {
-  if (typeof bind === 'string' && !/^(?:0\.0\.0\.0|\[::\]|::$|:\d)/.test(bind))
+  if (typeof bind === 'string' && !/^(?:0\.0\.0\.0|\[::\]|::$|:\d)/.test(bind)) {
     return port === defaultBasePort ? 'ITS_ADDRESS' : `ITS_ADDRESS:${port}`;
+  }
   if (host.includes(':')) return formatAddress('::', port);
   return port === defaultBasePort ? '0.0.0.0' : formatAddress('0.0.0.0', port);
 }

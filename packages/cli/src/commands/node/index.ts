@@ -122,8 +122,9 @@ A role of your own is a module whose default export comes from defineRole of @gr
     const isChatFile = this.argv.some((word) => /^--config-file(?:=|$)/.test(word));
     const role = flags.role ?? (isChatFile ? ['chat'] : undefined);
     const shared = await sharedOptions(this, { ...flags, role });
-    if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined)
+    if (flags['shutdown-wait'] !== undefined && flags.jobs === undefined) {
       throw usageError('--shutdown-wait is only for the jobs of a file.', 'Add --jobs FILE, or leave it out.');
+    }
     const spec: NodeSpec = {
       options: {
         ...shared,
@@ -186,8 +187,9 @@ export async function bindOf({ bind, port, name, join = [], 'cluster-config': fi
   }
   if (listed !== undefined) return bind;
 
-  if (bind === undefined && join.some((seed) => !isLoopback(parseAddress(seed, port).host)))
+  if (bind === undefined && join.some((seed) => !isLoopback(parseAddress(seed, port).host))) {
     throw usageError('With --port alone, other hosts cannot reach this node.', 'Add --bind 0.0.0.0.');
+  }
   return formatAddress(address.host, port);
 }
 
@@ -346,6 +348,7 @@ export const nodeCommands = {
 /** Waits until no node responds there, or the node has restarted. */
 async function untilSilent(client: NodeClient, id: string, timeoutMs: number): Promise<void> {
   const isSilent = async (): Promise<boolean> => (await nodeStatus(client).catch(() => undefined))?.id !== id;
-  if (!(await waitFor(isSilent, { timeoutMs, everyMs: 50 })))
+  if (!(await waitFor(isSilent, { timeoutMs, everyMs: 50 }))) {
     throw cliError('CLI_NODE_TIMEOUT', { context: { url: client.url, timeoutMs } });
+  }
 }

@@ -50,8 +50,9 @@ export async function whenPresent<Opened>(
     } catch (cause) {
       if (!isLate(cause)) throw cause;
       const { code, kind, message, hint, context } = cause;
-      if (clock.now() >= deadline)
+      if (clock.now() >= deadline) {
         throw kind === 'usage' ? new GrpError({ code, kind: 'unreachable', message, hint, context, cause }) : cause;
+      }
       if (clock.now() >= remindAt) {
         logger.log('warn', 'node.waits', { code, message, hint: hint ?? '' });
         remindAt = clock.now() + remindMs;

@@ -92,8 +92,9 @@ export async function runNode(spec: NodeSpec, hooks: RunHooks): Promise<void> {
   const { onReady, view } = hooks;
   const usualLevel = hooks.isLogHidden === true ? 'silent' : 'info';
   const { roles } = spec.options;
-  if (!isBusy(roles))
+  if (!isBusy(roles)) {
     setFlagsFromString(`--heap-growing-percent=${garbagePercent[roles.includes('dfs') ? 'dfs' : 'usual']}`);
+  }
   const interruption = armSignals();
   let reload = async (): Promise<void> => {};
   const onHangup = (): void => void reload();

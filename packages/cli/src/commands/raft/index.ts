@@ -149,8 +149,9 @@ Stop the node. This command says what it gives up, asks, and moves the group's d
     this.say(
       `This gives up the replica of the group ${group} in ${dataDir}: the effect of every command that only this server has applied correctly.${files}\nUntil the node has joined again, the group has one replica fewer, and the other servers must keep a majority. The old data is moved, not deleted.`,
     );
-    if (!flags['accept-data-loss'])
+    if (!flags['accept-data-loss']) {
       await askForName(this, { group }, 'What only this server has will leave the group.');
+    }
     const { folder } = await setAside({ dataDir, group });
     return this.show(
       document('grp.raft.refill/1', { dataDir, group, folder }),
@@ -325,8 +326,9 @@ const RaftMap = command(GrpCommand, {
     const takesValue = type === 'put' || type === 'compare-and-set';
     if (takesValue !== (value !== undefined)) throw usageError(`${type} ${takesValue ? 'needs a' : 'takes no'} value.`);
     const { expected, timeout: timeoutMs = mapTimeoutMs } = flags;
-    if (expected !== undefined && type !== 'compare-and-set')
+    if (expected !== undefined && type !== 'compare-and-set') {
       throw usageError('Only compare-and-set takes --expected.');
+    }
     const { mapApi } = await import('@grp/raft-server/api');
     const response = await this.askLeader(
       flags,

@@ -32,8 +32,9 @@ export const simCommands = {
       const { runSimSeeds, requireScenario, writeTrace } = await import('./runs.ts');
       const { from, to } =
         flags.seed === undefined ? parseRange(flags.seeds ?? '1..100') : { from: flags.seed, to: flags.seed };
-      if (flags.seed !== undefined && flags.seeds !== undefined)
+      if (flags.seed !== undefined && flags.seeds !== undefined) {
         throw usageError('--seed and --seeds exclude each other.');
+      }
       if (flags.trace !== undefined && flags.seed === undefined) throw usageError('--trace needs --seed.');
       const plan: SimPlan = {
         protocol: args.protocol,
@@ -49,8 +50,9 @@ export const simCommands = {
       const progress = await openProgress(!this.jsonEnabled() || process.stderr.isTTY);
       try {
         const { result, trace } = await runSimSeeds(plan, signal, (line) => progress.show(line));
-        if (flags.trace !== undefined)
+        if (flags.trace !== undefined) {
           await writeTrace(flags.trace, { ...plan, release: this.config.version }, result, trace);
+        }
         progress.close();
         if (result.interrupted) markUnfinished();
         return await conclude(this, result);
@@ -87,8 +89,9 @@ function parseRange(text: string): { from: number; to: number } {
   const match = /^(\d{1,10})\.\.(\d{1,10})$/.exec(text.trim());
   const from = Number(match?.[1]);
   const to = Number(match?.[2]);
-  if (match === null || from > to || to > 4_294_967_295 || to - from >= 10_000_000)
+  if (match === null || from > to || to > 4_294_967_295 || to - from >= 10_000_000) {
     throw cliError('SIM_SEEDS', { context: { text } });
+  }
   return { from, to };
 }
 

@@ -79,8 +79,9 @@ export async function runSimSeeds(
   const totals = new Map<string, { min: number; max: number; sum: number; count: number }>();
   const counts: Record<string, number> = {};
   const violate = (seed: number, checker: string, at: number, message: string): void => {
-    if (violations.length < violationsMax)
+    if (violations.length < violationsMax) {
       violations.push({ seed, checker, atMs: Math.round(at), message, replay: replayCommand(plan, seed) });
+    }
   };
   let last: RunReport | undefined;
   let run = 0;
@@ -185,8 +186,9 @@ export async function explainTrace(
       continue;
     }
     const { at, kind, node } = value;
-    if (typeof at !== 'number' || typeof kind !== 'string')
+    if (typeof at !== 'number' || typeof kind !== 'string') {
       throw cliError('SIM_TRACE_INVALID', { context: { file, line: number } });
+    }
     if (member !== undefined && node !== member) continue;
     if (packets ? kind !== 'timer' : !packetKinds.test(kind)) events.push(value as unknown as ExplainedEvent);
   }

@@ -210,10 +210,11 @@ With --watch, the list is updated. Without a terminal or with --json, each chang
       const change = { set: parseTags(flags.set ?? []), delete: flags.delete ?? [] };
       const unchanged = flags.set === undefined && flags.delete === undefined;
       const response = unchanged ? await client.ask(swimApi.tags, {}) : await client.ask(swimApi.changeTags, change);
-      if ('zone' in change.set || change.delete.includes('zone'))
+      if ('zone' in change.set || change.delete.includes('zone')) {
         this.say(
           'A file server reads its zone only at its start. If this node is one, change its --tag, and restart it.',
         );
+      }
       return this.show(response, () => sanitizeText(tagsText(response.tags)) || 'no tags');
     },
   }),

@@ -222,8 +222,9 @@ export function changesBetween(before: TopSample, after: TopSample): readonly st
   const lines: string[] = [];
   const lost = before.through;
   const found = after.through;
-  if (lost !== undefined && found !== undefined && lost.http !== found.http)
+  if (lost !== undefined && found !== undefined && lost.http !== found.http) {
     lines.push(`${lost.name} does not respond: ${found.name} tells of the cluster now (${found.http})`);
+  }
   for (const node of after.nodes) {
     const old = known.get(node.name);
     known.delete(node.name);
@@ -244,13 +245,15 @@ function nodeChanges(old: TopNode, node: TopNode): readonly string[] {
   const { group } = node;
   if (group !== null && old.group !== null) {
     if (group.status !== old.group.status) lines.push(`${name} in group ${group.name}: ${group.status}`);
-    if (group.leads && (!old.group.leads || group.view !== old.group.view))
+    if (group.leads && (!old.group.leads || group.view !== old.group.view)) {
       lines.push(`${name} leads view ${group.view ?? '-'} of ${group.size}`);
+    }
   }
   for (const { group: log, role, term } of node.raft) {
     const was = old.raft.find((one) => one.group === log);
-    if (role === 'leader' && (was?.role !== 'leader' || was.term !== term))
+    if (role === 'leader' && (was?.role !== 'leader' || was.term !== term)) {
       lines.push(`${name} leads the log ${log} in term ${term}`);
+    }
   }
   return lines;
 }
@@ -652,8 +655,9 @@ async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, in
       draw: (sample) => {
         // While the screen is held, the same data is drawn again, with the same rates.
         if (sample !== shown) {
-          if (shown !== undefined)
+          if (shown !== undefined) {
             for (const line of changesBetween(shown, sample)) log.push(`${sample.at.slice(11, 19)}  ${line}`);
+          }
           log.splice(0, log.length - logLinesMax);
           before = shown;
           shown = sample;

@@ -122,8 +122,9 @@ async function chat(node: Node, counter: Counter): Promise<Held> {
   const token = await ann.login('ann', 'a long password');
   await ann.join('general');
 
-  for (let at = 1; at <= copies; at++)
+  for (let at = 1; at <= copies; at++) {
     void follow(new ChatClient({ servers, token }).watch('general'), counter(`chat stream ${at}`));
+  }
   const browse = () => ask(`${web}/api/stream?room=general`, { cookie: `grp-session=${token}.ann` });
   void follow(await browse(), counter('chat stream of a browser'), 'awake');
   return { use: async () => (await browse()).destroy(), wake: () => ann.send('general', 'awake') };

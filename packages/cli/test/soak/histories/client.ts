@@ -157,8 +157,9 @@ async function follow(url: string): Promise<never> {
         rest = lines.pop() ?? '';
         for (const line of lines) {
           const { payload, sequence, view } = JSON.parse(line || '{}') as Partial<Place>;
-          if (payload !== undefined && sequence !== undefined && view !== undefined)
+          if (payload !== undefined && sequence !== undefined && view !== undefined) {
             report({ type: 'delivered', of: 'group', node: `${name} ${url}`, payload, sequence, view });
+          }
         }
       }
     } catch {
@@ -178,16 +179,18 @@ async function chat(): Promise<never> {
     await client.login(...account).catch(() => sleep(500));
   }
   const follow = async (): Promise<void> => {
-    for await (const { text: payload, sequence } of client.watch('storm'))
+    for await (const { text: payload, sequence } of client.watch('storm')) {
       report({ type: 'delivered', of: 'chat', node: name, payload, sequence, view: 1 });
+    }
   };
   void follow();
   for (let number = 0; ; number++) {
     await sleep(Math.random() * pauseMs);
     const payload = `${name}:${number}`;
     const sent = await client.send('storm', payload, { timeoutMs: writeMs }).catch(() => undefined);
-    if (sent !== undefined)
+    if (sent !== undefined) {
       report({ type: 'acknowledged', of: 'chat', at: now(), payload, sequence: sent.sequence, view: 1 });
+    }
   }
 }
 

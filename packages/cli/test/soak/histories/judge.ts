@@ -68,9 +68,9 @@ export class History {
       if (outcome === 'ok' && begun.f === 'write') this.#note(begun.key.replace(/\d+$/, ''), at);
     } else if (reported.type === 'ready') this.readyCount = reported.count;
     else if (reported.type === 'held') this.holds.push(reported);
-    else if (reported.type === 'watched')
+    else if (reported.type === 'watched') {
       this.watches.set(reported.client, [...(this.watches.get(reported.client) ?? []), ...reported.changes]);
-    else if (reported.type === 'delivered') this.messages[reported.of].delivered.push(reported);
+    } else if (reported.type === 'delivered') this.messages[reported.of].delivered.push(reported);
     else {
       this.messages[reported.of].acknowledged.push(reported);
       this.#note(reported.of, reported.at);
@@ -194,11 +194,11 @@ export function lockProblems(holds: readonly Hold[]): readonly string[] {
   let newest: Hold | undefined;
   for (const hold of holds.toSorted((a, b) => a.at - b.at)) {
     const isOther = newest !== undefined && hold.client !== newest.client;
-    if (newest !== undefined && (hold.token < newest.token || (hold.token === newest.token && isOther)))
+    if (newest !== undefined && (hold.token < newest.token || (hold.token === newest.token && isOther))) {
       problems.push(
         `${hold.client} held the lock with token ${hold.token} at ${hold.at} ms, after ${newest.client} with token ${newest.token}`,
       );
-    else newest = hold;
+    } else newest = hold;
   }
   return problems;
 }
@@ -242,8 +242,9 @@ export function groupProblems({ acknowledged, delivered }: GroupHistory): readon
     known.set(place, first);
     if (present.has(`${node}/${view + 1}`) || !isUsedAgain(view, sequence)) places.set(payload, earlier);
     if (earlier !== place) problems.push(`${payload} was delivered twice, as ${earlier} and as ${place}`);
-    if (first.payload !== payload)
+    if (first.payload !== payload) {
       problems.push(`message ${place} is ${first.payload} at ${first.node}, and ${payload} at ${node}`);
+    }
   }
   const lost = acknowledged.filter(
     ({ payload, sequence, view }) =>

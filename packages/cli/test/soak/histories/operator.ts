@@ -77,11 +77,12 @@ const probes: Readonly<Record<string, (url: string, text: string) => Promise<voi
   },
   async gms(url, payload) {
     const { sequence } = JSON.parse(await ask(url, '/v1/gms/mcast', { payload }));
-    for (const other of urls)
+    for (const other of urls) {
       await retrying(async () => {
         const { delivered } = JSON.parse(await ask(other, '/v1/gms/view'));
         check(delivered.sequence >= sequence, `${other} does not deliver the message`);
       });
+    }
   },
   async chat(url, text) {
     const [client, room] = [await chatAt(url), `probe${urls.indexOf(url)}`];
@@ -138,11 +139,13 @@ async function watch(withinMs: number): Promise<OperatorReport> {
     if (well === undefined) continue;
     const { said, wellSince } = well;
     const problems: string[] = [];
-    for (const [role, probe] of Object.entries(probes))
-      for (const url of urls)
+    for (const [role, probe] of Object.entries(probes)) {
+      for (const url of urls) {
         await probe(url, `probe ${Math.random()}`).catch((cause) =>
           problems.push(`${role} fails through ${url} (${cause})`),
         );
+      }
+    }
     // On a busy machine, something can fail by itself. That is no fault of top if it says so.
     if (problems.length > 0) await well.poll();
     if (problems.length > 0 && well.wellSince !== wellSince) continue;
@@ -227,10 +230,11 @@ async function readAll(): Promise<OperatorReport> {
     const versions: readonly { version?: number }[] = name.startsWith('early')
       ? (await list(`/v1/dfs/versions?name=${name}`)).versions
       : [{}];
-    for (const { version } of versions)
+    for (const { version } of versions) {
       await retrying(() =>
         ask(url, `/v1/dfs/files/${name}${version === undefined ? '' : `?version=${version}`}`),
       ).catch((cause) => problems.push(`${name} cannot be read (${cause})`));
+    }
   }
   return { problems };
 }
@@ -240,10 +244,11 @@ async function run(): Promise<OperatorReport> {
   if (order.task === 'progress') return progress(order.forMs, order.warmsUp);
   if (order.task === 'gather-leaders') return gatherLeaders();
   if (order.task === 'read') return readAll();
-  for (const url of urls)
-    if (order.task === 'send-long')
+  for (const url of urls) {
+    if (order.task === 'send-long') {
       await ask(url, '/v1/gms/mcast', { payload: `${Math.random()}`.padEnd(2_000) }, 1_000).catch(() => {});
-    else for (const name of [1, 1, 2, 3]) await retrying(() => ask(url, `/v1/dfs/files/early${name}`, content));
+    } else for (const name of [1, 1, 2, 3]) await retrying(() => ask(url, `/v1/dfs/files/early${name}`, content));
+  }
   return { problems: [] };
 }
 

@@ -82,11 +82,12 @@ async function prefixWatches(rig: Rig, count: number): Promise<void> {
   const { cluster, kv } = await openStore(rig);
   const watcher = kvOf(rig, cluster);
   const grow = async ([from, to]: readonly [number, number]): Promise<void> => {
-    for (let index = from; index < to; index++)
+    for (let index = from; index < to; index++) {
       watcher
         .watch({ prefix: `watched/${index}/` })
         .next()
         .catch(() => {});
+    }
     await until(async () => (await watchesAt(cluster))[0] === to, 'all watches have begun', 120_000);
   };
   await compare(rig, count, { cluster, grow, operate: () => kv.put('watched/5x', 'v'), times: 100 });

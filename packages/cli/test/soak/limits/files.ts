@@ -42,8 +42,9 @@ async function putObjects(cluster: Cluster, key: Key, count: number, pathOf: (in
   await forEach([0, count], idle.length, async (index) => {
     const connection = idle.shift() as Connection;
     let response = await connection.send('PUT', pathOf(index), content);
-    for (let tries = 1; response.status >= 500 && tries < 3; tries++)
+    for (let tries = 1; response.status >= 500 && tries < 3; tries++) {
       response = await connection.send('PUT', pathOf(index), content);
+    }
     assert.equal(response.status, 200, `object ${index}: ${response.body}`);
     idle.push(connection);
   }).finally(() => idle.forEach((connection) => connection.close()));
@@ -70,12 +71,13 @@ async function putLarge(cluster: Cluster, key: Key, url: string, bytes: number):
 async function assertBlocks(pieces: AsyncIterable<Uint8Array>, bytes: number): Promise<void> {
   const twice = Buffer.concat([block, block]);
   let at = 0;
-  for await (const piece of pieces)
+  for await (const piece of pieces) {
     for (let from = 0; from < piece.length; from += block.length) {
       const part = piece.subarray(from, from + block.length);
       assert.ok(twice.subarray(at % block.length, (at % block.length) + part.length).equals(part), `wrong at ${at}`);
       at += part.length;
     }
+  }
   assert.equal(at, bytes);
 }
 

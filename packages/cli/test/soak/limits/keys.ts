@@ -163,8 +163,9 @@ async function state(rig: Rig, bytesMax: number): Promise<void> {
 /** Reads the changes of a prefix from a revision on. */
 async function replay(kv: Kv, prefix: string, fromRevision: number, count: number): Promise<void> {
   let seen = 0;
-  for await (const { changes } of kv.watch({ prefix }, { fromRevision, signal: AbortSignal.timeout(120_000) }))
+  for await (const { changes } of kv.watch({ prefix }, { fromRevision, signal: AbortSignal.timeout(120_000) })) {
     if ((seen += changes.length) >= count) break;
+  }
   assert.equal(seen, count);
 }
 
@@ -172,8 +173,9 @@ async function history(rig: Rig, changesMax: number, bytesMax: number): Promise<
   const { kv, serves } = await fresh(rig);
   // The two small writes of this part are changes, too.
   const first = await kv.put('small/first', '');
-  for (let done = 3; done < changesMax; done += 1_000)
+  for (let done = 3; done < changesMax; done += 1_000) {
     await putKeys(kv, 'small/', [0, Math.min(1_000, changesMax - done)]);
+  }
   await serves();
   await replay(kv, 'small/', first, changesMax - 2);
 
@@ -212,8 +214,9 @@ async function watches(rig: Rig, countMax: number): Promise<void> {
   const fromRevision = (await kv.put('begin', '')) + 1;
   let seen = 0;
   const follow = async (client: Kv, index: number): Promise<void> => {
-    for await (const { changes } of client.watch(`watched/${String(index).padStart(7, '0')}`, { fromRevision }))
+    for await (const { changes } of client.watch(`watched/${String(index).padStart(7, '0')}`, { fromRevision })) {
       seen += changes.length;
+    }
   };
   for (let index = 0; index < countMax; index++) follow(watcher, index).catch(() => {});
   await until(async () => (await watchesAt(cluster))[0] === countMax, 'all watches have begun', 120_000);

@@ -131,8 +131,9 @@ export class Rig {
     for (const { child, ports } of nodes) await untilReady(child, `http://127.0.0.1:${ports.http}`, 120_000);
     // The next report has the pauses of the start, which delay nobody.
     if (plan.isQuiet !== true) await Promise.all(nodes.map(({ child }) => once(child, 'message')));
-    for (const { child } of nodes)
+    for (const { child } of nodes) {
       child.on('message', (ms) => typeof ms === 'number' && this.#noteLongest('pauseMs', ms));
+    }
     return cluster;
   }
 
@@ -170,13 +171,15 @@ export class Rig {
 
   /** Asserts that each node is ready and gives its metrics, and that a small write succeeds, all quickly. */
   async serves(write: () => Promise<unknown>): Promise<void> {
-    for (const address of this.#running?.cluster.addresses('http') ?? [])
-      for (const path of ['/readyz', '/metrics'])
+    for (const address of this.#running?.cluster.addresses('http') ?? []) {
+      for (const path of ['/readyz', '/metrics']) {
         await this.#quickly('servedMs', path, async () => {
           const response = await fetch(`http://${address}${path}`);
           const text = await response.text();
           assert.equal(response.status, 200, `${path}: ${text.slice(0, 500)}`);
         });
+      }
+    }
     await this.#quickly('servedMs', 'a small write', write);
   }
 

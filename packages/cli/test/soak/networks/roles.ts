@@ -71,12 +71,13 @@ function startClient(servers: Servers, host: number, args: readonly string[]): C
 export const roleChecks: Readonly<Record<string, (cluster: Cluster) => Promise<void>>> = {
   // Queries and their acknowledgements travel only in datagrams.
   async swim({ servers, hosts }) {
-    for (const host of hosts)
+    for (const host of hosts) {
       await soon(async () => {
         const body = await ask(servers, host, 'POST', '/v1/swim/query', { name: 'who', timeoutMs: 1_000 });
         const { acknowledgements } = JSON.parse(body) as { readonly acknowledgements: readonly unknown[] };
         if (acknowledgements.length < hosts.length) throw new Error(`a query of host ${host} gets ${body}`);
       });
+    }
   },
   async gms({ servers, hosts }) {
     for (const host of hosts) await ask(servers, host, 'POST', '/v1/gms/mcast', { payload: long, timeoutMs: 2_500 });
@@ -93,12 +94,13 @@ export const roleChecks: Readonly<Record<string, (cluster: Cluster) => Promise<v
   // Longer than what the log holds, so that the file servers send it to each other.
   async dfs({ servers, hosts }) {
     const content = long.repeat(50);
-    for (const [index, host] of hosts.entries())
+    for (const [index, host] of hosts.entries()) {
       await soon(async () => {
         await ask(servers, host, 'PUT', `/v1/dfs/files/from-${host}`, content);
         const read = await ask(servers, hosts.at(index - 1) ?? host, 'GET', `/v1/dfs/files/from-${host}`);
         if (read !== content) throw new Error(`the file of host ${host} has changed`);
       });
+    }
   },
   chat: ({ servers, addresses }) =>
     startClient(servers, clientHost, ['chat', ...addresses.map((one) => portAbove(one, 5))]).says('done'),

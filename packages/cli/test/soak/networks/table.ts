@@ -36,8 +36,9 @@ export function drop(rule: string): string {
 
 /** Host 3 is behind host 4, which translates its address, and forwards the ports from 8946 on if they are published. */
 function behindRouter(host: number, isPublished: boolean): readonly string[] {
-  if (host === 3)
+  if (host === 3) {
     return ['ip addr flush dev eth0', 'ip addr add 172.17.0.2/24 dev eth0', 'ip route add default via 172.17.0.1'];
+  }
   if (host !== 4) return [];
   const forwards = (isPublished ? [0, 1, 2, 3, 4, 5, 6] : []).map(
     (offset) =>

@@ -104,8 +104,9 @@ export class ControlPlane {
       const path = `/api/v1/namespaces/${namespace}/pods/${name}`;
       const conditions = [{ type: 'Ready', status: 'True', lastTransitionTime: new Date().toISOString() }];
       if (state === 'ending') await this.#ask('DELETE', `${path}?gracePeriodSeconds=0`);
-      if (state === 'starting')
+      if (state === 'starting') {
         await this.#ask('PATCH', `${path}/status`, { status: { phase: 'Running', conditions } });
+      }
     }
     return pods;
   }

@@ -117,11 +117,12 @@ export class Cluster {
   /** Every node must allow the stop, whichever release it has. Previews cannot be asked. */
   async #untilMayStop(name: Name): Promise<void> {
     if (this.#children.get(name)?.exitCode !== null || Math.min(...this.#levels.values()) < 3) return;
-    for (const asked of nodes)
+    for (const asked of nodes) {
       await eventually(async () => {
         const { mayStop, obstacles } = await ask(asked, `/v1/node/check-stop?name=${name}`);
         if (mayStop !== true) throw new Error(`${asked} forbids to stop ${name}: ${JSON.stringify(obstacles)}`);
       });
+    }
   }
 
   /** Starts a node with a release that must refuse its directory. */

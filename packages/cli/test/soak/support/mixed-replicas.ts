@@ -51,7 +51,7 @@ export async function compareReplicas(older: Release, today: Release): Promise<v
     for (const group of groups) await eventually(() => lead(leader, group));
     for (const until = writing.count + 10; writing.count < until;) await Promise.race([sleep(100), writer]);
     const comparing = nodes.filter((name) => (releases.get(name) as Release).level >= 4);
-    for (const group of comparing.length === 0 ? [] : groups)
+    for (const group of comparing.length === 0 ? [] : groups) {
       await eventually(async () => {
         await lead(comparing[0] as Name, group);
         const { digests } = await ask(comparing.at(-1) as Name, '/v1/raft/verify', { group });
@@ -59,6 +59,7 @@ export async function compareReplicas(older: Release, today: Release): Promise<v
         assert.equal(new Set(compared).size, 1);
         if (compared.length !== comparing.length) throw new Error(`${group}: ${JSON.stringify(digests)}`);
       });
+    }
     for (const name of nodes) assert.doesNotMatch(cluster.readLog(name), /replicas-differ|raft\.fault/);
     process.stdout.write(`${older.name} → today: ${what}: ${comparing.length} replicas of each store are equal\n`);
   };

@@ -43,11 +43,12 @@ export default defineRole({
       },
       async restore(parts: AsyncIterable<readonly (readonly [string, string])[]>) {
         const own: Notes = { notes: new Map(), bytes: 0 };
-        for await (const part of parts)
+        for await (const part of parts) {
           for (const [key, note] of part) {
             own.notes.set(key, note);
             own.bytes += sizeOf(key, note);
           }
+        }
         return own;
       },
       memory: { usedBytes: ({ bytes }) => bytes, grows: ({ note }) => note !== '' },

@@ -84,7 +84,7 @@ export class Cluster {
 
   /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
   async remove(host: Host): Promise<void> {
-    if (this.#options.role === 'dfs')
+    if (this.#options.role === 'dfs') {
       await promisify(execFile)(process.execPath, [
         ...grp,
         'node',
@@ -94,6 +94,7 @@ export class Cluster {
         '--timeout',
         '10m',
       ]);
+    }
     await this.end(host, 'SIGTERM');
     // To delete gigabytes can take seconds, and the clients that measure pauses run in this process.
     await rm(join(this.dir, host.name), { recursive: true });

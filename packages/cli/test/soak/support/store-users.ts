@@ -56,8 +56,9 @@ export async function request(host: Host, method: string, path: string, body?: o
     const response = await fetch(`${httpOf(host)}${path}`, { method, ...content });
     const reply = (await response.json()) as { readonly error?: { readonly message: string } };
     if (response.ok) return reply;
-    if (response.status < 502 || performance.now() > deadline)
+    if (response.status < 502 || performance.now() > deadline) {
       throw Object.assign(new Error(reply.error?.message), reply.error);
+    }
   }
 }
 

@@ -44,8 +44,9 @@ export class ContentStream extends Readable {
     const piece = args[0] as Uint8Array;
     const sink = this.#sink;
     const isUnseen = this.#unseen?.delete(piece) === true;
-    if (sink === undefined || !isUnseen || !this.#isOnlyFor(sink.listener) || !keepsNothing(sink.to))
+    if (sink === undefined || !isUnseen || !this.#isOnlyFor(sink.listener) || !keepsNothing(sink.to)) {
       return super.emit(name, ...args);
+    }
     this.#freeWritten(sink.to);
     this.#passed.push(piece);
     this.#passedBytes += piece.length;

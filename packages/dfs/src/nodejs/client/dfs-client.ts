@@ -335,10 +335,13 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const reply = outcome?.reply ?? (await this.#meta.ask(lookup, signal));
     const final = reply && finalFailure(reply, version);
     if (final !== undefined) throw failureOf(final, name);
-    if (into === undefined && reply?.kind === 'found' && reply.content !== undefined)
+    if (into === undefined && reply?.kind === 'found' && reply.content !== undefined) {
       if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256)
-        // A server in this process responds with the memory in which it keeps the file.
+      // A server in this process responds with the memory in which it keeps the file.
+      {
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
+      }
+    }
     // Without holders in the response, the get does its own lookup.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
     return this.#gather(name, { known, version, verify, signal }, into);

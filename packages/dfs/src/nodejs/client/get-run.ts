@@ -214,8 +214,9 @@ export class GetRun {
     const events: IncomingGetEvents = {
       onContent: ({ bytes }) => {
         // The length differs from the one in the log, so this is not the right blob.
-        if (bytes !== this.#found?.manifest.bytes)
+        if (bytes !== this.#found?.manifest.bytes) {
           this.#driver.push({ type: 'read-failed', read: number, problem: 'bad' });
+        }
       },
       memoryOf: (bytes) => (this.#read?.number === number ? this.#allocate(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),

@@ -18,12 +18,13 @@ export async function keepBlobs(
   over: AbortSignal,
 ): Promise<void> {
   const byAddress = new Map<string, BlobId[]>();
-  for (const { manifest, holders } of versions)
+  for (const { manifest, holders } of versions) {
     for (const { address } of holders) {
       const blobs = byAddress.get(address) ?? [];
       byAddress.set(address, blobs);
       if (manifest.blob !== undefined) blobs.push(manifest.blob);
     }
+  }
   const reader = blobIdFrom(random);
   const notify = (isReading: boolean): Promise<unknown> =>
     Promise.allSettled(

@@ -180,8 +180,9 @@ export class MetaClient {
     const write = this.beginWrite();
     for (const backoff = new FailoverBackoff({ firstMs: config.retryMs, maxMs: config.retryMaxMs }); ;) {
       const reply = await this.ask(request, signal, write);
-      if (signal?.aborted === true || this.#closed.signal.aborted)
+      if (signal?.aborted === true || this.#closed.signal.aborted) {
         throw failureOf({ code: 'DFS_ABORTED', context: {} }, name, signal);
+      }
       if (reply?.kind === kind) return reply as Extract<MetaReply, { kind: Kind }>;
       if (reply?.kind === 'too-old') throw failureOf(forgotten(Math.round(clock.now() - until + timeoutMs)), name);
       const final = reply && finalFailure(reply);

@@ -70,11 +70,13 @@ export class NamedReads {
   /** Undefined: the shortcut is of no use now. After the promise has resolved, nothing more is written to `into`. */
   attempt(read: NamedRead): Promise<Outcome> | undefined {
     const { peers, clock, local, near } = this.#context;
-    if (!this.#isPromising || local !== undefined || near !== undefined || this.#runningCount >= runningMax)
+    if (!this.#isPromising || local !== undefined || near !== undefined || this.#runningCount >= runningMax) {
       return undefined;
+    }
     const address = this.#meta.firstAddress;
-    if (address === undefined || peers.isClosed || read.signal?.aborted === true || clock.now() < this.#pausedUntil)
+    if (address === undefined || peers.isClosed || read.signal?.aborted === true || clock.now() < this.#pausedUntil) {
       return undefined;
+    }
     const peer = peers.at(address);
     return (peer.shared().session.peer?.version ?? 0) < namedGetVersion ? undefined : this.#ask(peer, read);
   }
@@ -191,7 +193,8 @@ function comingOf(
   if (reply?.kind !== 'found') return undefined;
   const { blob, bytes } = reply.manifest;
   const from = reply.holders.find(({ id }) => id === node);
-  if (blob === undefined || from === undefined || bytes > Math.min(frameBytes, into?.length ?? Infinity))
+  if (blob === undefined || from === undefined || bytes > Math.min(frameBytes, into?.length ?? Infinity)) {
     return undefined;
+  }
   return { reply, blob, from, memory: into?.subarray(0, bytes) ?? Buffer.allocUnsafe(bytes) };
 }

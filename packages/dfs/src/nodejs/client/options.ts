@@ -267,11 +267,12 @@ export function checkCallOptions<Options extends WaitOptions>(
   checks: OptionChecks<NoInfer<Options>>,
 ): Options {
   let options = (is.signal.holds(given) ? { signal: given } : given) as Record<string, unknown> | undefined;
-  if (typeof options === 'object')
+  if (typeof options === 'object') {
     for (const name in options) {
       const value = meant(name, options[name]);
       if (value !== options[name]) options = { ...options, [name]: value };
     }
+  }
   try {
     return checkOptions(call, options as Options, checks);
   } catch (cause) {

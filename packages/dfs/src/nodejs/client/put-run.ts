@@ -239,8 +239,9 @@ export class PutRun {
     let last = { blob: '', crc: 0 };
     for (const { put, blob } of streams) {
       if (last.blob !== blob) last = { blob, crc: frameCrc(blob, index, copy.parts) };
-      if (frame.crc !== undefined && last.crc !== frameCrcFrom(blob, index, { crc: frame.crc, bytes: frame.bytes }))
+      if (frame.crc !== undefined && last.crc !== frameCrcFrom(blob, index, { crc: frame.crc, bytes: frame.bytes })) {
         this.#isChanged = true;
+      }
       if (this.#isChanged) copy.onFree?.();
       else put.write({ ...copy, crc: last.crc });
     }

@@ -164,8 +164,9 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
       }
       if (isEnded || at < content.length) return;
       isEnded = true;
-      if (frames.length < (crcs?.length ?? 0) || at > content.length)
+      if (frames.length < (crcs?.length ?? 0) || at > content.length) {
         return events?.onFailed('its memory was transferred during the put');
+      }
       events?.onEnd(content.length, digest?.digest('hex') ?? hash('sha256', content, 'hex'));
     },
     stop: () => void (isEnded = true),

@@ -129,8 +129,9 @@ export class ServerViews {
       this.#isOld = false;
       const running = reply.view.servers.filter(({ up }) => up).map(({ address }) => address);
       this.#meta.learn(running, reply.leader);
-      if (before === undefined || livesIn(before) !== livesIn(reply.view))
+      if (before === undefined || livesIn(before) !== livesIn(reply.view)) {
         this.#onChange(structuredClone(reply.view.servers));
+      }
     }
     this.#asking = undefined;
   }

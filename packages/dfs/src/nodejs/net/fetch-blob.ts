@@ -70,8 +70,9 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
     {
       onContent(content) {
         silence.moved();
-        if (content.bytes !== bytes || content.sha256 !== sha256)
+        if (content.bytes !== bytes || content.sha256 !== sha256) {
           fail(copyError('DFS_COPY_SOURCE_BAD', { context: { problem: 'it holds other content' } }));
+        }
       },
       onFrame(frame) {
         silence.moved();

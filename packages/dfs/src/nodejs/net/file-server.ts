@@ -240,8 +240,15 @@ async function handleLocally(
   if (request.kind !== 'lookup' || reply.kind !== 'found' || reply.content !== undefined) return reply;
   const { blob, bytes, parts } = reply.manifest;
   // The blob of a file in parts is not its content.
-  if (blob === undefined || parts !== undefined || bytes === 0 || bytes > (request.inlineMax ?? 0) || !store.has(blob))
+  if (
+    blob === undefined ||
+    parts !== undefined ||
+    bytes === 0 ||
+    bytes > (request.inlineMax ?? 0) ||
+    !store.has(blob)
+  ) {
     return reply;
+  }
   try {
     return { ...reply, holders: [], content: await store.readSmall(blob) };
   } catch (cause) {

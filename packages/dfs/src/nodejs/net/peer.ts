@@ -477,8 +477,9 @@ export function fileServerOrders(peers: Peers): FileServerOrders {
     },
     async remove({ at, items }: DeletionOrder): Promise<boolean> {
       try {
-        for (let from = 0; from < items.length; from += itemsMax)
+        for (let from = 0; from < items.length; from += itemsMax) {
           await peers.at(at.address).remove({ incarnation: at.incarnation, items: items.slice(from, from + itemsMax) });
+        }
         return true;
       } catch {
         return false;

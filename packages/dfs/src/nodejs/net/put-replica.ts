@@ -49,15 +49,17 @@ export async function putReplica(
     const digest = createHash('sha256');
     let index = 0;
     for await (const frame of readFrames(content)) {
-      while (!progress.isOver && index * frameBytes - progress.takenBytes >= windowBytes)
+      while (!progress.isOver && index * frameBytes - progress.takenBytes >= windowBytes) {
         await new Promise<void>((resolve) => (progress.notify = resolve));
+      }
       if (progress.isOver) return await stored.promise;
       digest.update(frame);
       put.write({ crc: frameCrc(blob, index++, [frame]), parts: [frame], bytes: frame.length });
     }
 
-    if (digest.digest('hex') !== sha256)
+    if (digest.digest('hex') !== sha256) {
       throw dfsError('DFS_CORRUPT', { context: { name, problem: 'it has another SHA-256 than the stored version' } });
+    }
     put.finish(bytes, sha256);
     return await stored.promise;
   } finally {

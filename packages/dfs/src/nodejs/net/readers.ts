@@ -24,8 +24,9 @@ export class Readers {
 
   keep({ reader, blobs }: RequestOf<'keep-blobs'>): MetaReply {
     const before = this.#ends.get(reader);
-    if (this.#count - (before?.count ?? 0) + blobs.length > this.#blobsMax)
+    if (this.#count - (before?.count ?? 0) + blobs.length > this.#blobsMax) {
       return failed('DFS_BUSY', 'too many blobs are being read');
+    }
     // Kept again before the last request ends, so that nothing is freed in between.
     const free = this.#store.keep(blobs);
     before?.end();
@@ -44,8 +45,9 @@ export class Readers {
 
   keepAll({ reader, epoch }: RequestOf<'keep-all'>): MetaReply {
     const endBefore = this.#backups.get(reader);
-    if (epoch !== undefined && endBefore === undefined && this.#backups.size >= backupsMax)
+    if (epoch !== undefined && endBefore === undefined && this.#backups.size >= backupsMax) {
       return failed('DFS_BUSY', `${backupsMax} backups are running`);
+    }
 
     const free = epoch === undefined ? undefined : this.#store.keepAll(epoch, this.#blobsMax);
     endBefore?.();

@@ -99,8 +99,9 @@ export class ServerConnection implements TransferLine {
     if (transfer !== undefined) transfer.heard(frame);
     else if (changingKinds.has(kind) && this.#cluster?.isFenced?.() === true) this.sendError(request, fencedError);
     else if (kind === kinds.put || kind === kinds.get || kind === kinds.relay) this.#begin(frame);
-    else if (kind !== kinds.data && kind !== kinds.finish && kind !== kinds.credit && kind !== kinds.cancel)
+    else if (kind !== kinds.data && kind !== kinds.finish && kind !== kinds.credit && kind !== kinds.cancel) {
       void this.#respond(frame);
+    }
     // Other frames belong to a transfer that has ended, which their sender does not know yet.
   }
 

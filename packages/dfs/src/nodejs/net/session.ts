@@ -176,10 +176,11 @@ export class Session {
     }
     const bytes = parts.reduce((sum, part) => sum + part.length, 0);
     this.#out.push({ bytes: encodeFrameHeader(kind, request, bytes), onSent: parts.length === 0 ? onSent : undefined });
-    for (const [index, part] of parts.entries())
+    for (const [index, part] of parts.entries()) {
       this.#out.push(
         index === parts.length - 1 ? { bytes: part, onSent, roomBytes } : { bytes: part, onSent: undefined },
       );
+    }
     this.#schedule();
   }
 
@@ -218,8 +219,9 @@ export class Session {
       this.#arrival = new Arrival(frameProgress);
       this.#arrival.begin(now);
     }
-    if (this.#arrival.advances(byteCount, now))
+    if (this.#arrival.advances(byteCount, now)) {
       arrivals.onProgress({ request: partial.request, flowingMs: Math.round(this.#arrival.flowingMs) });
+    }
   }
 
   #heard(frame: WireFrame): void {
@@ -227,8 +229,9 @@ export class Session {
     if (this.isClosed || this.#why !== undefined) return;
     if (this.peer !== undefined) {
       // The response may name a leader, so its store counts, although another given server has connected later.
-      if (frame.kind === kinds.metaReply && this.#theirStore !== undefined)
+      if (frame.kind === kinds.metaReply && this.#theirStore !== undefined) {
         this.#options.cluster?.store?.record(this.#theirStore);
+      }
       const isStore = frame.kind === kinds.cancel && frame.request === noRequest;
       return isStore ? this.#compareStores(frame) : this.#options.onFrame(frame, this);
     }
@@ -432,8 +435,9 @@ export function keepAlive(session: Watched, after: After, graceMs = (): number =
     }
     const timeoutTicks = silentTicksMax + graceMs() / tickMs + (session.sentBytes - sent) / bytesPerTick;
     if (++silentTicks > Math.min(timeoutTicks, timeoutTicksMax)) session.cut('silent');
-    else if (silentTicks > 1)
+    else if (silentTicks > 1) {
       session.send(kinds.list, noRequest, [bodies.list.encode({ limit: 0, after: 'f'.repeat(32) })]);
+    }
   };
   let cancel = after(tickMs, tick);
   return () => cancel();

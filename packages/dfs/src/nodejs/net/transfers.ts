@@ -201,8 +201,9 @@ export class PutTransfer extends Transfer<PutOrder> {
     const index = head.readUInt32LE(4);
     if (this.#wasFed && index < this.#index) return undefined;
     // Only the last frame may be shorter. So the frame of each offset can be calculated.
-    if (index !== this.#index || bytes === 0 || bytes > frameBytes || this.#bytes % frameBytes !== 0)
+    if (index !== this.#index || bytes === 0 || bytes > frameBytes || this.#bytes % frameBytes !== 0) {
       return 'wrong-place';
+    }
     if (this.#isFinishing) return 'unexpected-frame';
     const crc = head.readUInt32LE(0);
     if (frame.contentCrc !== crc) return 'wrong-crc';
@@ -424,8 +425,9 @@ export class GetTransfer extends Transfer<GetOrder> {
   /** Waits for the peer's credit, and for the connection. */
   async #mayGo(bytes: number): Promise<void> {
     const window = Math.max(frameBytes, Math.min(this.order.windowBytes, this.parts.config.windowBytes));
-    while (!this.isEnded && this.#onWay > 0 && this.#onWay + bytes > window)
+    while (!this.isEnded && this.#onWay > 0 && this.#onWay + bytes > window) {
       await new Promise<void>((resolve) => (this.#wake = resolve));
+    }
     await this.connection.session.writable();
   }
 }

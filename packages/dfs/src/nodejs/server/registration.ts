@@ -329,7 +329,8 @@ export class Registration {
   async #remove(blobs: readonly string[], upToEpoch: number): Promise<void> {
     const { store } = this.#options;
     const remove = (blob: string): Promise<boolean> => store.remove(blob, upToEpoch).catch(() => false);
-    for (let from = 0; from < blobs.length; from += removalsAtOnce)
+    for (let from = 0; from < blobs.length; from += removalsAtOnce) {
       await Promise.all(blobs.slice(from, from + removalsAtOnce).map(remove));
+    }
   }
 }

@@ -191,9 +191,11 @@ export class BlobIndex {
   }
 
   *entries(): Generator<[string, Located]> {
-    for (const bucket of this.#buckets)
-      for (let at = 0; at < (bucket?.count ?? 0); at++)
+    for (const bucket of this.#buckets) {
+      for (let at = 0; at < (bucket?.count ?? 0); at++) {
         if (bucket !== undefined) yield [bucket.blob(at), bucket.located(at)];
+      }
+    }
   }
 
   /** Ids after `after` in order, at most `limit`. Empty: from the first one. */
@@ -205,8 +207,9 @@ export class BlobIndex {
       const bucket = this.#buckets[number];
       if (bucket === undefined) continue;
       const position = id !== undefined && number === first ? bucket.find(id) : { at: 0, isThere: false };
-      for (let at = position.at + Number(position.isThere); at < bucket.count && found.length < limit; at++)
+      for (let at = position.at + Number(position.isThere); at < bucket.count && found.length < limit; at++) {
         found.push(bucket.blob(at));
+      }
     }
     return found;
   }

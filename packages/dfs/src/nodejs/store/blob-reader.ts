@@ -180,8 +180,9 @@ async function openLarge(
   const file = await state.folder.open(largeName(number), 'existing');
   try {
     const crcs = await readCrcs(file, header.bytes, header.table[0] ?? 0, isAwaited);
-    if (crcs === undefined)
+    if (crcs === undefined) {
       throw storeError('DFS_BLOB_DAMAGED', { context: { blob: header.blob, frame: frameCount(header.bytes) } });
+    }
     return new BlobReader(header, { crcs, file, from: 0, first: undefined });
   } catch (cause) {
     file.release();

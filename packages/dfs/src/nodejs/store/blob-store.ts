@@ -249,8 +249,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       this.#lately.delete(blob);
       return this.has(blob);
     };
-    for (const writer of this.#writers)
+    for (const writer of this.#writers) {
       if (writer.blob === blob) return writer.ended.then((isDone) => stored() && isDone);
+    }
     return this.#lately.has(blob) ? Promise.resolve(stored()) : undefined;
   }
 
@@ -341,8 +342,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     // The file of a large blob is deleted when its removal is on disk, and no reader needs it.
     let users = 1;
     const freeFile = async (): Promise<void> => {
-      if (--users === 0 && located.file !== undefined)
+      if (--users === 0 && located.file !== undefined) {
         await state.folder.remove(largeName(located.file)).catch(() => {});
+      }
     };
     if (reader !== undefined) {
       users++;
@@ -437,8 +439,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       const files = (await segments.findLost()).map(({ name }) => formatSegmentName(name));
       this.#lostFiles += files.length;
       const hint = 'They were removed or replaced while they were open. The store writes their content again.';
-      if (files.length > 0)
+      if (files.length > 0) {
         logger.log('error', 'dfs.files-lost', { folder: folder.path, files: files.join(' '), hint });
+      }
       if (!segments.all().some(({ isLost }) => isLost)) return;
       await Promise.all([small.leaveLost(), bulk.leaveLost()]);
     } catch (cause) {
@@ -512,8 +515,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     index.clear();
     for (const { name } of segments.all()) await segments.remove(name.number);
     for (const name of await folder.list()) if (parseSegmentName(name) !== undefined) await folder.remove(name);
-    for (const name of await folder.list(largeFolder))
+    for (const name of await folder.list(largeFolder)) {
       if (largeNumber(name) !== undefined) await folder.remove(`${largeFolder}/${name}`);
+    }
     await folder.sync(largeFolder);
     await folder.sync();
     await folder.remove(wipeMarker).catch(() => {});

@@ -162,8 +162,9 @@ export class BlobWriter {
     const { failure, generation } = this.#state;
     if (failure !== undefined) throw failure;
     const reason = generation === this.#generation ? 'it is finished' : 'the store was wiped';
-    if (this.#phase !== phase || generation !== this.#generation)
+    if (this.#phase !== phase || generation !== this.#generation) {
       throw storeError('DFS_BLOB_ABORTED', { context: { blob: this.blob, reason } });
+    }
   }
 }
 
@@ -229,8 +230,9 @@ class LargeFileWriter {
     const bytes = frames.reduce((sum, frame) => sum + frame.bytes, 0);
     this.#bytes += bytes;
     this.#unsyncedBytes += bytes;
-    if (this.#unsyncedBytes >= this.#state.config.syncBytes && this.#syncing === undefined)
+    if (this.#unsyncedBytes >= this.#state.config.syncBytes && this.#syncing === undefined) {
       this.#syncInBackground(file);
+    }
   }
 
   /** Resolves with the CRC of the table when the whole file is on disk. */

@@ -93,8 +93,9 @@ export function systemFolder(path: string): StoreFolder {
   const { O_RDWR, O_WRONLY, O_CREAT, O_EXCL, O_DIRECT, O_DSYNC } = fs.constants;
   const rootInode = readInode(path).catch(() => undefined);
   const checkRoot = async (): Promise<void> => {
-    if ((await readInode(path)) !== (await rootInode))
+    if ((await readInode(path)) !== (await rootInode)) {
       throw Object.assign(new Error(`${path} was removed or replaced`), { code: 'ESTALE' });
+    }
   };
   const create = (file: string): Promise<number> =>
     open(file, O_RDWR | O_CREAT | O_EXCL, 0o600).catch(async (cause: unknown) => {

@@ -132,16 +132,18 @@ export function frameCrc(blob: string, index: number, parts: readonly Uint8Array
 export function frameCrcFrom(blob: string, index: number, { crc, bytes }: { crc: number; bytes: number }): number {
   // A CRC is linear: the seed adds itself times x^(8 · bytes).
   let seed = frameSeed(blob, index);
-  for (let left = bytes, power = 0x80_00_00; left > 0; left >>>= 1, power = product(power, power))
+  for (let left = bytes, power = 0x80_00_00; left > 0; left >>>= 1, power = product(power, power)) {
     if (left & 1) seed = product(seed, power);
+  }
   return (seed ^ crc) >>> 0;
 }
 
 /** Multiplies two polynomials modulo that of CRC-32. The highest bit stands for x^0. */
 function product(one: number, other: number): number {
   let sum = 0;
-  for (let bits = one | 0, term = other; bits !== 0; bits <<= 1, term = (term >>> 1) ^ (term & 1 ? 0xed_b8_83_20 : 0))
+  for (let bits = one | 0, term = other; bits !== 0; bits <<= 1, term = (term >>> 1) ^ (term & 1 ? 0xed_b8_83_20 : 0)) {
     if (bits < 0) sum ^= term;
+  }
   return sum;
 }
 

@@ -171,8 +171,9 @@ export class SealTable {
     this.#length += sealEntryBytes;
     chunk.writeUInt32LE(kind, at);
     chunk.write(blob, at + 4, 16, 'hex');
-    for (const [field, value] of [sequence, epoch, offset, bytes, of].entries())
+    for (const [field, value] of [sequence, epoch, offset, bytes, of].entries()) {
       chunk.writeBigUInt64LE(BigInt(value), at + 20 + 8 * field);
+    }
     chunk.writeUInt32LE(size, at + 60);
   }
 }

@@ -97,9 +97,11 @@ function forEachById(seals: readonly Seal[], visit: (entry: SealEntry, segment: 
   const shift = 32 - Math.min(22, Math.ceil(Math.log2(count + 2)));
   const next = new Uint32Array(2 ** (32 - shift) + 1);
   const each = (action: (key: number, seal: number, at: number) => void): void => {
-    for (const [seal, { entries }] of seals.entries())
-      for (let at = 0; at + sealEntryBytes <= entries.length; at += sealEntryBytes)
+    for (const [seal, { entries }] of seals.entries()) {
+      for (let at = 0; at + sealEntryBytes <= entries.length; at += sealEntryBytes) {
         action(sealIdAt(entries, at) >>> shift, seal, at);
+      }
+    }
   };
   each((key) => (next[key + 1] = (next[key + 1] as number) + 1));
   for (let key = 1; key < next.length; key++) next[key] = (next[key] as number) + (next[key - 1] as number);
@@ -185,8 +187,9 @@ async function writeAgain(file: StoreFile, salvaged: SalvagedFile): Promise<void
   for (let at = 0; at < salvaged.size; at += windowBytes) {
     const bytes = buffer.subarray(0, await salvaged.read(buffer, at));
     const step = salvaged.badBlocks.size === 0 ? windowBytes : blockBytes;
-    for (let from = 0; from < bytes.length; from += step)
+    for (let from = 0; from < bytes.length; from += step) {
       if (!salvaged.badBlocks.has(at + from)) await file.write([bytes.subarray(from, from + step)], at + from);
+    }
   }
 }
 
@@ -282,8 +285,9 @@ export async function* readRecords(file: SalvagedFile, salt: number): AsyncGener
         return [...file.badBlocks].some((at) => at + blockBytes > from && at < from + bytes.length) ? undefined : bytes;
       };
       yield { header, offset, payload };
-    } else if (entry.kind === recordKinds.removed)
+    } else if (entry.kind === recordKinds.removed) {
       yield { header: { ...emptyHeader, ...entry }, offset, payload: async () => Buffer.alloc(0) };
+    }
   }
 }
 

@@ -487,8 +487,9 @@ class SegmentWriter {
 
   /** Resolves when nothing waits to be written or synced. */
   async idle(): Promise<void> {
-    while (this.#pending.length + this.#written.length > 0 || this.#isWriting || this.#isSyncing || this.#isZeroing)
+    while (this.#pending.length + this.#written.length > 0 || this.#isWriting || this.#isSyncing || this.#isZeroing) {
       await new Promise<void>((resolve) => this.#whenIdle.push(resolve));
+    }
   }
 
   /** Rejects all waiting records. Nothing more is written. */

@@ -82,8 +82,9 @@ function toPlain(given: unknown, key: string | number, depth: number, pass: Pass
   if (depth > depthMax) throw new Error(`Too deep: a value has more than ${depthMax} levels, or contains itself.`);
   const value = replaced(given, key);
 
-  if (typeof value === 'string')
+  if (typeof value === 'string') {
     return changedByUtf8.test(value) && writesExact(pass) ? tagged('text', JSON.stringify(value)) : value;
+  }
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'function' || typeof value === 'symbol') return tagged('omitted', null);
   if (typeof value !== 'object' || value === null || ArrayBuffer.isView(value)) return value;
@@ -97,8 +98,9 @@ function toPlainObject(value: object, depth: number, pass: Pass): unknown {
   if (value instanceof Set) return tagged('set', Array.from(value, inner));
   if (value instanceof Map) return tagged('map', Array.from(value, inner));
   if (value instanceof ArrayBuffer) return tagged('arrayBuffer', new Uint8Array(value));
-  if (json.isRawJSON?.(value) === true)
+  if (json.isRawJSON?.(value) === true) {
     return writesExact(pass) ? tagged('rawJson', JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
+  }
 
   // The decoder of MessagePack refuses the key `__proto__`.
   const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
@@ -114,8 +116,9 @@ const keptClasses = [Date, Set, Map];
 
 /** The first steps of `JSON.stringify`, with which Socket.IO writes to its clients: calls `toJSON`, and unboxes. */
 function replaced(value: unknown, key: string | number): unknown {
-  if (value === null || (typeof value !== 'object' && typeof value !== 'function') || ArrayBuffer.isView(value))
+  if (value === null || (typeof value !== 'object' && typeof value !== 'function') || ArrayBuffer.isView(value)) {
     return value;
+  }
 
   const { toJSON } = value as { readonly toJSON?: unknown };
   const isCalled =

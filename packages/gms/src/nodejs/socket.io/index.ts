@@ -105,10 +105,11 @@ class Connection {
   }
 
   #receive(sender: NodeId, sequence: number, payload: unknown): void {
-    if (!isPart(payload))
+    if (!isPart(payload)) {
       throw new Error(
         `Member ${sender} sent a message that is not from a Socket.IO adapter. Open a group without a codec for the adapter alone.`,
       );
+    }
     const bytes = this.#joiner.add(sender, payload);
     if (bytes === undefined) return;
 
@@ -117,8 +118,9 @@ class Connection {
 
     const verdict = this.#gaps.check(sender, message);
     if (verdict === 'duplicate') return;
-    if (verdict === 'gap' && sender !== this.#self)
+    if (verdict === 'gap' && sender !== this.#self) {
       this.#onGap(`${sender} was outside the group, or has dropped messages`);
+    }
     for (const adapter of this.#adapters) this.#attempt(() => adapter.receive(sender, message));
   }
 

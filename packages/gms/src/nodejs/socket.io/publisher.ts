@@ -146,8 +146,9 @@ export class Publisher {
   #reportRest(reason: string): void {
     const count = this.#queued - this.#settled;
     this.#settle(this.#queued);
-    if (count > 0)
+    if (count > 0) {
       this.#report(gmsError('GMS_ADAPTER_UNSENT', { context: { count, messages: plural(count, 'message'), reason } }));
+    }
   }
 
   #settle(count: number): void {

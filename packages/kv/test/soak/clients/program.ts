@@ -57,8 +57,9 @@ const programs: Readonly<Record<string, () => Promise<void>>> = {
     await kv.put('lease/connectKv', 'x', { lease: lease.id });
     const lock = await kv.lock('lock/connectKv', { ttl });
     lock.signal.addEventListener('abort', () => complain('the lock is lost', lock.signal.reason));
-    for await (const { changes } of kv.watch({ prefix: '' }, { fromRevision: 1 }))
+    for await (const { changes } of kv.watch({ prefix: '' }, { fromRevision: 1 })) {
       for (const { type, key } of changes) say(`${type} ${key}`);
+    }
   },
 
   /** Writes all the time, so that there is something to miss. */

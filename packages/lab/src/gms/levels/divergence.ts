@@ -64,8 +64,9 @@ function findParting(rows: readonly WorkerRow[]): Parting | undefined {
     const other =
       here.find(({ message }) => message !== undefined && message.id !== id) ??
       here.find(({ message }) => message === undefined);
-    if (other !== undefined)
+    if (other !== undefined) {
       return { position, has: first.row, message: first.message, other: other.row, instead: other.message };
+    }
   }
   return undefined;
 }
@@ -104,8 +105,9 @@ function givenTwice({ events }: Evidence): string | undefined {
     const { number, label, lane } = event;
     const known = first.get(number);
     if (known === undefined) first.set(number, event);
-    else if (known.label !== label)
+    else if (known.label !== label) {
       return `${known.lane} gave the number ${number} to ${known.label}; ${lane} did not know that and gave it to ${label}`;
+    }
   }
   return undefined;
 }
@@ -118,8 +120,9 @@ function whyMissing(id: string, node: string, evidence: Evidence): string {
       ? `${orderer} crashed in the middle of this multicast, before it sent ${id} to ${node}`
       : `${orderer} never sent it to ${node}`;
   }
-  if (!sent.some((departure) => hasArrived(departure, evidence)))
+  if (!sent.some((departure) => hasArrived(departure, evidence))) {
     return `${id} was lost on the way from ${[...new Set(sent.map(({ lane }) => lane))].join(' and ')} to ${node}`;
+  }
   return whyWaiting(id, node, evidence);
 }
 
@@ -130,8 +133,9 @@ function whyWaiting(id: string, node: string, evidence: Evidence): string {
   const name = `number ${wanted}${earlier[0] === undefined ? '' : ` (${earlier[0].label})`}`;
   const waits = `${node} received ${id} but waits for ${name}`;
   if (earlier.length === 0) return `${waits}, which nobody sends again`;
-  if (!earlier.some((departure) => hasArrived(departure, evidence)))
+  if (!earlier.some((departure) => hasArrived(departure, evidence))) {
     return `${waits}, which was lost on the way from ${String(earlier[0]?.lane)}`;
+  }
   return earlier[0]?.kind === 'view'
     ? `${waits}, which it rejects, because it comes from a leader that ${node} no longer follows`
     : `${waits}, which it never accepted`;

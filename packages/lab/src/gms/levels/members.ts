@@ -221,8 +221,9 @@ export class Gms3 extends Gms2 {
 
   protected override judge(from: string, wire: Wire): Verdict {
     const verdict = super.judge(from, wire);
-    if (verdict === 'drop' || this.view === undefined || (wire.type !== 'message' && wire.type !== 'view'))
+    if (verdict === 'drop' || this.view === undefined || (wire.type !== 'message' && wire.type !== 'view')) {
       return verdict;
+    }
     if (wire.number < this.#next) return 'drop';
     return wire.number === this.#next ? verdict : 'keep';
   }
@@ -350,8 +351,9 @@ export class Gms4 extends Gms3 {
       return;
     }
     if (!this.isLeader) {
-      for (const message of this.#own.slice(0, repeatsMax))
+      for (const message of this.#own.slice(0, repeatsMax)) {
         this.send(this.ranks[0] as string, { type: 'request', message });
+      }
       return;
     }
     for (const to of this.#others) {

@@ -20,12 +20,15 @@ export function parseRecording(value: unknown): LabRecording | string {
   const { schema, scenario, level, seed, plan, traceHash } = value as Readonly<Record<string, unknown>>;
   if (schema !== 'grp.lab.recording/1') return 'its schema is not grp.lab.recording/1';
   if (typeof scenario !== 'string' || !/^[\w-]{1,64}$/.test(scenario)) return 'scenario is a name';
-  if (typeof level !== 'string' || !Object.hasOwn(levels, level))
+  if (typeof level !== 'string' || !Object.hasOwn(levels, level)) {
     return `level is one of ${Object.keys(levels).join(', ')}`;
-  if (typeof seed !== 'number' || !Number.isInteger(seed) || seed < 0 || seed > 0xffff_ffff)
+  }
+  if (typeof seed !== 'number' || !Number.isInteger(seed) || seed < 0 || seed > 0xffff_ffff) {
     return 'seed is a whole number of 0 … 4294967295';
-  if (traceHash !== undefined && (typeof traceHash !== 'string' || !/^[0-9a-f]{64}$/.test(traceHash)))
+  }
+  if (traceHash !== undefined && (typeof traceHash !== 'string' || !/^[0-9a-f]{64}$/.test(traceHash))) {
     return 'traceHash is 64 hexadecimal digits';
+  }
   const parsed = parsePlan(plan);
   if (typeof parsed === 'string') return `plan: ${parsed}`;
   return { schema, scenario, level, seed, plan: parsed, ...(traceHash !== undefined && { traceHash }) };
@@ -92,8 +95,9 @@ export async function measureLevel(
     if (figures.lostOwn > 0) lostOwn++;
     if (violations.length > 0) violated++;
     crashed += figures.crashes;
-    for (const checker of new Set(violations.map(({ checker: name }) => name)))
+    for (const checker of new Set(violations.map(({ checker: name }) => name))) {
       byChecker[checker] = (byChecker[checker] ?? 0) + 1;
+    }
   }
   const share = (count: number): number => Math.round((1_000 * count) / seedCount) / 10;
   return {

@@ -154,8 +154,9 @@ export class LabRun implements PlannedSystem {
     const world = this.world;
     for (const name of by) this.#suspect(name, suspected);
     world.at(world.now + lastsMs, () => {
-      for (const name of by)
+      for (const name of by) {
         if (this.#running.includes(name) && !this.#log.crashed.has(suspected)) world.node(name).trust(suspected);
+      }
     });
   }
 
@@ -334,8 +335,9 @@ export class RunLog {
     if (report.type === 'state') {
       member.base = report.worker.count;
       member.row.length = 0;
-      if (report.sequence !== undefined)
+      if (report.sequence !== undefined) {
         this.history.record({ type: 'state', at, node, view: report.view, sequence: report.sequence, digest });
+      }
       this.#tap.mark(node, 'state', `state ${report.worker.count}`, { worker: shown });
       this.#note(`${node} state ${digest}`);
       return;

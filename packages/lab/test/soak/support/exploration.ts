@@ -91,16 +91,20 @@ class Seen {
 function judge(space: Space, { at, leaders, committed }: Global, index: number): string | undefined {
   const locals = at.map((number) => space.locals[number] as Local);
   const { role, term, id, log, commit } = locals[index] as Local;
-  if (committed.slice(0, commit).some((entry, place) => log[place] !== entry.term))
+  if (committed.slice(0, commit).some((entry, place) => log[place] !== entry.term)) {
     return `state machine safety: ${id} committed what is not what another did`;
-  if (role === 'leader' && leaders[term] !== index)
+  }
+  if (role === 'leader' && leaders[term] !== index) {
     return `election safety: ${id} leads in term ${term}, as another did`;
-  if (role === 'leader' && committed.some((entry, place) => entry.by <= term && log[place] !== entry.term))
+  }
+  if (role === 'leader' && committed.some((entry, place) => entry.by <= term && log[place] !== entry.term)) {
     return `leader completeness: ${id} leads in term ${term} without all that was committed before`;
+  }
   for (const [place, entry] of committed.entries()) {
     const holders = locals.filter((one) => one.log[place] === entry.term && one.disk[place] === entry.term);
-    if (holders.length * 2 < servers.length)
+    if (holders.length * 2 < servers.length) {
       return `committed entries stay with a majority: entry ${place + 1} of term ${entry.term} is on ${holders.length} disk`;
+    }
   }
   return undefined;
 }
@@ -238,8 +242,9 @@ function inWords(message: Message): string {
     const terms = entries.map((entry) => entry.term).join();
     return `${type} of term ${term}: after ${previous.index} [${terms}], commit ${commit}`;
   }
-  if (type === 'append-response')
+  if (type === 'append-response') {
     return `${type} of term ${term}: ${message.mismatch === undefined ? message.match : 'mismatch'}`;
+  }
   if (type === 'vote-response') return `${type} of term ${term}: ${message.isGranted ? 'yes' : 'no'}`;
   return `${type} of term ${term}`;
 }

@@ -27,8 +27,9 @@ export class Outcomes {
   /** Notes the outcome of a command. The entries since the last one were no commands. */
   add(index: LogIndex, digest: number): void {
     const sums = (this.#sums ??= new Int32Array(outcomesMax));
-    if (this.#through === 0 || index <= this.#through || index - this.#through >= outcomesMax)
+    if (this.#through === 0 || index <= this.#through || index - this.#through >= outcomesMax) {
       this.#after = this.#through = index - 1;
+    }
     const sum = sums[this.#through % outcomesMax] as number;
     for (let at = this.#through + 1; at < index; at++) sums[at % outcomesMax] = sum;
     sums[index % outcomesMax] = sum + mix(index | 0, digest);

@@ -143,8 +143,9 @@ export class ReplicaCheck {
 
   answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckResponse {
     const status = this.#status();
-    if (status?.leader === undefined || status.leader !== leader || status.term !== term)
+    if (status?.leader === undefined || status.leader !== leader || status.term !== term) {
       return { isAside: this.#isQuarantined };
+    }
     this.#clearThrough(cleared);
     if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {}); // the peer asks again
     return {
@@ -175,8 +176,9 @@ export class ReplicaCheck {
       const status = raft().status();
       const { index } = this.#mark;
       const isBegun = index > after && this.#digest?.index === index;
-      if (isBegun && this.#digest?.cause !== undefined)
+      if (isBegun && this.#digest?.cause !== undefined) {
         throw failure(causeText(this.#digest.cause), this.#digest.cause);
+      }
       const digests = isBegun ? await this.#compareStates(index) : undefined;
       if (digests !== undefined) {
         againUntil = Math.min(againUntil, clock.now() + againMs);
@@ -184,12 +186,13 @@ export class ReplicaCheck {
         if (isWhole || clock.now() >= againUntil) return this.#verification(index, digests, status);
         continue;
       }
-      if (clock.now() >= deadline)
+      if (clock.now() >= deadline) {
         throw failure(
           isBegun
             ? `it takes longer than ${timeoutMs} ms`
             : 'there is no leader, or a server with an older release prevents it',
         );
+      }
       if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();
       after = Math.min(after, await this.#begin(status).catch(() => Infinity)); // it fails if the leader has changed
@@ -221,11 +224,13 @@ export class ReplicaCheck {
     const { state } = this.#ports;
     const status = this.#ports.raft().status();
     const known = this.#difference;
-    if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration))
+    if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration)) {
       this.#clearThrough(known.index);
+    }
     // An operator may have cleared the alert while this server was away.
-    else if (known !== undefined && status.leader !== undefined && status.role !== 'leader')
+    else if (known !== undefined && status.leader !== undefined && status.role !== 'leader') {
       await this.#ask(status.leader, {});
+    }
     if (status.isCaughtUp) await this.#compareOutcomes(status);
     await this.#decideQuarantine(status);
     if (!status.isCaughtUp || state.digests === undefined || allServers(status.configuration).length < 2) return;
@@ -352,8 +357,9 @@ export class ReplicaCheck {
     const known = this.#difference;
     if (reported === undefined || this.#isSettled(reported)) return;
     if (!isOpen(reported, this.#ports.raft().status().configuration)) return;
-    if (known === undefined || (known.odd.length === 0 && reported.odd.length > 0))
+    if (known === undefined || (known.odd.length === 0 && reported.odd.length > 0)) {
       this.#set(reported, this.#isOdd(reported, self));
+    }
   }
 
   #isSettled({ kind, index }: Pick<ReplicaDifference, 'kind' | 'index'>): boolean {
@@ -394,8 +400,9 @@ export class ReplicaCheck {
   }
 
   #set(difference: ReplicaDifference | undefined, isQuarantined: boolean): void {
-    if (this.#cancelRound === undefined || (difference === this.#difference && isQuarantined === this.#isQuarantined))
+    if (this.#cancelRound === undefined || (difference === this.#difference && isQuarantined === this.#isQuarantined)) {
       return;
+    }
     this.#difference = difference;
     this.#isQuarantined = isQuarantined;
     this.#save();

@@ -40,13 +40,16 @@ export interface GroupConflict {
 export function conflictOf(state: GroupState): GroupConflict | undefined {
   const { original, gaveWay, options } = state;
   const to = (action: GroupAdvice['action']): GroupAdvice => ({ action, node: options.name });
-  if (gaveWay !== undefined)
+  if (gaveWay !== undefined) {
     return { cause: gaveWay.cause, other: gaveWay.node, isFinal: true, advice: to('set-aside') };
-  if (original?.hasOtherLabel === true)
+  }
+  if (original?.hasOtherLabel === true) {
     return { cause: 'other-label', other: original.node, isFinal: true, advice: to('fork') };
+  }
   const copied = original ?? successorOf(state);
-  if (copied !== undefined)
+  if (copied !== undefined) {
     return { cause: 'copy', other: copied.node, isFinal: original !== undefined, advice: to('set-aside') };
+  }
   if (foreignServersOf(state).length === 0) return undefined;
   const own = viewOf(state);
   const rival = rivalOf(state, own) ?? unreplacedRival(state, own);

@@ -316,8 +316,9 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
   if (final !== undefined) return final;
   const voters = status === undefined ? [] : allVoters(status.configuration).filter((id) => id !== status.id);
   const proposals = voters.map((id) => fellows.find(({ facts }) => facts.id === id)?.facts.view?.groupId);
-  if (!isReading(own) && hasServer(state, status?.id) && proposals.every((id) => id?.value === own.value))
+  if (!isReading(own) && hasServer(state, status?.id) && proposals.every((id) => id?.value === own.value)) {
     return { value: own.value, state: 'final' };
+  }
   const least = proposals.reduce<GroupId>(
     (best, id) => (id !== undefined && id.state !== 'final' && !isReading(id) && id.value < best.value ? id : best),
     own,

@@ -180,8 +180,9 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       onResponse(state, input.from, input.response);
       break;
     case 'saved':
-      if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final')
+      if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final') {
         for (const peer of state.peers.values()) peer.unconfirmedSince = state.now;
+      }
       state.memory = input.memory;
       state.isSaving = false;
       notifyPeers(state, needsMemory);
@@ -204,8 +205,9 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   const { status: before } = state;
   state.status = status;
   if (status !== undefined) state.openedAt ??= state.now;
-  if (before !== undefined && status !== undefined && before.configuration !== status.configuration)
+  if (before !== undefined && status !== undefined && before.configuration !== status.configuration) {
     noteDropped(state, before, status);
+  }
   if (status?.leader !== undefined) state.ledAt = state.now;
   if (status?.leader !== undefined && status.leader !== status.id) state.followed = status.leader;
   // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
@@ -281,8 +283,9 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   const { id } = facts;
   // The server may have moved. Its old address is polled at once, so that it soon stops counting as running.
   if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
-  if (id !== null && hasServer(state, id) && peerOf(state, id) === peer)
+  if (id !== null && hasServer(state, id) && peerOf(state, id) === peer) {
     state.effects.push({ type: 'learn', id, address: facts.peer });
+  }
 }
 
 function onRequest(state: GroupState, request: PeerQuestion): void {
@@ -320,8 +323,9 @@ function onResponse(state: GroupState, from: string, response: PeerAnswer | 'sil
 /** A peer may say that the group of this server was replaced, or has removed it. */
 function heedVerdict(state: GroupState, peer: Peer, response: PeerAnswer): void {
   // A first voter that has stored nothing joins as a new server instead.
-  if (response.isSuperseded === true && !mustStartOver(state))
+  if (response.isSuperseded === true && !mustStartOver(state)) {
     state.gaveWay ??= { cause: 'superseded', node: response.node, lineage: state.identity?.lineage };
+  }
   const isFellow =
     response.id !== null && peerOf(state, response.id) === peer && (peer.isInvited || hasServer(state, response.id));
   state.isRemoved ||= response.hasRemovedYou && isFellow;

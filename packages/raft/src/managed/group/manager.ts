@@ -417,8 +417,9 @@ export class GroupManager {
       const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
       await this.#until(() => state.status?.role !== 'leader' || isSettled());
       const steps = await this.withIds(named);
-      if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id)))
+      if (steps.some(({ type, id }) => (type === 'promote' || type === 'add-voter') && neverVotes(state, id))) {
         throw changeRefused('never-votes');
+      }
       const needed = (): readonly MembershipStep[] =>
         steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
       await this.#requireMajority(needed());

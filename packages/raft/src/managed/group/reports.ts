@@ -121,8 +121,9 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
     ...servers,
     ...outside.map((peer): ServerReport => {
       const report = peerReport(state, peer);
-      if (peer.facts.view?.gaveWay !== undefined)
+      if (peer.facts.view?.gaveWay !== undefined) {
         return { node: report.node, id: null, ageMs: report.ageMs, state: 'apart' };
+      }
       return isForeign(peer) ? { node: report.node, id: null, ageMs: report.ageMs, state: 'foreign' } : report;
     }),
   ];

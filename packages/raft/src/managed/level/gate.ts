@@ -61,8 +61,9 @@ export class LevelGate {
 
   /** Tells all peers a new level at once. Otherwise, the first messages of an election would wait for that. */
   announce(): void {
-    for (const [peer, connection] of this.#connections)
+    for (const [peer, connection] of this.#connections) {
       if (!connection.isAsking) void this.#ask(peer, connection, timeoutMinMs);
+    }
   }
 
   disconnected(peer: ServerId): void {

@@ -143,8 +143,9 @@ export class GroupLevel {
         const { role, leader } = group().raft.status();
         const refusal = await (role === 'leader' ? this.raise(level) : this.#refusalOfPeers(level));
         if (refusal !== undefined) return refusal;
-        if (role !== 'leader' && leader !== undefined)
+        if (role !== 'leader' && leader !== undefined) {
           await this.#requestLevel(leader, { wantedLevel: level }, responseTimeoutMs);
+        }
       } catch (cause) {
         problem = causeText(cause); // the server is starting, or the leader has changed
       }
@@ -361,13 +362,15 @@ export class GroupLevel {
       else if (wanted < this.#marked) mark.remove();
       this.#marked = wanted;
     } catch (cause) {
-      if (this.#markProblem === undefined)
+      if (this.#markProblem === undefined) {
         logger.log('warn', 'raft.level-not-marked', { group: group().name, problem: causeText(cause) });
+      }
       this.#markProblem = problemOf(cause);
     }
     this.#cancelCheck();
-    if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted)
+    if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted) {
       this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => this.#check());
+    }
     return this.#marked >= wanted;
   }
 

@@ -112,8 +112,9 @@ export class GroupVersion implements Versions {
 
   /** Acts on the request of a peer, which finds out by itself if the version does not rise. */
   hear({ wantedVersion = 1 }: LevelQuestion): void {
-    if (wantedVersion > this.current && wantedVersion <= this.#ports.state.known)
+    if (wantedVersion > this.current && wantedVersion <= this.#ports.state.known) {
       this.#attempt(wantedVersion).catch(() => {});
+    }
   }
 
   #checked(call: string, version: number, options: WaitOptions | undefined): WaitOptions {

@@ -46,8 +46,9 @@ async function readFolder(path: string): Promise<Backup> {
         payloads: new PayloadCodec(),
         random: systemRandom(),
       });
-      if (restored === undefined)
+      if (restored === undefined) {
         throw new Error(`${path} has no log. For a role, give the directory raft/NAME of the node.`);
+      }
       const [pieces, entries]: [Uint8Array[], Entry[]] = [[], []];
       for await (const piece of snapshot ?? []) pieces.push(piece);
       const index = restored.snapshot?.index ?? 0;

@@ -108,8 +108,9 @@ function createBench(options: AnyTest, backup: Backup | undefined): Bench {
     if (name === 'machine' && !isMember(made)) checkVersioned('checkStateMachine', made);
 
     const server = new Server(made, codec, clock);
-    if (onDisk || server.values.onDisk !== undefined)
+    if (onDisk || server.values.onDisk !== undefined) {
       opened.set(server, { made: made as Partial<Disposable>, directory });
+    }
     return server;
   }
 

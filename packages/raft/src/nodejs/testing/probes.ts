@@ -54,8 +54,9 @@ const clockInSnapshot: Probe = async (bench, steps) => {
   const server = await bench.start();
   play(server, steps, { queries: [] });
   if ((await server.state()).digest === (await server.state('ahead')).digest) return undefined;
-  if (server.values.checked.hasOwnDigest === true)
+  if (server.values.checked.hasOwnDigest === true) {
     return 'Two digests of the same state differ, so digest contains a timestamp or something random.';
+  }
   return 'Two snapshots of the same state differ, so snapshot contains a timestamp or something random. Leave it out, because servers compare their snapshots.';
 };
 
@@ -75,8 +76,9 @@ const changesBeforeThrow: Probe = async (bench, steps) => {
   for (const step of steps) {
     server.prepare(step);
     const before = await server.state();
-    if (server.apply(step).isRefused && (await server.state()).digest !== before.digest)
+    if (server.apply(step).isRefused && (await server.state()).digest !== before.digest) {
       return `apply changes the state before it throws, for ${show(step)}.`;
+    }
   }
   return undefined;
 };
@@ -100,7 +102,7 @@ async function handOver(from: Server, to: Server, steps: Steps, cut: number, ben
 }
 
 const snapshot: Probe = async (bench, steps) => {
-  for (const cut of bench.cuts(steps.length))
+  for (const cut of bench.cuts(steps.length)) {
     for (const behind of new Set([0, Math.floor(cut / 2), Math.max(0, cut - 1)])) {
       // After a crash, a server is empty. One that was only away has an older state.
       const [from, to] = [await bench.start(), await bench.start({ isEmpty: behind === 0 })];
@@ -110,10 +112,12 @@ const snapshot: Probe = async (bench, steps) => {
       const says = `snapshot or restore forgets something, ${hasOwnDigest ? 'digest differs for equal states, ' : ''}or the snapshot shows later commands. It was taken after step ${cut}, and restored on a server that had ${behind} steps`;
       const found = difference([...one, await from.state()], [...other, await to.state()], says);
       if (found !== undefined) return found;
-      if (!hasOwnDigest && (await from.order()) !== (await to.order()))
+      if (!hasOwnDigest && (await from.order()) !== (await to.order())) {
         return `After a restore of the snapshot of step ${cut}, snapshot yields the parts in another order. Let restore keep their order, or let snapshot sort them if it has no meaning.`;
+      }
       bench.clear();
     }
+  }
   return undefined;
 };
 
@@ -128,7 +132,7 @@ const versions: Probe = async (bench, all) => {
     says,
   );
   if (found !== undefined) return found;
-  for (const cut of bench.cuts(steps.length))
+  for (const cut of bench.cuts(steps.length)) {
     for (const isPrevious of [true, false]) {
       const [from, to] = [
         await bench.start({ isPrevious }),
@@ -141,6 +145,7 @@ const versions: Probe = async (bench, all) => {
       );
       if (problem !== undefined) return problem;
     }
+  }
   return undefined;
 };
 
@@ -154,8 +159,9 @@ const previousRefuses: Probe = async (bench, steps) => {
     else if (step !== raise) {
       old.prepare(step);
       const before = await old.state();
-      if (!old.apply(step).isRefused || (await old.state()).digest !== before.digest)
+      if (!old.apply(step).isRefused || (await old.state()).digest !== before.digest) {
         return `The previous code does not refuse ${show(step)}, which needs version ${version}. If a leader with that code stores it, the replicas differ. Give the command a form for which the previous apply throws before it changes anything.`;
+      }
     }
   }
   return undefined;
@@ -165,10 +171,11 @@ const storesIndex: Probe = async (bench, steps) => {
   const server = await bench.start({ isEmpty: true });
   const { onDisk } = server.values;
   if (onDisk === undefined) return undefined;
-  if (onDisk.appliedIndex() > 0)
+  if (onDisk.appliedIndex() > 0) {
     return `appliedIndex of a new machine is ${onDisk.appliedIndex()}, and not 0. Give each machine a database of its own.`;
+  }
 
-  for (const step of steps)
+  for (const step of steps) {
     for (const name of ['migrate', 'apply']) {
       const [before, reported, last] = [await server.state(), onDisk.appliedIndex(), server.index];
       if (name === 'migrate') server.prepare(step);
@@ -176,9 +183,11 @@ const storesIndex: Probe = async (bench, steps) => {
       const now = onDisk.appliedIndex();
       const isRight =
         (now > last && now <= server.index) || (now === reported && (await server.state()).digest === before.digest);
-      if (!isRight)
+      if (!isRight) {
         return `${name} has got the index ${server.index} for ${show(step)}, but appliedIndex is ${now}. Store the index with each change.`;
+      }
     }
+  }
   return undefined;
 };
 
@@ -219,8 +228,9 @@ const ownDigest: Probe = async (bench, steps) => {
     server.apply(step);
     if ((await begun).digest !== before.digest) return `digest shows ${show(step)}, which was applied after it began.`;
     const isChanged = difference(results, play(server, [], bench), '') !== undefined;
-    if (isChanged && (await server.state()).digest === before.digest)
+    if (isChanged && (await server.state()).digest === before.digest) {
       return `digest misses a part of the state: ${show(step)} changes the response to a query, but not the digest.`;
+    }
   }
   return undefined;
 };
@@ -289,10 +299,11 @@ export async function allQueriesFail(bench: Bench, steps: Steps): Promise<Findin
 
 /** Leaves out steps until each one that is left is needed. */
 export async function shortest(bench: Bench, found: Finding): Promise<Finding> {
-  for (let size = Math.ceil(found.steps.length / 2); size > 0; size--)
+  for (let size = Math.ceil(found.steps.length / 2); size > 0; size--) {
     for (let at = 0; at + size <= found.steps.length; at++) {
       const shorter = await probe(bench, found.steps.toSpliced(at, size));
       if (shorter !== undefined) return shortest(bench, shorter);
     }
+  }
   return found;
 }

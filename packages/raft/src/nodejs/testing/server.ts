@@ -137,8 +137,9 @@ export class Server {
   /** Raises the version if a step needs that, as a leader would. */
   prepare(step: unknown): void {
     const version = Math.min(this.neededBy(step), this.values.versioned.known);
-    for (let next = this.values.versioned.current() + 1; next <= version; next++)
+    for (let next = this.values.versioned.current() + 1; next <= version; next++) {
       this.applyEntry(versionEntry(next), ++this.index);
+    }
   }
 
   apply(step: unknown): Seen & { readonly isRefused: boolean } {
@@ -197,8 +198,9 @@ export class Server {
     if (member !== undefined) digest = await withClock(clock, () => digestOfMember(member));
     else {
       const parts = withClock(clock, () => this.values.checked.digests?.()) as AsyncIterator<number> | undefined;
-      for (let next; (next = await withClock(clock, () => parts?.next()))?.done === false;)
+      for (let next; (next = await withClock(clock, () => parts?.next()))?.done === false;) {
         digest = (digest + (next?.value as number)) | 0;
+      }
     }
     return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
   }
@@ -206,8 +208,9 @@ export class Server {
   /** A digest in which the order of the parts counts. A running cluster cannot know whether it has a meaning. */
   async order(): Promise<number> {
     let digest = 0;
-    if (this.#member === undefined)
+    if (this.#member === undefined) {
       for await (const part of this.values.checked.digests?.() ?? []) digest = mix(digest, part);
+    }
     return digest;
   }
 

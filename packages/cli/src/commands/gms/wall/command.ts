@@ -78,8 +78,9 @@ On a terminal, keys crash, pause and restart local workers. Without a terminal o
     const interruption = this.armSignals();
     const source = await openSource(this, wall, flags);
     const { rate = 4, level, 'crash-after': crashAfterMs } = flags;
-    if (crashAfterMs !== undefined && source.act === undefined)
+    if (crashAfterMs !== undefined && source.act === undefined) {
       throw usageError('--crash-after can crash only a worker that this command or "cluster up" has started.');
+    }
     const [quit, ended] = [new AbortController(), new AbortController()];
     const ends = flags.duration === undefined ? [] : [AbortSignal.timeout(flags.duration)];
     const ending = anySignal([interruption.signal, quit.signal, ended.signal, ...ends]);
@@ -112,12 +113,14 @@ interface SourceFlags extends GlobalFlags {
 async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Promise<WorkerSource> {
   const { level, workers, loss, nodes, node } = flags;
   if (level !== undefined) {
-    if ((nodes ?? node) !== undefined)
+    if ((nodes ?? node) !== undefined) {
       throw usageError('--level starts its own workers, so it cannot be combined with --node or --nodes.');
+    }
     return startLevel(wall, { level, count: workers ?? 5, loss: loss ?? 0 });
   }
-  if ((workers ?? loss) !== undefined)
+  if ((workers ?? loss) !== undefined) {
     throw usageError('--workers and --loss need --level.', 'Nodes get their loss from "node start --loss".');
+  }
   const open = async (id: string, http: string) => ({
     id,
     client: await NodeClient.open(http, flags.timeout ?? 2_000, flags),
@@ -128,8 +131,9 @@ async function openSource(grp: GrpCommand, wall: Wall, flags: SourceFlags): Prom
   }
   const dir = dirOf(flags);
   const local = (await readRunningState(dir))?.nodes;
-  if (local === undefined || (node !== undefined && !local.some(({ id }) => id === node)))
+  if (local === undefined || (node !== undefined && !local.some(({ id }) => id === node))) {
     return askingOne(wall, await grp.client(flags));
+  }
   const members = local.filter(({ roles }) => roles.includes('gms'));
   if (members.length === 0) throw cliError('GMS_NO_MEMBERS', { context: { dir } });
   return askingEach(wall, await Promise.all(members.map(({ id, http }) => open(id, http))), dir);
@@ -233,9 +237,9 @@ class WallScreen {
     if (worker === undefined) return;
     if (action === 'next') this.#selected = (this.#selected + 1) % workers.length;
     else if (action === 'previous') this.#selected = (this.#selected + workers.length - 1) % workers.length;
-    else if (worker.status === 'gone' && action !== 'rejoin')
+    else if (worker.status === 'gone' && action !== 'rejoin') {
       this.#note = `${sanitizeText(worker.name ?? worker.id)} is gone. r starts it again, and ↑↓ choose another worker.`;
-    else void this.#act(worker.id, action);
+    } else void this.#act(worker.id, action);
   }
 
   async #act(id: string, action: WorkerAction): Promise<void> {

@@ -59,11 +59,13 @@ function lamp({ workers, equal, divergedAt, stuckAt, behind }: WallState, colour
   if (divergedAt !== undefined) return colours.red(`● DIVERGED: different colours after message ${divergedAt}`);
   if (stuckAt !== undefined) return colours.red(`● STUCK: a worker waits in vain for message ${stuckAt}`);
   const names = behind.map(({ id, name = id }) => sanitizeText(name));
-  if (names.length > 0)
+  if (names.length > 0) {
     return colours.yellow(`○ equal so far, but the last messages are missing at ${names.join(', ')}`);
+  }
   if (equal === undefined) return colours.dim('○ nothing to compare yet');
-  if (workers.every(({ status }) => status === 'unknown' || status === 'gone'))
+  if (workers.every(({ status }) => status === 'unknown' || status === 'gone')) {
     return colours.yellow('○ equal so far, but no worker responds now');
+  }
   return colours.green('● all equal: the same colour after every message');
 }
 

@@ -73,8 +73,9 @@ export async function askingOne(wall: Wall, client: NodeClient): Promise<WorkerS
   return {
     async feed(signal) {
       const followMessages = async (): Promise<void> => {
-        for await (const { node, event } of await client.events({ path: '/v1/cluster/events', signal }))
+        for await (const { node, event } of await client.events({ path: '/v1/cluster/events', signal })) {
           if (typeof node === 'string' && wall.has(node) && isRecord(event)) showMessage(wall, node, event);
+        }
       };
       const followStatus = async (): Promise<void> => {
         try {
@@ -108,8 +109,9 @@ function showWorker(wall: Wall, id: string, worker: WorkerDocument): void {
   const { status, view, leads, colour, founding, delivered } = worker;
   wall.update(id, { status, reason: undefined, view, leads });
   // A joining worker already has a sequence, but not the colour for it.
-  if (status === 'joined' || status === 'blocked')
+  if (status === 'joined' || status === 'blocked') {
     wall.show(id, { sequence: delivered.sequence, colour, view, founding });
+  }
 }
 
 /** Without a reason, the process has ended, because its host refuses connections. */
@@ -120,8 +122,9 @@ function showUnseen(wall: Wall, id: string, reason: string | undefined): void {
 function showMessage(wall: Wall, id: string, event: Readonly<Record<string, unknown>>): void {
   const { noun, type, sequence, colour, view, founding } = event;
   if (noun !== 'gms' || type !== 'message') return;
-  if (typeof sequence === 'number' && typeof colour === 'string' && typeof view === 'number')
+  if (typeof sequence === 'number' && typeof colour === 'string' && typeof view === 'number') {
     wall.show(id, { sequence, colour, view, founding: typeof founding === 'string' ? founding : undefined });
+  }
 }
 
 async function paintThrough({ id, client }: WallNode): Promise<void> {

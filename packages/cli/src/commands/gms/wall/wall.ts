@@ -86,8 +86,9 @@ export class Wall {
 
   /** From now on, the workers are equal only if each member has all messages up to this moment. */
   noteEnd(): void {
-    for (const { id, sequence } of this.#members())
+    for (const { id, sequence } of this.#members()) {
       this.#ends.set(this.#groupOf(id), Math.max(sequence, this.#ends.get(this.#groupOf(id)) ?? 0));
+    }
   }
 
   #members(): readonly WallWorker[] {
