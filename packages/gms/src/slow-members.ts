@@ -1,6 +1,7 @@
-// Slow-member detection (ADR 38). The leader excludes a follower whose acknowledgements lag too far behind the majority.
-// With `safe`, that follower gets a cooldown before it may join again. A follower whose messages stay pending compares the
-// leader's throughput with that between the followers, and proposes a view without a leader that is the bottleneck.
+// Slow-member detection (ADR 38). The leader excludes a follower whose acknowledgements lag too far behind the majority,
+// and a view change excludes one that would delay it. With `safe`, a follower that kept falling behind cannot join again
+// until its cooldown ends or the view changes. A follower whose messages stay pending compares the leader's throughput with
+// that between the followers, and proposes a view without a leader that is the bottleneck. The times here are the defaults.
 //
 // States of a follower
 //

@@ -7,6 +7,9 @@
 // | claimed           | yes         | yes             | the replica's own server reports it as corrupt or missing              |
 // | confirmed         | yes         | no              | the replica fails its verification, or a claimed one gives no result   |
 // | refuted           | no          | no              | the replica passes its verification                                    |
+//
+// A bad replica of a server that is no holder is confirmed at once. A confirmed replica that its server reports as good is
+// claimed again, so it is verified once more.
 import type { MetaState } from '../meta/state.ts';
 import type { BlobId, ServerId } from '../model.ts';
 

@@ -7,7 +7,7 @@
 // | State of a blob | It is in                  | Next                                                                        |
 // | --------------- | ------------------------- | --------------------------------------------------------------------------- |
 // | idle            |                           | verifying, by `start` or an unverified report; proven, by a finished copy   |
-// | verifying       | `#verifications`, `#busy` | proven if the replica is intact; otherwise idle                             |
+// | verifying       | `#verifications`, `#busy` | proven if the replica is intact and was not reported meanwhile; else idle   |
 // | proven          | `context.proofs`          | dropping if `decide` drops another replica; idle if not, or if too old      |
 // | dropping        | `context.proofs`, `#busy` | proven when the log responds, so one proof can serve for several drops      |
 import type { Millis } from '@grp/core';

@@ -1,5 +1,5 @@
 // The master of the file store. Read this directory from here. It runs on every node of the metadata, and has two states: it
-// refuses all requests, or, while its node leads the log, each step runs these parts. A change of leader resets them.
+// refuses all requests, or, while its node leads the log, it runs these parts. A change of leader resets them.
 //
 // | Part           | Job                                                                                   |
 // | -------------- | ------------------------------------------------------------------------------------- |

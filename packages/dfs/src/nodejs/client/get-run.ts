@@ -95,7 +95,7 @@ export class GetRun {
         takesContent: true,
         readsParts: true,
         suppliesParts: true,
-        patienceMs: ({ address }) => context.peers.at(address).graceMs,
+        patienceMs: ({ address }) => context.peers.at(address).patienceMs,
         keptAboveBytes: context.transfer.windowBytes,
       }),
       clock: context.clock,

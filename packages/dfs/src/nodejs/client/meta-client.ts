@@ -149,7 +149,7 @@ export class MetaClient {
     if (this.#leader !== this.#servers.leader && this.#leader !== undefined) this.#servers.lead(this.#leader);
     const over = signal === undefined ? this.#closed.signal : anySignal([signal, this.#closed.signal]);
     const first = this.firstAddress;
-    const hedgeMs = timings.hedgeMs + (first ? graceAfter(this.#context.peers.at(first).graceMs) : 0);
+    const hedgeMs = timings.hedgeMs + (first ? graceAfter(this.#context.peers.at(first).patienceMs) : 0);
     const settings = { ...timings, hedgeMs, clock, timeoutMs: transfer.requestMs, servers: this.#servers, random };
     try {
       return await callServers<MetaReply>(attempt, {

@@ -118,7 +118,7 @@ export class NamedReads {
         return coming === undefined ? giveUp() : undefined;
       };
       this.#runningCount++;
-      const { moved, cancel } = watchSilence(clock, () => config.stallMs + peer.graceMs, giveUp);
+      const { moved, cancel } = watchSilence(clock, () => config.stallMs + peer.patienceMs, giveUp);
       read.signal?.addEventListener('abort', giveUp);
       const request = connection.begin({
         onFrame,

@@ -84,7 +84,7 @@ export class PutRun {
       machine: new PutMachine({
         ...options.put,
         attributes: typeof attributes === 'function' ? made : attributes,
-        patienceMs: ({ address }) => context.peers.at(address).graceMs,
+        patienceMs: ({ address }) => context.peers.at(address).patienceMs,
       }),
       clock: context.clock,
       perform: (effect) => this.#perform(effect),

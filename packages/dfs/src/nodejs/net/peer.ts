@@ -220,7 +220,7 @@ export class Peer {
   }
 
   /** How much longer this server may be silent, because the link to it is slow. */
-  get graceMs(): Millis {
+  get patienceMs(): Millis {
     return graceOf(this.#slowest, this.#clock.now());
   }
 
@@ -232,7 +232,7 @@ export class Peer {
 
   /** On a slow link, a commit must not wait behind a replica that its put no longer needs. */
   #forMeta(): Connection {
-    if (this.graceMs === 0) return this.shared();
+    if (this.patienceMs === 0) return this.shared();
     this.#beside = this.#usable(this.#beside);
     this.#beside.sibling = this.#shared;
     if (this.#shared !== undefined) this.#shared.sibling = this.#beside;
@@ -398,7 +398,7 @@ export class Peer {
         onHello: () => {
           this.#heardCount++;
           cancel();
-          cancel = keepAlive(session, after, () => this.graceMs);
+          cancel = keepAlive(session, after, () => this.patienceMs);
         },
         onClose: (end, why) => {
           cancel();
@@ -420,7 +420,7 @@ export class Peer {
 
   #advanced(connection: Connection, { request, flowingMs }: Progress): void {
     this.#heardCount++;
-    if (flowingMs >= this.graceMs) this.#slowest = { flowingMs, at: this.#clock.now() };
+    if (flowingMs >= this.patienceMs) this.#slowest = { flowingMs, at: this.#clock.now() };
     connection.advanced(request);
   }
 
