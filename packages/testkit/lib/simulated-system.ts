@@ -105,6 +105,7 @@ export function simulatedSystem({ disk, random }: { disk: Disk; random: Random }
     isVolume: async () => false,
     keptPlace: async (_from, wanted) => wanted,
     finishMoves: async () => {},
+    random: ids,
     randomDigits: () => ids.nextU32().toString(16).padStart(8, '0'),
   };
 }

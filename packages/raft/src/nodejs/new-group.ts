@@ -40,7 +40,7 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   const lineage = randomDigits();
   const identity = { id: beginning.id, bootstrap: undefined, lineage };
   const memory = { firstLevel }; // only an offer, because the server may start with a held level
-  const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, beginning);
+  const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, { ...randomOf(folder), ...beginning });
 
   try {
     if (await isVolume(log)) {
@@ -62,6 +62,11 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   } finally {
     await removeFolder(draft);
   }
+}
+
+/** In the simulator, the same seed must write the same bytes. */
+function randomOf({ system: { random } }: ServerFolder): Pick<SnapshotBeginning, 'random'> {
+  return random === undefined ? {} : { random };
 }
 
 /** The data that a stopped server has of its group. */
@@ -181,14 +186,14 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
 
   async function writeSnapshot(draft: ServerFolder): Promise<void> {
     const index = replacesGroup ? indexAfterLoss(position.index, folder.clock.wallMs()) : position.index;
-    const beginning = { id, address: given.address, position: { ...position, index } };
+    const beginning = { ...randomOf(folder), id, address: given.address, position: { ...position, index } };
     await draft.withLog((log) => beginFromSnapshot(log, { ...beginning, content: snapshot() }), 'log', smallSegments);
     const level = levelMark(folder.path).read();
     if (level > 1) levelMark(draft.path).write(level);
   }
   async function copyEntries(draft: ServerFolder): Promise<void> {
     await copyFiles(join(folder.path, 'log'), join(draft.path, 'log'));
-    await draft.withLog((log) => goOnAlone(log, survivor));
+    await draft.withLog((log) => goOnAlone(log, { ...randomOf(folder), ...survivor }));
   }
 
   const formerStore = await storeOf(folder, identity);

@@ -3,7 +3,7 @@ import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
 import { join } from 'node:path';
-import { unlessMissing, type Disk } from '@grp/core';
+import { unlessMissing, type Disk, type Random } from '@grp/core';
 import {
   exists,
   finishMoves,
@@ -47,6 +47,8 @@ export interface ServerSystem {
   readonly keptPlace: (from: string, wanted: string) => Promise<string>;
   readonly finishMoves: (folder: string) => Promise<void>;
   readonly randomDigits: () => string;
+  /** For the offline commands (default: that of the system). */
+  readonly random?: Random;
 }
 
 /** Eight random hexadecimal digits, for a new lineage or the id of a new server. */
