@@ -45,6 +45,11 @@ const commands = {
   completion: Completion,
 } satisfies Record<string, Command.Class>;
 
+for (const [id, command] of Object.entries(commands)) {
+  const { ownIds = [] } = command as { readonly ownIds?: readonly string[] };
+  Object.defineProperty(command, 'ownIds', { value: [...ownIds, id], configurable: true }); // not for oclif's manifest
+}
+
 /** TypeScript does not see the names of commands that are made from routes. Released types have these. */
 type FromRoutes = {
   'swim:join': Command.Class;

@@ -1,6 +1,6 @@
 import { globSync, readFileSync } from 'node:fs';
 import { join } from 'node:path';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { command, GrpCommand } from '../src/frame/base.ts';
 import { globalFlags, toggle } from '../src/frame/flags.ts';
@@ -48,4 +48,24 @@ test('the frame and the client import no command', () => {
   const files = globSync('{frame,client}/*.ts', { cwd });
   expect(files.length).toBeGreaterThan(20);
   expect(files.filter((file) => readFileSync(join(cwd, file), 'utf8').includes("'../commands"))).toEqual([]);
+});
+
+test.each([
+  ['kv:del', true],
+  ['store:del', false],
+])('kv del under the id %s takes GRP_PREFIX: %s', async (id, expected) => {
+  vi.stubEnv('GRP_PREFIX', 'true');
+  onTestFinished(() => void vi.unstubAllEnvs());
+  const write = vi.spyOn(process.stderr, 'write').mockReturnValue(true);
+  onTestFinished(() => write.mockRestore());
+  const Base = COMMANDS['kv:del'] as unknown as new (argv: string[], config: unknown) => GrpCommand;
+  const Renamed = class extends Base {
+    static id = id;
+    async run() {
+      return (await this.parse()).flags['prefix'] === true;
+    }
+  };
+  expect(await new Renamed(['a'], { commands: [], bin: 'grp', runHook: async () => ({ successes: [] }) }).run()).toBe(
+    expected,
+  );
 });

@@ -71,6 +71,8 @@ interface Untyped {
  */
 export abstract class GrpCommand extends Command {
   static override readonly baseFlags = globalFlags;
+  /** Its ids in `COMMANDS`. Undefined: only its topic is loaded, so grp itself runs it. */
+  declare static ownIds?: readonly string[];
   /** `command` replaces this. It is a getter, because oclif copies each static field into its manifest. */
   static get traits(): Traits {
     return { oneNode: false };
@@ -98,10 +100,14 @@ export abstract class GrpCommand extends Command {
   /** By the text in `--node`, because the search for a port takes several requests. */
   readonly #located = new Map<string | undefined, ReturnType<typeof locateNode>>();
 
-  /** A command that a program runs directly has no id. Of its traits, only the protections apply then. */
+  /**
+   * A program can run a command without an id, or under its own. Of the traits, only the protections apply then. So
+   * `GRP_PREFIX`, which is meant for `grp kv del`, does not make the program's `store del` delete more.
+   */
   get #traits(): Traits {
-    const { traits } = this.ctor as unknown as typeof GrpCommand;
-    return this.id ? traits : { oneNode: false, protections: traits.protections ?? [] };
+    const { traits, ownIds } = this.ctor as unknown as typeof GrpCommand;
+    const isOwn = this.id && (ownIds?.includes(this.id) ?? true);
+    return isOwn ? traits : { oneNode: false, protections: traits.protections ?? [] };
   }
 
   /** The highest format level that this command line can need. */

@@ -86,6 +86,7 @@ export function wasSlow({ slowness, now }: RaftState): boolean {
 
 /**
  * Whether requests still arrive although an entry has waited behind another one for `queueAgeMsMax`.
+ * With the preset `wan`, the longer normal lag counts instead.
  *
  * Invariant: a leader whose calls end within that time stays. Example: eight writers that wait for each response fill
  * a link of 10 Mbit/s with values of 100 KB. The queue never drains, but no entry gets older than 0.65 s.
