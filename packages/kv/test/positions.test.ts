@@ -122,6 +122,7 @@ test.each([
 
 test.each([
   ['refuses', new GrpError({ code: 'KV_UNAVAILABLE', kind: 'not-found', message: 'status 404' })],
+  ['has no backend for', new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: 'status 503' })],
   ['hangs up on', systemError('ECONNRESET')],
 ])('if a proxy %s the status, a read gives a new client the position for all attempts', async (_, status) => {
   expect(await atClient(status, [systemError('ECONNRESET')], { position: 7 })).toEqual([[7, 7], 2]);
@@ -202,16 +203,11 @@ const starting = { position: 0, notReady: 'it reads its log' };
 test.each([
   ['at a ready server', { 'one:1': { position: 7, notReady: null }, 'two:1': starting }, 'one:1 7'],
   ['not at one that is not ready', { 'one:1': starting, 'two:1': { position: 7, notReady: null } }, 'two:1 7'],
-  ['at its only server, ready or not', { 'one:1': starting }, 'one:1 0'],
+  ['at its only server, with the position of a read if that is not ready', { 'one:1': starting }, 'one:1 3'],
   [
-    'with the greatest position if none is ready',
-    { 'one:1': starting, 'two:1': { position: 7, notReady: 'there is no leader' } },
-    'one:1 7',
-  ],
-  [
-    'with that position also at a server that hangs up',
-    { 'one:1': systemError('ECONNRESET'), 'two:1': { position: 7, notReady: 'there is no leader' } },
-    'one:1 7',
+    'with the position of a read if none is ready',
+    { 'one:1': starting, 'two:1': { position: 1, notReady: 'there is no leader' } },
+    'one:1 3',
   ],
   ['at any server of 0.7.0', { 'one:1': { notReady: 'it reads its log' }, 'two:1': {} }, 'one:1 undefined'],
 ])('a new client writes %s', async (_, statuses, write) => {

@@ -59,7 +59,7 @@ export class Positions {
     let position: number | undefined;
     /** The attempts that are under way, or have ended with an unknown outcome. */
     let doubtCount = 0;
-    const passedOver = new Map<string, number>();
+    const passedOver = new Set<string>();
     return async (attempt) => {
       const { signal, send } = attempt;
       if (doubtCount === 0 && this.#isOld()) await this.#renew(attempt, passedOver);
@@ -83,7 +83,7 @@ export class Positions {
   }
 
   /** Writes that start together share one request. If it fails, is aborted or stays silent, each of them sends its own. */
-  async #renew(attempt: Attempt, passedOver: Map<string, number>): Promise<void> {
+  async #renew(attempt: Attempt, passedOver: Set<string>): Promise<void> {
     const { server, signal } = attempt;
     const shared = this.#fetching.get(server);
     if (shared === undefined) {
@@ -98,50 +98,42 @@ export class Positions {
   }
 
   /**
-   * A server that is not ready would hold the write, and its position can be far behind. For example, one that reads its log
-   * names 0, and the copy for the next server would be refused with an unknown outcome. So the others are asked first.
-   * @param passedOver the servers that this write has left once, with their positions
+   * The position of a server that is not ready can be far behind. For example, one that reads its log names 0, and a write
+   * with copies at two such servers would end with an unknown outcome. So the others are asked first. If none is ready, a
+   * linearizable read waits for a leader, as the write would.
+   * @param passedOver the servers that this write has left once
    * @throws if another server should be asked
    */
-  async #fetch(attempt: Attempt, passedOver: Map<string, number>): Promise<void> {
-    const status = await statusOf(attempt, passedOver);
-    if (status !== undefined) {
-      const { position, notReady } = status;
-      if (position === undefined || typeof notReady !== 'string') return this.note(status);
-      const isFirstVisit = !passedOver.has(attempt.server);
-      passedOver.set(attempt.server, position);
-      if (isFirstVisit) throw kvError('KV_UNAVAILABLE', { context: { problem: notReady } });
+  async #fetch(attempt: Attempt, passedOver: Set<string>): Promise<void> {
+    const { server, signal } = attempt;
+    const isFirstVisit = !passedOver.has(server);
+    try {
+      const status = await attempt.status().catch((cause: unknown) => {
+        signal.throwIfAborted();
+        if (!mayBeRefusalOfProxy(cause)) throw cause;
+      });
+      if (status !== undefined && isUsable(status)) return this.note(status);
+      if (status !== undefined && isFirstVisit) {
+        throw kvError('KV_UNAVAILABLE', { context: { problem: status.notReady } });
+      }
+      this.note(await attempt.read());
+    } catch (cause) {
+      passedOver.add(server);
+      // The write would fail at this server, too. But a connection that fails again may be how a proxy refuses.
+      if (isOutage(cause) || (isConnectionError(cause) && isFirstVisit)) throw cause;
+      // A proxy or a transport offers no position. So the old one serves, and a refusal brings a new one.
     }
-    const greatest = Math.max(0, ...passedOver.values());
-    if (greatest > 0) this.note({ position: greatest });
   }
 }
 
-/**
- * Undefined: a proxy or a transport offers no position. Then the old one serves, and a refusal brings a new one.
- * If a connection fails for the second time, that may be how a proxy refuses.
- * @throws if the write would fail at this server, too, and then with an unknown outcome
- */
-async function statusOf(attempt: Attempt, passedOver: Map<string, number>): Promise<Status | undefined> {
-  const { server, status, read } = attempt;
-  try {
-    return await status().catch((cause: unknown) => {
-      attempt.signal.throwIfAborted();
-      if (!mayBeRefusalOfProxy(cause)) throw cause;
-      return read();
-    });
-  } catch (cause) {
-    if (isOutage(cause)) throw cause;
-    if (!isConnectionError(cause) || passedOver.has(server)) return undefined;
-    passedOver.set(server, 0);
-    throw cause;
-  }
+/** Whether the server is ready, or of a release without positions. */
+function isUsable({ position, notReady }: Status): boolean {
+  return position === undefined || typeof notReady !== 'string';
 }
 
 /** A proxy that passes only some routes responds with an error, or hangs up. */
 function mayBeRefusalOfProxy(cause: unknown): boolean {
-  if (isOutage(cause) || hasNotArrived(cause)) return false;
-  return cause instanceof GrpError || isConnectionError(cause);
+  return !hasNotArrived(cause) && (cause instanceof GrpError || isConnectionError(cause));
 }
 
 function isOutage(cause: unknown): boolean {
