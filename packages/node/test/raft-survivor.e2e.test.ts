@@ -114,7 +114,9 @@ test('a recovery of a whole log keeps the content of the files, and passes all v
 
   const first = await putAndRead();
   const { contentKeptIn = '', logKeptIn } = await goOnFromSurvivor({ dataDir, confirm: async () => {} });
-  expect(await readdir(contentKeptIn)).toEqual(await readdir(join(dataDir, 'dfs')));
+  // Only the copy still has the record of the former store.
+  const content = await readdir(join(dataDir, 'dfs'));
+  expect(await readdir(contentKeptIn)).toEqual([...content, 'grp-store.json'].toSorted());
   expect(logKeptIn).toBeUndefined();
 
   const second = await putAndRead();
