@@ -217,6 +217,19 @@ test.each([
   expect(writes).toEqual([write]);
 });
 
+test('a client sends no write without a position to a server that is just starting', async () => {
+  const writes: string[] = [];
+  const refusals = [1, 2, 3].map(() => systemError('ECONNREFUSED'));
+  const statuses = {
+    get 'one:1'() {
+      return refusals.pop() ?? { position: 7 };
+    },
+  };
+  await using kv = clientOf(statuses, writes);
+  await kv.put('a', '', { timeoutMs: 60_000 });
+  expect(writes).toEqual(['one:1 7']);
+});
+
 test('a client takes no position from a local read', async () => {
   const writes: string[] = [];
   await using kv = clientOf({ 'one:1': { position: 7 } }, writes);

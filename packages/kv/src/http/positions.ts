@@ -119,8 +119,9 @@ export class Positions {
       this.note(await attempt.read());
     } catch (cause) {
       passedOver.add(server);
-      // The write would fail at this server, too. But a connection that fails again may be how a proxy refuses.
-      if (isOutage(cause) || (isConnectionError(cause) && isFirstVisit)) throw cause;
+      if (isOutage(cause)) throw cause;
+      // A server that refuses the connection may be starting. But one that hangs up again may be a proxy.
+      if (isConnectionError(cause) && (isFirstVisit || hasNotArrived(cause))) throw cause;
       // A proxy or a transport offers no position. So the old one serves, and a refusal brings a new one.
     }
   }
