@@ -114,7 +114,7 @@ export class Positions {
       });
       if (status !== undefined && isUsable(status)) return this.note(status);
       if (status !== undefined && isFirstVisit) {
-        throw kvError('KV_UNAVAILABLE', { context: { problem: status.notReady } });
+        throw kvError('KV_UNAVAILABLE', { context: { problem: String(status.notReady) } });
       }
       this.note(await attempt.read());
     } catch (cause) {
