@@ -1,8 +1,8 @@
 // Copied disks, rollbacks, and groups that meet after a disaster, on simulated hosts. The operator follows the advice.
 import { isLong } from '@grp/testkit/long';
-import { describe, expect, test } from 'vitest';
+import { describe, expect, test, vi } from 'vitest';
 import { RaftClient } from '../src/index.ts';
-import { Platform, type Image } from './support/group-hosts.ts';
+import { Platform, type GroupHost, type Image } from './support/group-hosts.ts';
 import { Operator, playOperator } from './support/operator.ts';
 
 const staging = { cluster: 'staging', label: 'staging', join: true } as const;
@@ -386,6 +386,57 @@ describe.runIf(isLong)('a group that was replaced', () => {
     await operator.untilReady(['n1', 'n2', 'n3']);
     await operator.followAdvice();
     expect(await findingsOf(operator)).toEqual([]);
+  });
+});
+
+// Seeds 52 and 54 of `operators`.
+describe('an empty server whose first group is lost before it has sent an entry', () => {
+  async function joining(hasReached: (host: GroupHost) => boolean): Promise<Operator> {
+    const operator = await three();
+    const { platform, world } = operator;
+    operator.isWriting = false;
+    await world.run(500);
+    for (const name of operator.nodes) world.crash(name);
+    await platform.recover('n1');
+    operator.flags = { cluster: 'main', join: true };
+    platform.start('n1', operator.flags);
+    operator.add();
+    await world.runUntil(() => hasReached(platform.host('n4')), { withinMs: 20_000 });
+    world.crash('n1', 'host');
+    return operator;
+  }
+
+  const moments: readonly (readonly [string, (host: GroupHost) => boolean])[] = [
+    ['its lineage', (host) => host.server.identity?.lineage !== undefined],
+    ['its term', (host) => (host.status()?.term ?? 0) > 0],
+  ];
+
+  test.each(moments)('joins another recovered group, although it has %s', async (_, hasReached) => {
+    const operator = await joining(hasReached);
+    await operator.platform.recover('n2');
+    expect(operator.platform.host('n4').status()?.lastIndex).toBe(0);
+    operator.platform.start('n2', operator.flags);
+    // It does not serve until it has forgotten n1, whose group is older.
+    await operator.until('n4 ready', () => operator.platform.host('n4').isReady(), 60_000);
+    expect(operator.platform.host('n4').commands).toEqual(operator.platform.host('n2').commands);
+  });
+
+  test('joins the original group, which has no lineage', async () => {
+    const operator = await joining((host) => host.server.identity?.lineage !== undefined);
+    for (const name of ['n2', 'n3']) operator.platform.start(name, operator.flags);
+    await operator.untilReady(['n2', 'n3', 'n4']);
+    expect(operator.platform.host('n4').server.identity?.lineage).toBeUndefined();
+  });
+
+  test('keeps its lineage if a snapshot reaches its log while it closes', async () => {
+    const operator = await joining((host) => host.server.identity?.lineage !== undefined);
+    const { server, folder } = operator.platform.host('n4');
+    const { lineage } = server.identity ?? {};
+    const lastIndex = vi.spyOn(folder, 'lastIndex').mockResolvedValue(7);
+    await operator.platform.recover('n2');
+    operator.platform.start('n2', operator.flags);
+    await operator.until('two looks at the log', () => lastIndex.mock.calls.length > 1);
+    expect(server.identity?.lineage).toBe(lineage);
   });
 });
 

@@ -23,7 +23,7 @@ describe('the lineage of a group', () => {
     expect(lineageToAdopt({ ...empty, isEmpty: false, called: 'chat+0a1b2c3d' })).toBeUndefined();
   });
 
-  test('a server with a lineage takes over no other one', () => {
+  test('a mere call does not replace a lineage', () => {
     expect(lineageToAdopt({ ...empty, lineage: 'ffffffff', called: 'chat+0a1b2c3d' })).toBeUndefined();
   });
 

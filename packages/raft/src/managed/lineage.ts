@@ -1,7 +1,11 @@
 // A group that was restored, recovered or forked has a lineage. Servers with another lineage cannot join it.
 
 const separator = '+';
-const lineagePattern = /^[0-9a-f]{8}$/;
+
+/** Whether a text from another server has the form of a lineage. */
+export function isLineage(text: string): boolean {
+  return /^[0-9a-f]{8}$/.test(text);
+}
 
 /** The group's name in messages. Directories and the HTTP API use the name without the lineage. */
 export function wireGroup(group: string, lineage: string | undefined): string {
@@ -32,5 +36,5 @@ interface LineageRequest {
 export function lineageToAdopt({ group, lineage, isEmpty, called }: LineageRequest): string | undefined {
   if (!isEmpty || lineage !== undefined || !called.startsWith(`${group}${separator}`)) return undefined;
   const offered = called.slice(group.length + separator.length);
-  return lineagePattern.test(offered) ? offered : undefined;
+  return isLineage(offered) ? offered : undefined;
 }

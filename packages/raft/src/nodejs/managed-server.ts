@@ -458,7 +458,7 @@ export class ManagedServer {
         },
         save: (memory) => folder.saveMemory(memory),
         learn,
-        startOver: () => this.#reopen(this.#newIdentity(), 'new'),
+        startOver: () => this.#startOver(),
         onPoll: () => this.#poll(),
         onFatal,
       },
@@ -477,6 +477,11 @@ export class ManagedServer {
     return keepsName ? { id: name, bootstrap: undefined } : newcomer(name, this.#ports.folder.system);
   }
 
+  #startOver(): void {
+    const identity = this.#newIdentity();
+    this.#reopen('new', () => identity);
+  }
+
   async #openLog(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
     // A log that has lost its identity keeps the id of its group, so that the leader takes it back.
     this.#opening = this.#openNow(identity, this.#hasOrphanedLog ? 'stored' : origin, signal);
@@ -484,12 +489,12 @@ export class ManagedServer {
     await this.#opening; // the first poll may have begun to open it again
   }
 
-  /** Lets a server with an empty log begin again with another identity. */
-  #reopen(identity: Identity, origin: Origin): void {
+  /** Lets a server with an empty log begin again with another identity. @param choose is called when the log is closed */
+  #reopen(origin: Origin, choose: () => Identity | Promise<Identity>): void {
     const open = this.#open;
     if (open === undefined || this.#isStopped) return;
     this.#open = undefined;
-    this.#opening = this.#close(open).then(() => this.#openNow(identity, origin));
+    this.#opening = this.#close(open).then(async () => this.#openNow(await choose(), origin));
     this.#opening.catch(this.#ports.onFatal);
   }
 
@@ -583,6 +588,8 @@ export class ManagedServer {
     if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders)) {
       level.follow(manager.firstLevel(this.#founders));
     }
+    const adding = manager.addingGroup();
+    if (adding !== undefined) this.#takeLineage(adding.lineage);
     this.#noteSlowFollowers();
     this.#ports.onPoll();
     // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
@@ -627,13 +634,23 @@ export class ManagedServer {
 
   /** A leader has connected for a group that was created again from one server or a backup. A new server joins it. */
   #adoptLineage(called: string): void {
-    if (this.#identity === undefined || this.#open === undefined) return;
-    const { lineage: own, id, bootstrap } = this.#identity;
+    if (this.manager.addingGroup() !== undefined) return;
     const isEmpty = this.isEmpty && this.status()?.term === 0;
-    const lineage = lineageToAdopt({ group: this.group, lineage: own, isEmpty, called });
-    if (lineage === undefined) return;
-    this.#ports.logger.log('info', 'raft.lineage', { group: this.group, id, lineage });
-    this.#reopen({ id, bootstrap, lineage }, 'stored');
+    const lineage = lineageToAdopt({ group: this.group, lineage: this.#identity?.lineage, isEmpty, called });
+    if (lineage !== undefined) this.#takeLineage(lineage);
+  }
+
+  /** The closed log decides whether it is still empty, because a snapshot of the former lineage may be on its way there. */
+  #takeLineage(lineage: string | undefined): void {
+    const { folder, logger } = this.#ports;
+    const former = this.#identity;
+    if (former === undefined || former.lineage === lineage) return;
+    const { id, bootstrap } = former;
+    this.#reopen('stored', async () => {
+      if ((await folder.lastIndex()) > 0) return former;
+      logger.log('info', 'raft.lineage', { group: this.group, id, lineage: lineage ?? '' });
+      return { id, bootstrap, lineage };
+    });
   }
 }
 

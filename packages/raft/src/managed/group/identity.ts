@@ -8,6 +8,7 @@ import { successorMark } from '@grp/core/internal';
 import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
 import { allVoters, majority } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
+import { isLineage } from '../lineage.ts';
 import { abilitiesOf, countsAsVoter, hasMutePeer } from '../older-releases.ts';
 import type { GroupFacts, GroupId, GroupMemory, PeerFacts } from './facts.ts';
 import { isSearchingRestored } from './restored.ts';
@@ -297,6 +298,21 @@ export function nextGroupId(state: GroupState): GroupId | undefined {
   // The voters of a fork do not wait for its learners.
   if (own.state === 'founded' && isLearnerOfFork(state)) return { ...own, state: 'assigned' };
   return agreedId(state, own);
+}
+
+/**
+ * The group that this new server has chosen, once that group has added it.
+ *
+ * Invariant: a server with an empty log takes the lineage of this group, whichever it had. Example: a and b are both
+ * recovered, and a calls the empty c first. Then b wins, and adds c. With the lineage of a, c would wait for ever.
+ */
+export function addingGroup(state: GroupState): GroupFacts | undefined {
+  const { groupId: own } = state.memory;
+  if (phaseOf(state) !== 'new' || own?.state !== 'final') return undefined;
+  const chosen = strongest(state, invitedMembers(state));
+  const view = chosen?.facts.view;
+  if (view?.groupId?.value !== own.value || chosen?.verdict?.hasYou !== true) return undefined;
+  return view.lineage === undefined || isLineage(view.lineage) ? view : undefined;
 }
 
 function isLearnerOfFork({ identity, status }: GroupState): boolean {

@@ -23,8 +23,9 @@ import { abilitiesOf } from '../older-releases.ts';
 import { statusOf } from '../status.ts';
 import { conflictOf, type GroupConflict } from './conflict.ts';
 import { isCheckingMove, isIsolated } from './copies.ts';
-import { type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
+import { type GroupFacts, type GroupMemory, type PeerAnswer, type PeerFacts, type PeerQuestion } from './facts.ts';
 import {
+  addingGroup,
   admits,
   greetingOf,
   groupKey,
@@ -213,6 +214,11 @@ export class GroupManager {
   /** For an empty server: whether the group has a voter with the name of its node as the id. */
   isCountedAsVoter(): boolean {
     return isCountedAsVoter(this.#state);
+  }
+
+  /** For a new server: the group that it has chosen, once that group has added it. */
+  addingGroup(): GroupFacts | undefined {
+    return addingGroup(this.#state);
   }
 
   /** The latest facts about another server of the group. */
