@@ -416,8 +416,10 @@ describe('an empty server whose first group is lost before it has sent an entry'
     await operator.platform.recover('n2');
     expect(operator.platform.host('n4').status()?.lastIndex).toBe(0);
     operator.platform.start('n2', operator.flags);
-    // It does not serve until it has forgotten n1, whose group is older.
-    await operator.until('n4 ready', () => operator.platform.host('n4').isReady(), 60_000);
+    await operator.until('a log on n4', () => operator.platform.host('n4').commands.length > 0);
+    // The group of n1 is older, and may still work. The advice for such a silent group is a restart.
+    expect(operator.platform.host('n4').keeper.conflict()).toMatchObject({ other: 'n1', isSilent: true });
+    await operator.restart('n4');
     expect(operator.platform.host('n4').commands).toEqual(operator.platform.host('n2').commands);
   });
 
