@@ -12,7 +12,7 @@ import { grp } from './support/run.ts';
 const groups = ['chat', 'dfs-meta', 'kv'];
 const longWait = { timeoutMs: 60_000 };
 
-/** From now on, this machine reads `right` in a command as `wrong`. Its responses do not show it. */
+/** From now on, this machine reads `right` in a command as `wrong`. */
 function plant(found: unknown): void {
   const machine = found as { apply(command: Uint8Array, index: number): Uint8Array };
   const apply = machine.apply.bind(machine);
@@ -68,10 +68,15 @@ test('a node whose copies differ is quarantined, is reported, and is refilled by
   await chat.register('ann', 'correct horse battery');
   await chat.login('ann', 'correct horse battery');
   const write = async (text: string): Promise<void> => {
-    await Promise.all([kv.put(text, text, longWait), chat.send('general', text, longWait)]);
+    // Until its quarantine, c may respond. It then finds another text or name in its copy, and refuses the stored write.
+    const isFirst = text === 'right-1';
+    const sending = chat.send('general', text, longWait).catch((cause: unknown) => {
+      expect({ isFirst, cause }).toMatchObject({ isFirst: true, cause: { code: 'CHAT_REQUEST_INVALID' } });
+    });
+    await Promise.all([kv.put(text, text, longWait), sending]);
     await expect
-      .poll(async () => (await fetch(`${a.http}/v1/dfs/files/${text}`, { method: 'PUT', body: 'x' })).ok)
-      .toBe(true);
+      .poll(async () => (await fetch(`${a.http}/v1/dfs/files/${text}`, { method: 'PUT', body: 'x' })).status)
+      .toBeOneOf(isFirst ? [201, 400] : [201]);
   };
 
   // The difference is found, on a node that leads at least at first.
