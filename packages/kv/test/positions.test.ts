@@ -144,7 +144,7 @@ async function threeWrites() {
     sent.push(position);
     return {};
   };
-  const attempt = { server: 'one:1', signal: new AbortController().signal, status, read: status, send };
+  const attempt = { server: 'one:1', signal: new AbortController().signal, status, read: status, probe: status, send };
   for (let count = 0; count < 3; count++) {
     positions
       .beginWrite()(attempt)
@@ -175,10 +175,14 @@ test.each([
   expect(sent).toEqual([8, 8]);
 });
 
-/** A client of the servers with these statuses. `writes` gets the server and the position of each attempt at a put. */
-function clientOf(statuses: Readonly<Record<string, object>>, writes: string[]) {
+/**
+ * A client of the servers with these statuses. `writes` gets the server and the position of each attempt at a put.
+ * @param probed the leader's response to a write that changes nothing
+ */
+function clientOf(statuses: Readonly<Record<string, object>>, writes: string[], probed: object = refusal) {
   const transport: KvTransport = {
     async post(server, path, _body, { position }) {
+      if (path === '/v1/kv/lease-revoke') return probed instanceof Error ? Promise.reject(probed) : lineOf(probed);
       if (path === '/v1/kv/range' && statuses[server] instanceof Error) throw statuses[server];
       if (path !== '/v1/kv/range') writes.push(`${server} ${position}`);
       return lineOf({ revision: 2, ...(path === '/v1/kv/range' && { position: 3 }) });
@@ -203,11 +207,11 @@ const starting = { position: 0, notReady: 'it reads its log' };
 test.each([
   ['at a ready server', { 'one:1': { position: 7, notReady: null }, 'two:1': starting }, 'one:1 7'],
   ['not at one that is not ready', { 'one:1': starting, 'two:1': { position: 7, notReady: null } }, 'two:1 7'],
-  ['at its only server, with the position of a read if that is not ready', { 'one:1': starting }, 'one:1 3'],
+  ['at its only server, with the position of the leader if that is not ready', { 'one:1': starting }, 'one:1 900'],
   [
-    'with the position of a read if none is ready',
+    'with the position of the leader if none is ready',
     { 'one:1': starting, 'two:1': { position: 1, notReady: 'there is no leader' } },
-    'one:1 3',
+    'one:1 900',
   ],
   ['at any server of 0.7.0', { 'one:1': { notReady: 'it reads its log' }, 'two:1': {} }, 'one:1 undefined'],
 ])('a new client writes %s', async (_, statuses, write) => {
@@ -215,6 +219,14 @@ test.each([
   await using kv = clientOf(statuses, writes);
   await kv.put('a', '', { timeoutMs: 60_000 });
   expect(writes).toEqual([write]);
+});
+
+test('a client names the position of a server that is not ready, if the leader has forgotten no id', async () => {
+  const writes: string[] = [];
+  const statuses = { 'one:1': { position: 5, notReady: 'it was removed' } };
+  await using kv = clientOf(statuses, writes, kvError('KV_LEASE_NOT_FOUND', { context: { id: 0 } }));
+  await kv.put('a', '', { timeoutMs: 60_000 });
+  expect(writes).toEqual(['one:1 5']);
 });
 
 test('a client sends no write without a position to a server that is just starting', async () => {

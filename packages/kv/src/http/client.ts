@@ -343,7 +343,8 @@ export class KvHttpClient implements KvBackend {
         const status = (): Promise<StatusDocument> => this.#status(server, { signal: over, timeoutMs: leftMs });
         const read = (): Promise<Positioned> =>
           this.#exchange(server, 'range', jsonOf(RangeRequest, cheapestRead()), { signal: over, timeoutMs: leftMs });
-        return write === undefined ? post() : write({ server, signal: over, status, read, send: post });
+        const probe = (): Promise<Positioned | undefined> => this.#probe(server, { signal: over, timeoutMs: leftMs });
+        return write === undefined ? post() : write({ server, signal: over, status, read, probe, send: post });
       };
       const response = await this.#call(signal, leftMs, lane === 'renewal' ? this.#withAttemptTimeout(ask) : ask);
       if (response.isTooOld === true) throw forgottenError();
@@ -357,6 +358,15 @@ export class KvHttpClient implements KvBackend {
     // A late revocation still frees a lock. Any other request is dropped when its caller has given up.
     const isStrict = options.timeoutMs !== undefined && name !== 'lease-revoke';
     return queue.run({ signal, timeoutMs, isStrict }, send);
+  }
+
+  /** Revokes the lease 0, which never exists. */
+  async #probe(server: string, options: TransportOptions): Promise<Positioned | undefined> {
+    const [name, body] = commandDocument({ case: 'leaseRevoke', value: { ID: 0n } }, this.#newId());
+    return this.#exchange(server, name, body, { ...options, position: 0 }).catch((cause: unknown) => {
+      if (codeOf(cause) !== 'KV_LEASE_NOT_FOUND') throw cause;
+      return undefined;
+    });
   }
 
   async #exchange(server: string, name: string, body: object, options: TransportOptions): Promise<Positioned> {

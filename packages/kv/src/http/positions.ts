@@ -23,6 +23,8 @@ interface Attempt {
   readonly status: () => Promise<Status>;
   /** A linearizable read, whose response has a position, too. */
   readonly read: () => Promise<Positioned>;
+  /** A write with position 0 that changes nothing. Undefined: the leader has accepted it, so no position is too old. */
+  readonly probe: () => Promise<Positioned | undefined>;
   readonly send: (position: number | undefined) => Promise<Positioned>;
 }
 
@@ -99,8 +101,8 @@ export class Positions {
 
   /**
    * The position of a server that is not ready can be far behind. For example, one that reads its log names 0, and a write
-   * with copies at two such servers would end with an unknown outcome. So the others are asked first. If none is ready, a
-   * linearizable read waits for a leader, as the write would.
+   * with copies at two such servers would end with an unknown outcome. So the others are asked first. If none is ready, the
+   * leader's refusal of a probe has the position. A read would not do: a server that is removed or behind only forwards writes.
    * @param passedOver the servers that this write has left once
    * @throws if another server should be asked
    */
@@ -112,11 +114,10 @@ export class Positions {
         signal.throwIfAborted();
         if (!mayBeRefusalOfProxy(cause)) throw cause;
       });
-      if (status !== undefined && isUsable(status)) return this.note(status);
-      if (status !== undefined && isFirstVisit) {
-        throw kvError('KV_UNAVAILABLE', { context: { problem: String(status.notReady) } });
-      }
-      this.note(await attempt.read());
+      if (status === undefined) return this.note(await attempt.read());
+      if (isUsable(status)) return this.note(status);
+      if (isFirstVisit) throw kvError('KV_UNAVAILABLE', { context: { problem: String(status.notReady) } });
+      this.note((await attempt.probe()) ?? status);
     } catch (cause) {
       passedOver.add(server);
       if (isOutage(cause)) throw cause;
