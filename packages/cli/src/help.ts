@@ -166,7 +166,7 @@ export class GrpHelp extends Help {
   /** The page of a command that starts nodes also has the roles that `--role` names, with their flags. */
   override async showCommandHelp(command: Command.Loadable): Promise<void> {
     const page = { bin: this.config.bin, width: this.opts.maxWidth, usual: undefined };
-    const start = startCommands({ commands: [command] })[0];
+    const [start] = await startCommands({ commands: [command] });
     if (start === undefined) return this.log(commandPage(command, page));
     // A wrong config file must not keep people from the help.
     const config = await readConfigFile(this.#argv, process.env).catch(() => undefined);

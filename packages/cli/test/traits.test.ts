@@ -4,7 +4,7 @@ import { expect, onTestFinished, test, vi } from 'vitest';
 import { COMMANDS } from '../src/commands.ts';
 import { command, GrpCommand } from '../src/frame/base.ts';
 import { globalFlags, toggle } from '../src/frame/flags.ts';
-import { lineTraits } from '../src/frame/traits.ts';
+import { lineTraits, startCommands } from '../src/frame/traits.ts';
 import { traitsOf } from './support/traits.ts';
 
 // The check of types runs this one.
@@ -41,6 +41,15 @@ test.each([
   ['dfs:put', { keep: 2 }, { formatLevel: 2 }],
 ])('%s with %j has the traits %j', (id, flags, traits) => {
   expect(lineTraits(traitsOf(id), { args: {}, flags })).toMatchObject(traits);
+});
+
+test('a manifest of 0.7.0 has the same commands that start nodes as a current one, which loads none', async () => {
+  const ids = ['node:start', 'cluster:up', 'node:stop'] as const;
+  const released = ids.map((id) => ({ id, flags: {}, load: async () => COMMANDS[id] }));
+  const current = ids.map((id) => ({ id, flags: {}, startsNodes: traitsOf(id).startsNodes }));
+  const starts = await startCommands({ commands: current as never });
+  expect(starts).toHaveLength(2);
+  expect(await startCommands({ commands: released as never })).toEqual(starts);
 });
 
 test('the frame and the client import no command', () => {

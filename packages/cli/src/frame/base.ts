@@ -222,14 +222,14 @@ export abstract class GrpCommand extends Command {
     const entries = Object.entries(config.table).filter(([key]) => !hasRoleFlags || known.has(key) || roles.has(key));
     const { flags, sections } = parseSettings({ ...config, table: Object.fromEntries(entries) }, [...known], roles);
     this.sections = sections;
-    this.#checkUnused(Object.keys(flags), config, argv);
+    await this.#checkUnused(Object.keys(flags), config, argv);
     if (this.#isStart) return flags;
 
     const taken = valuesFor(this.#traits.nodeFile ?? {}, {
       values: flags,
       hasSections: Object.keys(config.table).some((key) => roles.has(key)),
       ownFlags: Object.keys({ ...globalFlags, ...this.ctor.flags }),
-      starts: startCommands(this.config),
+      starts: await startCommands(this.config),
     });
     const unset = missing.filter((flag) => !process.env[envName(flag)]);
     for (const flag of droppedFlags(unset, flags, taken)) {
@@ -252,10 +252,14 @@ export abstract class GrpCommand extends Command {
    * with the file of `GRP_CONFIG`.
    * @throws GrpError CLI_CONFIG_INVALID
    */
-  #checkUnused(settings: readonly string[], { file, isShared }: ConfigTable, argv: readonly string[]): void {
+  async #checkUnused(
+    settings: readonly string[],
+    { file, isShared }: ConfigTable,
+    argv: readonly string[],
+  ): Promise<void> {
     const id = this.id ?? '';
     const isStart = this.#isStart;
-    const others = isStart ? [] : startCommands(this.config).map(({ flags }) => flags);
+    const others = isStart ? [] : (await startCommands(this.config)).map(({ flags }) => flags);
     const tables = [globalFlags, this.ctor.flags, this.#given.flags, ...others];
     const unused = settings.filter((name) => !tables.some((table) => Object.hasOwn(table ?? {}, name)));
     if (unused.length === 0 || (isShared && !isStart)) return;

@@ -94,9 +94,18 @@ export interface StartCommand extends NodeStart {
   readonly flags: Interfaces.Config['commands'][number]['flags'];
 }
 
-/** The commands that start nodes. This reads oclif's list of commands, and loads none of them. */
-export function startCommands({ commands }: Pick<Interfaces.Config, 'commands'>): readonly StartCommand[] {
-  return commands.flatMap(({ flags, startsNodes }) =>
-    startsNodes === undefined ? [] : { ...(startsNodes as NodeStart), flags },
-  );
+/** A program that embeds `COMMANDS` may have made its manifest with 0.7.0. These commands have no `startsNodes` there. */
+const releasedStarts: readonly string[] = ['node:start', 'cluster:up'];
+
+/** The commands that start nodes. With a current manifest, this loads none of them. */
+export async function startCommands({
+  commands,
+}: Pick<Interfaces.Config, 'commands'>): Promise<readonly StartCommand[]> {
+  const starts: StartCommand[] = [];
+  for (const listed of commands) {
+    const isOutdated = listed['startsNodes'] === undefined && releasedStarts.includes(listed.id);
+    const { startsNodes } = (isOutdated ? await listed.load() : listed) as { readonly startsNodes?: NodeStart };
+    if (startsNodes !== undefined) starts.push({ ...startsNodes, flags: listed.flags });
+  }
+  return starts;
 }
