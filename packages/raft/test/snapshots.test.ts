@@ -1,6 +1,6 @@
 // Snapshots between servers on a table: chunks, responses, failures, and how often one is taken.
 import { expect, test } from 'vitest';
-import { bare, Script } from './support/script.ts';
+import { bare, Script, type Flying } from './support/script.ts';
 
 const three = ['n1', 'n2', 'n3'];
 
@@ -33,6 +33,30 @@ test('a snapshot in chunks: lost chunks are sent again, and it continues where i
   script.live(500);
   expect(script.status('n1').commitIndex).toBe(script.status('n3').commitIndex);
   expect(script.violations()).toEqual([]);
+});
+
+// Seeds 139, 378 and 725 of `replicas`.
+test.each([
+  ['that closed connections have lost do not delay', true, 5],
+  ['on an open connection delay', false, 1],
+])('copies of a chunk %s the next copy', (_, isClosed, copyCount) => {
+  const script = new Script({ voters: three, config: { snapshotEntries: 5, trailingEntries: 0 } });
+  script.live(1_000);
+  script.crash('n1');
+  for (let count = 0; count < 30; count++) {
+    script.propose('n3');
+    script.live(50);
+  }
+  script.start('n1');
+  const chunks = new Set<object>();
+  const loseChunks = ({ message }: Flying): boolean => message.type === 'snapshot-request' && !!chunks.add(message);
+  for (let count = 0; count < 8; count++) {
+    script.live(500, loseChunks);
+    if (isClosed) script.input('n3', { type: 'disconnected', peer: 'n1' });
+  }
+  chunks.clear();
+  script.live(4_000, loseChunks);
+  expect(chunks.size).toBe(copyCount);
 });
 
 test.each([

@@ -292,8 +292,10 @@ export function onFollowerLoss({ leading, log }: RaftState, id: ServerId, life: 
 /** The connection was closed, so in-flight messages are lost. */
 export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): void {
   const progress = leading.followers.get(id);
-  if (progress?.transfer !== undefined) progress.transfer.sentRound = undefined;
-  else progress?.probe(progress.match + 1);
+  if (progress?.transfer === undefined) return progress?.probe(progress.match + 1);
+  progress.transfer.sentRound = undefined;
+  // Copies lengthen the wait for a slow disk. Those that a partition has swallowed say nothing about the disk.
+  progress.transfer.copies = 0;
 }
 
 /**

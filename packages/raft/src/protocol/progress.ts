@@ -13,7 +13,7 @@ export interface SnapshotTransfer {
   sentRound: number | undefined;
   /** When the follower responded to a later round. From then on, the chunk is lost, or is being stored. */
   overtakenAt: Millis | undefined;
-  /** How often the chunk at `offset` was sent. */
+  /** How often the chunk at `offset` was sent since the last connection closed. */
   copies: number;
 }
 

@@ -140,6 +140,9 @@ async function run(store: Store, seed: number, skipped = Infinity): Promise<read
   }
   world.network.heal();
   await world.run(1_500);
+  // A server that gets a snapshot from after the comparison's entry has no digest.
+  const hasAll = (): boolean => names.every((name) => appliedOn(name) > 0 && appliedOn(name) === appliedOn('b'));
+  await world.runUntil(hasAll, { withinMs: 2_000, everyMs: 50, what: 'all servers caught up' });
   const last = await group.outcome(verify('b'));
   await world.run(1_000);
   const faults = group.each(({ fault }) => fault).filter((fault) => fault !== undefined);
