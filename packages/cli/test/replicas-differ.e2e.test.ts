@@ -71,7 +71,7 @@ test('a node whose copies differ is quarantined, is reported, and is refilled by
     // Until its quarantine, c may respond. It then finds another text or name in its copy, and refuses the stored write.
     const isFirst = text === 'right-1';
     const sending = chat.send('general', text, longWait).catch((cause: unknown) => {
-      expect({ isFirst, cause }).toMatchObject({ isFirst: true, cause: { code: 'CHAT_REQUEST_INVALID' } });
+      if (!isFirst || (cause as { code?: string }).code !== 'CHAT_REQUEST_INVALID') throw cause;
     });
     await Promise.all([kv.put(text, text, longWait), sending]);
     await expect
