@@ -244,7 +244,11 @@ export class ServerFolder {
     const disk = this.system.openDisk(this.path);
     try {
       const log = await openLog({ disk, clock: this.clock, folder: name, config, exclusive: false });
-      return await use(log).finally(() => log.close());
+      try {
+        return await use(log);
+      } finally {
+        await log.close();
+      }
     } finally {
       disk.close();
     }
