@@ -1,6 +1,6 @@
 // What a node takes: `npm run bench -- node [--keys 100000] [--files 100000] [--turns 5] [--json]`. It measures the start of the packed
-// command, the disk space of an idle raft group after ten restarts, three idle nodes with the key-value store, and then with
-// very many keys, and three with very many small files. `--files 0` measures only the keys, and with `--objects COUNT`
+// command, the disk space of an idle raft group after ten restarts, three idle nodes with the key-value store beside etcd, and
+// then with very many keys, and three with very many small files. `--files 0` measures only the keys, and with `--objects COUNT`
 // also the start of a file server with so many objects. `--command FILE` measures this installed `grp` instead.
 import { execFile, execFileSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
@@ -14,9 +14,9 @@ import { DfsClient } from '@grp/dfs/node';
 import { connectKv } from '@grp/kv';
 import { openLog } from '@grp/storage';
 import { nodeDisk } from '@grp/storage/node';
-import { readCpuSeconds } from '@grp/testkit/bench/measuring';
+import { isInstalled, readCpuSeconds, startEtcd } from '@grp/testkit/bench/measuring';
 import { packedCommand } from '@grp/testkit/bench/packed-command';
-import { figureOf, inTurns, tableText, turnOptions, type Figure } from '@grp/testkit/bench/turns';
+import { figureOf, inTurns, tableText, turnOptions, type Figure, type Sides } from '@grp/testkit/bench/turns';
 import { readState, type ClusterNode } from '../src/client/cluster-state.ts';
 
 const { values } = parseArgs({
@@ -49,20 +49,25 @@ try {
     table.push(await startFigure(command));
     // The idle nodes settle while the other rows are measured.
     await inCluster(command, 'kv', async (nodes) => {
+      const etcd = values.alone || !isInstalled('etcd') ? undefined : await startEtcd(3, folder);
       const settled = setTimeout(settleMs);
       // These turns only wait, so they run at the same time.
       const disk = await Promise.all(Array.from({ length: turns }, idleDiskMegabytes));
       table.push({ what: 'Disk: idle raft group after 10 restarts', unit: 'MB', isLessBetter: true, grp: disk });
       await measureKeys(command);
       const what = `Memory: node with ${fileCount.toLocaleString('en-US')} files`;
-      await measureAlone([{ what, unit: 'MB' }], () => inCluster(command, 'swim,dfs', putFiles));
+      await measureSides([{ what, unit: 'MB' }], { grp: () => inCluster(command, 'swim,dfs', putFiles) });
       await settled;
       const idle = 'idle node with the key-value store';
       const quantities = [
         { what: `Memory: ${idle}`, unit: 'MB' },
         { what: `CPU: ${idle}`, unit: '%' },
       ];
-      await measureAlone(quantities, () => watchIdle(nodes));
+      await measureSides(quantities, {
+        grp: () => watchIdle(pidsOf(nodes)),
+        etcd: etcd && (() => watchIdle(etcd.pids)),
+      });
+      await etcd?.stop();
     });
   }
   if (objectCount > 0) await inCluster(command, 'swim,dfs', measureObjects);
@@ -71,12 +76,12 @@ try {
 }
 console.log(values.json ? JSON.stringify({ schema: 'grp.bench.node/2', table }) : tableText(table));
 
-/** Adds rows without a peer. A turn returns one value for each of them, of which less is better. */
-async function measureAlone(
+/** Adds rows. A turn returns one value for each of them, of which less is better. */
+async function measureSides(
   quantities: readonly Pick<Figure, 'what' | 'unit'>[],
-  turn: () => Promise<readonly number[]>,
+  sides: Sides<readonly number[]>,
 ): Promise<void> {
-  const results = await inTurns(turns, { grp: turn });
+  const results = await inTurns(turns, sides);
   for (const [index, quantity] of quantities.entries()) {
     table.push(figureOf({ ...quantity, isLessBetter: true }, results, (result) => result[index] as number));
   }
@@ -130,12 +135,11 @@ async function inCluster<Result>(
 }
 
 /** The memory, and the share of a core that a node uses on average. */
-async function watchIdle(nodes: readonly ClusterNode[], forMs = idleMs): Promise<readonly number[]> {
-  const pids = nodes.map(({ pid }) => pid);
+async function watchIdle(pids: readonly number[], forMs = idleMs): Promise<readonly number[]> {
   const [before, from] = [readCpuSeconds(pids), performance.now()];
   await setTimeout(forMs);
   const share = ((readCpuSeconds(pids) - before) * 1_000) / (performance.now() - from) / pids.length;
-  return [residentMegabytes(nodes), share * 100];
+  return [residentMegabytes(pids), share * 100];
 }
 
 /** Writes the keys in transactions of 100. Then one server crashes and starts again. */
@@ -145,7 +149,7 @@ async function measureKeys(command: string): Promise<void> {
     { what: `Memory: ${what}`, unit: 'MB' },
     { what: `Start: ${what}`, unit: 's' },
   ];
-  await measureAlone(quantities, () =>
+  const grp = (): Promise<readonly number[]> =>
     inCluster(command, 'kv', async (nodes, cluster) => {
       const client = connectKv({ servers: nodes.map(({ http }) => http) });
       await manyAtOnce(keyCount / 100, (number) =>
@@ -154,9 +158,9 @@ async function measureKeys(command: string): Promise<void> {
         }),
       );
       await client.close();
-      return [residentMegabytes(nodes), await restartSeconds(nodes, cluster)];
-    }),
-  );
+      return [residentMegabytes(pidsOf(nodes)), await restartSeconds(nodes, cluster)];
+    });
+  await measureSides(quantities, { grp });
 }
 
 /** From the start of the first node after a crash until it is ready. */
@@ -180,12 +184,13 @@ async function measureObjects(nodes: readonly ClusterNode[], cluster: ClusterCom
   };
   await manyAtOnce(objectCount, put, hurriedAtOnce);
   const what = `Start: node with ${objectCount.toLocaleString('en-US')} objects`;
-  await measureAlone([{ what, unit: 's' }], async () => {
+  const grp = async (): Promise<readonly number[]> => {
     // After a start, a server reports its replicas, and then all write a snapshot.
     while ((await client.repairStatus().catch(() => undefined))?.idle !== true) await setTimeout(200);
-    while (((await watchIdle(nodes.slice(1), 1_000))[1] ?? 0) > idlePercentMax);
+    while (((await watchIdle(pidsOf(nodes.slice(1)), 1_000))[1] ?? 0) > idlePercentMax);
     return [await restartSeconds(nodes, cluster)];
-  });
+  };
+  await measureSides([{ what, unit: 's' }], { grp });
   await client.close();
 }
 
@@ -199,7 +204,7 @@ async function putFiles(nodes: readonly ClusterNode[]): Promise<readonly number[
   const client = filesOf(nodes);
   await manyAtOnce(fileCount, (number) => client.put(`small/${number}`, randomBytes(100)));
   await client.close();
-  return [residentMegabytes(nodes)];
+  return [residentMegabytes(pidsOf(nodes))];
 }
 
 async function manyAtOnce(count: number, write: (number: number) => Promise<unknown>, length = atOnce): Promise<void> {
@@ -210,9 +215,13 @@ async function manyAtOnce(count: number, write: (number: number) => Promise<unkn
   await Promise.all(Array.from({ length }, worker));
 }
 
-/** The memory of the largest of these nodes. */
-function residentMegabytes(nodes: readonly ClusterNode[]): number {
-  const residentKiB = nodes.map(({ pid }) =>
+function pidsOf(nodes: readonly ClusterNode[]): readonly number[] {
+  return nodes.map(({ pid }) => pid);
+}
+
+/** The memory of the largest of these processes. */
+function residentMegabytes(pids: readonly number[]): number {
+  const residentKiB = pids.map((pid) =>
     Number(/VmRSS:\s+(\d+)/.exec(readFileSync(`/proc/${pid}/status`, 'utf8'))?.[1]),
   );
   return (Math.max(...residentKiB) * 1_024) / megabyte;

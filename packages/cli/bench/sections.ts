@@ -1,5 +1,5 @@
 // The benchmarks that `all.ts` runs, and the text that it makes of their figures.
-import { markdownTable, ratioOf, tableText, valuesText, type Figure } from '@grp/testkit/bench/turns';
+import { markdownTable, ratioOf, ratioText, tableText, valuesText, type Figure } from '@grp/testkit/bench/turns';
 
 /** A benchmark that takes `turnOptions`, and prints a JSON document with the field `table`. */
 export interface Section {
@@ -112,7 +112,7 @@ export function changesText(before: readonly Figure[], after: readonly Figure[])
     const isApart = Math.min(...grp) > Math.max(...earlier) || Math.max(...grp) < Math.min(...earlier);
     const ratio = ratioOf(figure, earlier);
     const verdict = !isApart || ratio === 1 ? '' : ratio > 1 ? 'better' : 'worse';
-    return [[what, valuesText(earlier, unit), valuesText(grp, unit), ratio.toFixed(2), verdict]];
+    return [[what, valuesText(earlier, unit), valuesText(grp, unit), ratioText(figure, earlier), verdict]];
   });
   return markdownTable(['What', 'Before', 'After', 'Ratio', 'Beyond the noise'], lines);
 }

@@ -32,7 +32,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['Files: put 512 MiB', 'Ceph'],
   ['Files: get 512 MiB', 'Ceph'],
   ['Files: get 512 MiB with a cluster key'],
-  ['Memory: idle node with the key-value store'],
+  ['Memory: idle node with the key-value store', 'etcd'],
   // Only a run with --long has the others.
   ['Memory: idle program with openKv and a thread', 'no thread'],
   ['Memory: node with 1,000,000 keys'],

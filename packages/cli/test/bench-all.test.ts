@@ -49,6 +49,19 @@ test('the table shows median and range, a line for each peer, and nothing that w
   ]);
 });
 
+test.each([true, false])('a median of zero gives no ratio (less is better: %s)', (isLessBetter) => {
+  const row = (own: number, theirs: number) => ({
+    what: 'Calls',
+    unit: '%',
+    isLessBetter,
+    grp: [own],
+    peers: { etcd: [theirs] },
+  });
+  const ratios = cellsOf(tableText([row(100, 0), row(0, 100), row(0, 0)])).map((cells) => cells[3]);
+  expect(ratios).toEqual(['', '', '']);
+  expect(cellsOf(changesText([row(0, 0)], [row(100, 0)]))[0]?.[3]).toBe('');
+});
+
 test('the slowest turn of each side is a part of its own median', () => {
   const figure = { what: 'Put', unit: '/s', grp: [100, 25, 200], peers: { etcd: [8, 10, 12] } };
   expect(steadinessOf(figure)).toMatchObject({ grp: [0.25], peers: { etcd: [0.8] } });

@@ -73,6 +73,11 @@ export function ratioOf({ grp, isLessBetter }: Figure, theirs: readonly number[]
   return round(isLessBetter ? median(theirs) / median(grp) : median(grp) / median(theirs), 2);
 }
 
+/** Empty if a median is zero, because that gives no ratio. */
+export function ratioText(figure: Figure, theirs: readonly number[]): string {
+  return median(figure.grp) === 0 || median(theirs) === 0 ? '' : ratioOf(figure, theirs).toFixed(2);
+}
+
 /** The table in Markdown, aligned as the formatter of the repository aligns it. Each further peer has a further line. */
 export function tableText(figures: readonly Figure[]): string {
   const lines = figures.flatMap((figure) => {
@@ -80,7 +85,7 @@ export function tableText(figures: readonly Figure[]): string {
     if (grp.length === 0) return [];
     const others = Object.entries(peers)
       .filter(([, theirs]) => theirs.length > 0)
-      .map(([peer, theirs]) => [`${peer}: ${valuesText(theirs, unit)}`, ratioOf(figure, theirs).toFixed(2)]);
+      .map(([peer, theirs]) => [`${peer}: ${valuesText(theirs, unit)}`, ratioText(figure, theirs)]);
     const [first = ['', ''], ...further] = others;
     return [[what, valuesText(grp, unit), ...first], ...further.map((cells) => ['', '', ...cells])];
   });
