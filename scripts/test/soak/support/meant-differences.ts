@@ -23,7 +23,6 @@ export const meantDifferences: readonly MeantDifference[] = [
     'a leader whose writers wait for each response yields if its line is slow',
     'a leader whose requests arrive slowly yields if its incoming line is full (encrypted records: false)',
     'a leader whose requests arrive slowly yields if its incoming line is full (encrypted records: true)',
-    'if all lines are slow each further leader stays twice as long',
   ].map((title) => ({
     file: 'raft/test/slow-server.test.ts',
     title,
@@ -42,4 +41,45 @@ export const meantDifferences: readonly MeantDifference[] = [
     title: `after versioning is suspended ${title}`,
     why: 'It expects plain puts to erase versions, which also erased those that an explicit keep had asked for.',
   })),
+  ...[
+    'a recovery is whole or changes nothing, whichever disk call fails once',
+    'a recovery is whole or changes nothing, whichever disk call is the first one on a full disk',
+    'a recovery is whole or changes nothing, whichever disk call is the end of the process',
+    'a recovery copies the old log if it is kept on another disk',
+    'a recovery of a linked log is whole or changes nothing: killed',
+  ].map((title) => ({
+    file: 'raft/test/recovery-faults.e2e.test.ts',
+    title,
+    why: "It starts a program that imports a private name, which has moved. Today's test differs only in that import.",
+  })),
+  {
+    file: 'node/test/damage.e2e.test.ts',
+    title: 'recover keeps the content of the files that it forgets, without copying it',
+    why: 'It takes each file of the directory dfs for content, but a recovery removes the new grp-store.json.',
+  },
+  {
+    file: 'node/test/raft-survivor.e2e.test.ts',
+    title: 'a recovery of a whole log keeps the content of the files, and passes all version numbers that may be lost',
+    why: 'It compares the directory dfs with its kept copy, but a recovery leaves the new grp-store.json only in the copy.',
+  },
+  {
+    file: 'node/test/added-key.e2e.test.ts',
+    title: 'a cluster gets its key host by host, keeps its data, and accepts no plaintext beside the key',
+    why: "It compares the text of a hint. In a program's log, that now names the option instead of the flag.",
+  },
+  {
+    file: 'swim/test/keep-trying.test.ts',
+    title: 'a join waits for its seed, says so once, and finds the seed again after it has left and returned',
+    why: 'It expects two warnings for one silent seed. The second one now has the level info.',
+  },
+  {
+    file: 'lab/test/plan-faults.test.ts',
+    title: 'who is not there is no fault, and a group has no disks',
+    why: 'It expects no mark for a step that names an unknown node, which hid mistyped names. The run is the same.',
+  },
+  {
+    file: 'cli/test/replicas-differ.e2e.test.ts',
+    title: 'a node whose copies differ is quarantined, is reported, and is refilled by an operator',
+    why: 'It expects a replica to accept a message whose text it has falsified. The release itself refuses that, too.',
+  },
 ];
