@@ -11,6 +11,7 @@ const root = resolve(import.meta.dirname, '../..');
 const clone = mkdtempSync(join(tmpdir(), 'grp-clone-'));
 const pnpm = globSync(join(root, '.tools/pnpm-*/node_modules/@pnpm/*'));
 const minutes = 60_000;
+const allPassed = /^[1-9]\d* passed, 0 failed(?:, \d+ skipped)?$/m;
 
 /** Only Node.js, npm, pnpm and Git, without the settings of the npm that runs the tests. */
 async function run(command: string, ...args: readonly string[]): Promise<string> {
@@ -42,13 +43,11 @@ beforeAll(async () => {
 afterAll(() => rm(clone, { recursive: true, force: true, maxRetries: 3 }));
 
 test('the tests of one package run', { timeout: 5 * minutes }, async () => {
-  expect(await run('pnpm', '--filter', '@grp/grpc', 'test')).toMatch(/^\d+ passed, 0 failed$/m);
+  expect(await run('pnpm', '--filter', '@grp/grpc', 'test')).toMatch(allPassed);
 });
 
 test('vitest runs inside a package, without a build', { timeout: 5 * minutes }, async () => {
-  expect(await run('pnpm', '--dir', 'packages/s3', 'exec', 'vitest', 'run', 'formats', 'server')).toMatch(
-    /^\d+ passed, 0 failed$/m,
-  );
+  expect(await run('pnpm', '--dir', 'packages/s3', 'exec', 'vitest', 'run', 'formats', 'server')).toMatch(allPassed);
 });
 
 test('one package builds before those that it needs, with all types', { timeout: 5 * minutes }, async () => {

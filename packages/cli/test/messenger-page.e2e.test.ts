@@ -12,6 +12,7 @@ import { startTalker, TrackerNode } from './support/talker.ts';
 const hasPty = spawnSync('python3', ['-c', 'import pty, termios, os; os.waitstatus_to_exitcode']).status === 0;
 const terminal = fileURLToPath(new URL('./support/terminal.py', import.meta.url));
 const page = readFileSync(new URL('../../../docs/systems/messenger.md', import.meta.url), 'utf8');
+const [, expected = ''] = /```text\n(\* Hello, ann\..*?)\n```/s.exec(page) ?? [];
 
 /** Whether the connection to a killed tracker ends or is reset differs from run to run. */
 const withoutCause = (screen: string): string => screen.replace(/(?<=does not respond) \(.*?\)/, '');
@@ -47,6 +48,5 @@ test.skipIf(!hasPty)("Ann's terminal shows what the page says (needs python3)", 
   await sees('is back');
 
   bob.child.kill('SIGKILL');
-  const [, expected = ''] = /Ann's terminal.*?```text\n(.*?)\n```/s.exec(page) ?? [];
   await expect.poll(shown, { timeout: 60_000 }).toBe(withoutCause(expected));
 });
