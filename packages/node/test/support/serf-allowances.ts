@@ -68,4 +68,10 @@ export const allowances: readonly Allowance[] = [
     when: 'loss',
     reason: 'the probe by TCP got through where datagrams had been lost',
   },
+  {
+    // The simulated loss also hits streams. A segment that is lost twice arrives 600 ms late.
+    pattern: /^memberlist: Failed fallback ping: .*i\/o timeout$/,
+    when: 'loss',
+    reason: 'the response to a probe by TCP was lost, too, and its retransmission came too late',
+  },
 ];
