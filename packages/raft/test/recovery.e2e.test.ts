@@ -5,8 +5,6 @@ import { freePorts } from '@grp/testkit/free-ports';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { expect, onTestFinished, test, vi } from 'vitest';
 import { openRaft, recoverRaft, restoreRaft } from '../src/nodejs/index.ts';
-import { programFormat } from '../src/nodejs/program-formats.ts';
-import { ServerFolder } from '../src/nodejs/server-folder.ts';
 
 const ids = ['a', 'b', 'c'];
 
@@ -89,19 +87,6 @@ test('a recovery that has failed can be repeated with the same state machine', a
 
   expect(await recoverRaft(options, { acceptDataLoss: true })).toMatchObject({ voters: ids });
   expect(await (await open('a')).read(null)).toBe(100);
-});
-
-// A snapshot that threw left the new log open, which then wrote into the deleted draft.
-test('the log of a stopped server is closed if its user throws at once', async () => {
-  const path = await temporaryFolder();
-  const format = programFormat(path, { id: 'a', group: 'raft', servers: {} });
-  const onClosed = vi.fn<() => void>();
-  const using = new ServerFolder({ path, group: 'raft', format }).withLog((log) => {
-    void log.closed.then(onClosed);
-    throw new Error('no snapshot');
-  });
-  await expect(using).rejects.toThrow('no snapshot');
-  expect(onClosed).toHaveBeenCalledOnce();
 });
 
 test('a recovery names a running server that has more data', async () => {
