@@ -169,8 +169,13 @@ async function replay(kv: Kv, prefix: string, fromRevision: number, count: numbe
   assert.equal(seen, count);
 }
 
+/** A watch reads the replica of its server. One that lags still has the history that the others have dropped. */
+async function catchUp(rig: Rig, cluster: Cluster): Promise<void> {
+  for (const server of cluster.addresses('http')) await kvOf(rig, cluster, [server]).get('probe');
+}
+
 async function history(rig: Rig, changesMax: number, bytesMax: number): Promise<void> {
-  const { kv, serves } = await fresh(rig);
+  const { cluster, kv, serves } = await fresh(rig);
   // The two small writes of this part are changes, too.
   const first = await kv.put('small/first', '');
   for (let done = 3; done < changesMax; done += 1_000) {
@@ -180,6 +185,7 @@ async function history(rig: Rig, changesMax: number, bytesMax: number): Promise<
   await replay(kv, 'small/', first, changesMax - 2);
 
   await putKeys(kv, 'small/', [0, changesMax / 100]);
+  await catchUp(rig, cluster);
   await rig.refuses(() => replay(kv, 'small/', first, 1), /KV_COMPACTED/, /historyChangesMax/);
 
   await kv.compact(await kv.put('small/last', ''));
@@ -191,6 +197,7 @@ async function history(rig: Rig, changesMax: number, bytesMax: number): Promise<
   await replay(kv, 'large', firstLarge, count);
 
   await forEach([0, 4], 1, putLarge);
+  await catchUp(rig, cluster);
   await rig.refuses(() => replay(kv, 'large', firstLarge, 1), /KV_COMPACTED/, /historyBytesMax/);
 }
 
