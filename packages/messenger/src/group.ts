@@ -6,7 +6,7 @@ import { decodeMessage } from '@grp/ordering/protocol';
 import type { GroupOrder, Signer, TrackerClient, TrackerCrypto, TrackerMember } from '@grp/tracker';
 import { foldName, LatencyHistogram, type AgreementInput } from '@grp/tracker/protocol';
 import { reachableAddress } from './addresses.ts';
-import type { ChatMessage, Departure, GroupStatus, MessengerEvent, PeerPath } from './api.ts';
+import type { Departure, GroupStatus, MessengerEvent, PeerPath } from './api.ts';
 import type { Channel, ChannelKind, Channels, Door } from './channels.ts';
 import type { MessengerConfig } from './config.ts';
 import type { Refusals } from './errors.ts';
@@ -116,8 +116,7 @@ export class GroupState {
 export class Past {
   /** The last messages, in the group's order. */
   readonly history: KeptMessage[] = [];
-  /** The last number and the latest time of each sender's messages that have left the history. */
-  readonly forgotten = new Map<NodeId, Pick<ChatMessage, 'sequence' | 'wallMs'>>();
+  readonly forgotten = new Map<NodeId, Forgotten>();
   unread = 0;
   /** This member may have missed messages, and reports that with its next view. */
   hasGap = false;
@@ -133,6 +132,12 @@ export class Past {
   constructor(now: Millis) {
     this.startedAt = now;
   }
+}
+
+/** The messages of one sender that have left the history: the last one, and the latest time of any. */
+export interface Forgotten {
+  readonly last: KeptMessage;
+  readonly latestMs: Millis;
 }
 
 /** The request for the history of the group. */

@@ -1,6 +1,6 @@
 import type { NodeId } from '@grp/core';
 import { decodeHistory, decodeHistoryAsk, encodeHistory, encodeHistoryAsk, type KeptMessage } from './frames.ts';
-import { sendFrame, type Asking, type GroupState, type Past } from './group.ts';
+import { sendFrame, type Asking, type Forgotten, type GroupState, type Past } from './group.ts';
 
 // The last messages of a group. A new member asks the oldest one for those before its first view. The oldest member responds
 // after it has installed this view, so no message is missing. New messages wait until the history is there.
@@ -33,11 +33,12 @@ const forgottenSendersMax = 1_024;
 
 /** Drops the oldest messages of the history. They can be the newest ones at another member. */
 export function forget({ history, forgotten }: Past, count: number): void {
-  for (const { fromId, sequence, wallMs } of history.splice(0, count)) {
-    const last = forgotten.get(fromId);
-    const latestMs = last !== undefined && sequence > last.sequence ? Math.max(wallMs, last.wallMs) : wallMs;
+  for (const message of history.splice(0, count)) {
+    const { fromId, sequence, wallMs } = message;
+    const before = forgotten.get(fromId);
+    const continues = before !== undefined && sequence > before.last.sequence;
     forgotten.delete(fromId);
-    forgotten.set(fromId, { sequence, wallMs: latestMs });
+    forgotten.set(fromId, { last: message, latestMs: continues ? Math.max(wallMs, before.latestMs) : wallMs });
     if (forgotten.size > forgottenSendersMax) forgotten.delete(forgotten.keys().next().value as NodeId);
   }
 }
@@ -125,24 +126,35 @@ export function endAsking(group: GroupState, messages: readonly KeptMessage[]): 
   respondToAsks(group);
 }
 
-/**
- * Leaves out the messages that this member had before it was away. In total order, the number does not identify them: a
- * sequencer that is cut off gives numbers that the group then gives to other messages.
- */
+/** Leaves out the messages that this member had before it was away. */
 function unseen({ past, held }: GroupState, replayed: readonly KeptMessage[]): readonly KeptMessage[] {
-  const { history, forgotten } = past;
-  const keyOf = ({ fromId, order, sequence, wallMs, text }: KeptMessage): string =>
-    `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
-  const seen = [...history, ...held].map(keyOf); // messages are held across views if a second request follows the first
-  return replayed.filter((message) => {
-    // Both must be old, because a sender's numbers can begin again, and its clock can go back.
-    const last = forgotten.get(message.fromId);
-    if (last !== undefined && message.sequence <= last.sequence && message.wallMs <= last.wallMs) return false;
+  const seen = [...past.history, ...held].map(keyOf); // messages are held across views if a second request follows the first
+  const keys = replayed.map(keyOf);
+  return replayed.filter((message, at) => {
+    const gone = past.forgotten.get(message.fromId);
+    if (gone !== undefined && (at <= keys.indexOf(keyOf(gone.last)) || isOlder(message, gone))) return false;
 
     const index = seen.indexOf(keyOf(message));
     if (index >= 0) seen.splice(index, 1); // a sender may repeat a text
     return index < 0;
   });
+}
+
+/** In total order, the number does not identify a message, because each side of a split gives its own numbers. */
+function keyOf({ fromId, order, sequence, wallMs, text }: KeptMessage): string {
+  return `${fromId} ${order === 'total' ? '' : sequence} ${wallMs} ${text}`;
+}
+
+/**
+ * Whether a message came before the last forgotten one of its sender. The time alone does not tell, because the clock can go
+ * back. Nor does the number, because it can begin again.
+ *
+ * Example: in total order, Ann's line is number 7 for her. Joe is cut off, and delivers it as number 54 when that view ends.
+ * Ann has forgotten her lines up to number 48 when he returns. The view of his copy shows that it is old.
+ */
+function isOlder({ order, sequence, view, wallMs }: KeptMessage, { last, latestMs }: Forgotten): boolean {
+  if (sequence <= last.sequence) return wallMs <= latestMs;
+  return order === 'total' && view <= last.view && wallMs < latestMs;
 }
 
 export function onHistory(group: GroupState, from: NodeId, body: Uint8Array): void {

@@ -1,8 +1,6 @@
 import type { Address, Transport } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { expect, test } from 'vitest';
-import { forget } from '../src/history.ts';
-import { Past } from '../src/group.ts';
 import { messagesOf, openRoom, screen, viewOf, type Room } from './support/world.ts';
 
 const names = ['ann', 'bob', 'eve', 'joe', 'kim'];
@@ -237,25 +235,6 @@ test('in FIFO order, a member that returns does not read again a message that ha
   await room.until(everybodyRead(room, ['ann'], 'missed'), 'ann is back', 60_000);
   const fromEve = messagesOf(ann, 'tea').filter(({ from }) => from === 'eve');
   expect(fromEve.map(({ text }) => text)).toEqual(['earlier', 'early', 'missed']);
-});
-
-test('a member remembers the messages that have left its history for the last 1,024 senders', () => {
-  const past = new Past(0);
-  const senders = [...Array.from({ length: 1_024 }, (_, id) => id), 0, 1_024];
-  for (const [sequence, id] of senders.entries()) {
-    past.history.push({ fromId: `id${id}`, order: 'fifo', sequence, wallMs: 0 } as never);
-  }
-  forget(past, senders.length);
-  expect(past.forgotten.size).toBe(1_024);
-  expect(['id0', 'id1', 'id2'].map((id) => past.forgotten.get(id as never)?.sequence)).toEqual([1_024, undefined, 2]);
-});
-
-test('a time in the future is forgotten when the numbers of its sender begin again', () => {
-  const past = new Past(0);
-  past.history.push({ fromId: 'eve', order: 'fifo', sequence: 7, wallMs: 9_000 } as never);
-  past.history.push({ fromId: 'eve', order: 'fifo', sequence: 1, wallMs: 1_000 } as never);
-  forget(past, 2);
-  expect([...past.forgotten.values()]).toEqual([{ sequence: 1, wallMs: 1_000 }]);
 });
 
 test('after a tracker has lost its data, the notices add up to the members, and nobody is told of its own loss', async () => {

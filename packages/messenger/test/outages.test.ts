@@ -11,6 +11,7 @@ test.each(Array.from({ length: scaled(12) }, (_, index) => index + 13))(
 test.each([
   ['a second replay repeats no message that waits for the first', 486],
   ['a member that the others have removed returns after a restart of the tracker', 981],
+  ['a replay repeats no old message that has another number on the other side', 636],
 ])('%s', async (_, seed) => expect((await runOutage(seed, 'messenger')).violations).toEqual([]));
 
 test.each<[string, Partial<SentMessage>, Partial<MemberHistory>, Partial<MemberHistory>]>([
