@@ -7,8 +7,8 @@
 //
 //   state      `speed.leaderCheck`  the follower                next
 //   idle       undefined            only sends                  a message is pending for 1 s → measuring
-//   measuring  without `probe`      pings the leader, and       two quick responses → idle
-//                                   counts the link's bytes     a low throughput → probing
+//   measuring  without `probe`      pings the leader, and       two quick responses, or 6 s without a late message → idle
+//                                   counts the link's bytes     a late message and a low throughput → probing
 //   probing    with `probe`         sends rounds of test data   an early round fails → idle; the last fails → measuring
 //                                   to the other followers      a fast majority → view change
 //
@@ -60,6 +60,8 @@ const bytesPerSecondMin = 65_536;
 /** A faster leader is busy, not slow. */
 const bytesPerSecondMax = 1_048_576;
 const trafficSamplesMax = 6;
+/** Under loss, responses are seldom quick. Without this end of a measurement, any single stall would begin a probe. */
+const onTimeChecksMax = trafficSamplesMax;
 const probeMessageBytes = 16_384;
 const probeBackoffMs = 2_000;
 const probeBackoffMsMax = 300_000;
@@ -230,17 +232,29 @@ export function checkLeader(group: GroupState): void {
     return;
   }
   const isLate = own.firstUnordered < speed.checkedRequest;
-  const initial = { pingedAt: undefined, wasQuick: false, isLate, counted: undefined, traffic: [], probe: undefined };
+  const initial = {
+    pingedAt: undefined,
+    wasQuick: false,
+    onTime: 0,
+    counted: undefined,
+    traffic: [],
+    probe: undefined,
+  };
   if (isLate) speed.leaderCheck ??= initial;
   const check = speed.leaderCheck;
   if (check === undefined) return;
+
+  check.onTime = isLate ? 0 : check.onTime + 1;
+  if (check.onTime >= onTimeChecksMax) {
+    speed.leaderCheck = undefined;
+    return;
+  }
 
   if (check.pingedAt === undefined) {
     check.pingedAt = now;
     ping(group, table, table.leader.address);
   }
   if (now - check.pingedAt >= responseMs) check.wasQuick = false;
-  check.isLate = isLate;
   emit(group, { type: 'count', peer: table.leader.address });
 }
 
@@ -280,7 +294,7 @@ export function onCounted(group: GroupState, counts: LinkCounts): void {
   const bytesPerSecond = Math.max(throughputOf(check.traffic), bytesPerSecondMin);
   // A link that recovers from a loss during the probe was not slow.
   if (check.probe !== undefined) check.probe.bytesPerSecond = Math.max(check.probe.bytesPerSecond, bytesPerSecond);
-  const isSlow = check.isLate && check.traffic.length >= 2 && bytesPerSecond <= bytesPerSecondMax;
+  const isSlow = check.onTime === 0 && check.traffic.length >= 2 && bytesPerSecond <= bytesPerSecondMax;
   if (isSlow && !check.wasQuick && check.probe === undefined) beginProbe(group, table, check, bytesPerSecond);
 }
 

@@ -431,8 +431,8 @@ export interface LeaderCheck {
   pingedAt: Millis | undefined;
   /** Whether the last response was quick. After a loss, even a saturated link is free for a moment. */
   wasQuick: boolean;
-  /** An own message has been pending for the whole interval before the last check. */
-  isLate: boolean;
+  /** The checks since the last one with a late message, which had been pending for the whole interval before it. */
+  onTime: number;
   counted: (LinkCounts & { readonly at: Millis }) | undefined;
   /** The last intervals with traffic. Only their mean counts, because bytes arrive in bursts after a loss. */
   traffic: readonly TrafficSample[];

@@ -1,4 +1,4 @@
-// How a follower measures the link to its leader. Seeds 103 and 145 of the scenario `slow` found these cases.
+// How a follower measures the link to its leader. Seeds 103, 145 and 8095 of the scenario `slow` found these cases.
 import { expect, test } from 'vitest';
 import { checkLeader, onCounted } from '../src/slow-members.ts';
 import type { LeaderCheck, GroupState } from '../src/state.ts';
@@ -6,7 +6,7 @@ import type { LeaderCheck, GroupState } from '../src/state.ts';
 /** A follower whose message waits, a second after its last ping and count. */
 function checkingFollower() {
   const counted = { receivedBytes: 500_000, acknowledgedBytes: 0, at: 0 };
-  const check: LeaderCheck = { pingedAt: 0, wasQuick: true, isLate: true, counted, traffic: [], probe: undefined };
+  const check: LeaderCheck = { pingedAt: 0, wasQuick: true, onTime: 0, counted, traffic: [], probe: undefined };
   const table = { size: 3, leader: { address: 'a:1' } };
   const group = { now: 1_000, table, own: {}, leave: { stage: 'none' }, speed: { leaderCheck: check }, effects: [] };
   return { group: group as unknown as GroupState, check };
@@ -22,4 +22,15 @@ test('the check in which a stream has ended does not count for the rate', () => 
   const { group, check } = checkingFollower();
   onCounted(group, { receivedBytes: 0, acknowledgedBytes: 100_000 });
   expect(check.traffic).toEqual([]);
+});
+
+test('a measurement ends after six checks in a row without a late message', () => {
+  const { group } = checkingFollower();
+  const isMeasuring = [false, false, true, false, false, false, false, false, false].map((isLate) => {
+    Object.assign(group.own, { firstUnordered: 1 });
+    group.speed.checkedRequest = isLate ? 2 : 1;
+    checkLeader(group);
+    return group.speed.leaderCheck !== undefined;
+  });
+  expect(isMeasuring.indexOf(false)).toBe(8);
 });

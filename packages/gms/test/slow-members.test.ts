@@ -67,6 +67,21 @@ describe('a slow leader', () => {
     expect(service.problems).toEqual(['a excluded']);
   });
 
+  test('is replaced although only a large message every four seconds makes others late', async () => {
+    const service = await groupOf('a b c');
+    const sender = service.world.node('b');
+    service.slow('a', mbit);
+    const sendInTurn = async () => {
+      while (service.problems.length === 0) await sender.multicast(new Uint8Array(10_000));
+    };
+    for (let count = 0; count < 4; count++) sendInTurn().catch(() => {});
+    for (let count = 0; count < 4; count++) {
+      sender.multicast(new Uint8Array(100_000)).catch(() => {});
+      await service.world.run(4_000);
+    }
+    expect(service.problems).toEqual(['a excluded']);
+  });
+
   test('is replaced by the first trial, although a reset drops its probes', async () => {
     const service = await groupOf('a b c');
     const { world } = service;
