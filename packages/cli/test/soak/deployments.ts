@@ -115,18 +115,32 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
   },
 };
 
-/** Runs that were due and did not take place, and runs that took place twice. */
-function judgeJobs(file: string, untilMs: number) {
+/** The number of the run that a node has started and not ended, or none. */
+function unfinishedRun(log: string): number[] {
+  const last = [...readFileSync(log, 'utf8').matchAll(/job\.(started|ended) job=tick run=(\d+)/g)].at(-1);
+  return last?.[1] === 'started' ? [Number(last[2])] : [];
+}
+
+/** Runs that were due and did not take place, and runs that took place twice although no kill has cut them off. */
+function judgeJobs(file: string, untilMs: number, killedRuns: readonly number[]) {
   const times = readFileSync(file, 'utf8').trimEnd().split('\n').map(Date.parse);
   const [first = 0] = times;
   const due = Array.from({ length: Math.floor((untilMs - first) / jobPeriodMs) }, (_, at) => first + at * jobPeriodMs);
   const done = new Set(times);
-  return { runs: done.size, missed: due.filter((at) => !done.has(at)).length, doubled: times.length - done.size };
+  const repeats = times.filter((at, index) => times.indexOf(at) < index);
+  for (const run of killedRuns) {
+    const index = repeats.indexOf(first + (run - 1) * jobPeriodMs);
+    if (index >= 0) repeats.splice(index, 1);
+  }
+  const missed = due.filter((at) => !done.has(at)).length;
+  return { runs: done.size, killed: killedRuns.length, missed, doubled: repeats.length };
 }
 
 async function deploy(role: string): Promise<boolean> {
+  const killedRuns: number[] = [];
   const cluster = new Cluster({
     role,
+    onKilled: (log) => killedRuns.push(...unfinishedRun(log)),
     port: Number(values.port),
     // Without time to finish, a run that is cut off by SIGTERM is repeated on another node.
     flags: (dir) => (role === 'kv' ? ['--jobs', join(dir, 'jobs.json'), '--shutdown-wait', '5s'] : []),
@@ -176,7 +190,7 @@ async function deploy(role: string): Promise<boolean> {
   ended.abort();
   await writing;
   const lost = await client.lostOf(acknowledged);
-  const jobs = role === 'kv' ? judgeJobs(runs, endedAt) : undefined;
+  const jobs = role === 'kv' ? judgeJobs(runs, endedAt, killedRuns) : undefined;
   for (const host of cluster.hosts) await cluster.end(host, 'SIGTERM');
   const pauses = Object.entries(longestPauseMs).flatMap(([name, ms]) => (name.endsWith('crash') ? [] : ms));
   const isKept = lost + (jobs?.missed ?? 0) + (jobs?.doubled ?? 0) === 0 && Math.max(...pauses) <= pauseMsMax;

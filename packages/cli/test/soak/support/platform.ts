@@ -31,6 +31,8 @@ interface ClusterOptions {
   readonly flags: (dir: string) => readonly string[];
   /** Options of Node.js for a node, which then has a channel to this process. */
   readonly execArgv?: (name: string) => readonly string[];
+  /** Gets the path of the log of a killed node, before that node starts again. */
+  readonly onKilled?: (log: string) => void;
 }
 
 /** The platform. It knows of a node only whether it is ready. */
@@ -80,6 +82,7 @@ export class Cluster {
     this.hosts = this.hosts.filter((other) => other !== host);
     mustRun(host);
     await stopProcess(host.child, signal);
+    if (signal === 'SIGKILL') this.#options.onKilled?.(join(this.dir, `${host.name}.log`));
   }
 
   /** Stops a node and deletes its disk. Files need longer than a stop allows, so they retire first. */
