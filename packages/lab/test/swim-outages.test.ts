@@ -31,6 +31,16 @@ describe('members that fail at the same time', () => {
   });
 });
 
+test('three neighbours in the probe schedule of a large cluster are found within 4 s, in whichever round they crash', () => {
+  const times = Array.from({ length: 19 }, (_, round) => {
+    const before = (world: World<unknown>): void => world.runFor(round * 1_000);
+    const victims = ['n11', 'n12', 'n13'];
+    return measureOutage({ seed: 1, nodeCount: 20, failures: 3, victims, kind: 'host', before }).firstMs;
+  });
+  expect(Math.max(...times)).toBeLessThan(4_000);
+});
+
+// Keep the quick tests above these seeds: `npm run soak -- mistakes` gives a file 60 s to fail.
 test.each(Array.from({ length: isLong ? 200 : 12 }, (_, index) => index + 1))(
   'a busy service keeps the bounds after false alarms (seed %i)',
   (seed) => {
@@ -40,15 +50,6 @@ test.each(Array.from({ length: isLong ? 200 : 12 }, (_, index) => index + 1))(
     expect(falseAlarms).toBe(0);
   },
 );
-
-test('three neighbours in the probe schedule of a large cluster are found within 4 s, in whichever round they crash', () => {
-  const times = Array.from({ length: 19 }, (_, round) => {
-    const before = (world: World<unknown>): void => world.runFor(round * 1_000);
-    const victims = ['n11', 'n12', 'n13'];
-    return measureOutage({ seed: 1, nodeCount: 20, failures: 3, victims, kind: 'host', before }).firstMs;
-  });
-  expect(Math.max(...times)).toBeLessThan(4_000);
-});
 
 describe('running members', () => {
   test.runIf(isLong)(
