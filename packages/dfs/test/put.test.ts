@@ -257,6 +257,23 @@ describe('a put', () => {
     expect(opened).toMatchObject([{ type: 'open-stream', blob: blobId(77), stream: 4 }, {}, {}, {}]);
   });
 
+  test('reports no replica of the blob that was given up as one of the fresh blob', () => {
+    const put = new Put();
+    put.end();
+    put.store(1);
+    const asked = request(put.give({ type: 'reply', call: request(put.store(2)).call, reply: { kind: 'tombstoned' } }));
+    const reply = { kind: 'placement', blob: blobId(77), epoch: 30, targets: view.servers, writeQuorum: 2 } as const;
+    put.give({ type: 'reply', call: asked.call, reply });
+    put.give({ type: 'stream-failed', stream: 4, problem: 'unreachable' });
+    put.store(5);
+    const { call } = request(put.store(6));
+    put.give({ type: 'reply', call, reply: { kind: 'committed', version: 31, holders: [], serversChangedAt: 0 } });
+
+    expect([...put.store(2), ...put.store(3)]).toEqual([]);
+    // This stream has failed, but it had the fresh blob.
+    expect(put.store(4)).toMatchObject([{ type: 'late', blob: blobId(77), ack: { epoch: 30 } }]);
+  });
+
   test('whose condition does not hold is told so before it sends anything', () => {
     const put = new Put({ ifAbsent: true });
     const { call, request: asked } = request(put.effects);

@@ -315,6 +315,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   #onStored(stream: number, ack: Ack): void {
+    // An acknowledgement names no blob. Reported for the fresh one, it would make the log count a replica that is not there.
+    if (this.#streams.isOfFormerBlob(stream)) return;
     if (this.#streams.recordAck(stream, ack, this.#now)) this.#progressAt = this.#now;
     if (this.#phase === 'trailing') this.#effects.push({ type: 'late', blob: this.#blob, ack });
   }

@@ -46,6 +46,8 @@ export class PutStreams {
   readonly #graceMs: (server: FileServer) => Millis;
   readonly #streams = new Map<number, PutStream>();
   readonly #failed = new Set<ServerId>();
+  /** Streams up to this id have sent a blob that the put has given up. */
+  readonly #lastFormerId: number;
   #lastId: number;
   #replacedAt: Millis = -Infinity;
   /** Servers that refused before they received content: another server can replace them at no cost. */
@@ -56,7 +58,12 @@ export class PutStreams {
     // A server behind a slow link may be silent for longer, but time must be left for another server.
     this.#graceMs = (server) => Math.min(patienceMs(server), config.putTimeoutMs / 3);
     this.#quorum = quorum;
-    this.#lastId = before === undefined ? 0 : before.#lastId;
+    this.#lastFormerId = before === undefined ? 0 : before.#lastId;
+    this.#lastId = this.#lastFormerId;
+  }
+
+  isOfFormerBlob(id: number): boolean {
+    return id <= this.#lastFormerId;
   }
 
   open(to: FileServer, now: Millis): number {
