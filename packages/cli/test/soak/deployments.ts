@@ -115,9 +115,10 @@ const clients: Readonly<Record<string, (cluster: Cluster) => Promise<Client>>> =
   },
 };
 
-/** The number of the run that a node has started and not ended, or none. */
+/** The number of the run that the latest process of a node has started and not ended, or none. */
 function unfinishedRun(log: string): number[] {
-  const last = [...readFileSync(log, 'utf8').matchAll(/job\.(started|ended) job=tick run=(\d+)/g)].at(-1);
+  const sinceStart = readFileSync(log, 'utf8').split('node.listening').at(-1) ?? '';
+  const last = [...sinceStart.matchAll(/job\.(started|ended|attempt-ended) job=tick run=(\d+)/g)].at(-1);
   return last?.[1] === 'started' ? [Number(last[2])] : [];
 }
 
