@@ -50,7 +50,7 @@ export function importsOf(code: string): readonly string[] {
   return [...new Set(names)];
 }
 
-/** The packages in the README's install commands; `./tarballs/grp-{gms,core}-0.7.0.tgz` is `@grp/gms` and `@grp/core`. */
+/** The packages in the README's install commands; `./tarballs/grp-{gms,core}-0.8.0.tgz` is `@grp/gms` and `@grp/core`. */
 export function installedBy(readme: string): readonly string[] {
   return [...readme.matchAll(/npm (?:i|install) ([^\n`#]+)/g)].flatMap(([, names = '']) =>
     names
