@@ -44,6 +44,7 @@ export const pageRows: readonly (readonly [what: string, ...peers: string[]])[] 
   ['RTT 1 ms: put, 1 client at the leader, latency', 'etcd with TLS'],
   ['RTT 80 ms: put, 1,000 clients', 'etcd'],
   ['10 Mbit/s: put of 700 KB', 'etcd'],
+  ['10 Mbit/s: key-value store, backlog after an outage', 'etcd'],
   ['1 Mbit/s: snapshot of 10 MB, bytes for each useful one', 'etcd'],
   ['1 Mbit/s at the leader of kv: calls that succeed from 20 s on', 'etcd'],
 ];
