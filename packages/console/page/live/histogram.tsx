@@ -21,7 +21,7 @@ export function HistogramPlot({ distribution }: { readonly distribution: Distrib
         ))}
       </div>
       <p class="quantiles">
-        Half take <b>{quantileText(distribution, 0.5)}</b>, 99 % <b>{quantileText(distribution, 0.99)}</b>.
+        Median: <b>{quantileText(distribution, 0.5)}</b>. p99: <b>{quantileText(distribution, 0.99)}</b>.
       </p>
     </figure>
   );
