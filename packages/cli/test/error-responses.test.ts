@@ -5,3 +5,7 @@ test('the hint for a refused token fits both a missing and a withdrawn one', () 
   const error = { code: 'NODE_TOKEN_REFUSED', message: 'A valid bearer token is needed.', hint: 'Send the header.' };
   expect(errorFromResponse(401, { error }, 'http://a').hint).toMatch(/--token-file FILE.*no longer/);
 });
+
+test("a proxy's error has its status, by which the key-value client tells a refused route from an outage", () => {
+  expect(errorFromResponse(405, undefined, 'http://a').context).toMatchObject({ status: 405 });
+});

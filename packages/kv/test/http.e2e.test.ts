@@ -32,6 +32,44 @@ test('watches work behind a proxy that finds their list too large', async () => 
   expect([refusedCount, ...firsts.map(({ done }) => done)]).toEqual([1, false, false, false]);
 });
 
+/** A client behind a proxy that responds with `refusal`, except to the routes in `passed`. `puts` gets the position of each put. */
+async function behindProxy(passed: Readonly<Record<string, object>>, refusal: () => number, puts: unknown[]) {
+  const server = createServer((request, response) => {
+    request.resume();
+    const name = request.url?.slice('/v1/kv/'.length) ?? '';
+    if (name === 'put') puts.push(request.headers['grp-position']);
+    if (name in passed) response.end(JSON.stringify(passed[name]));
+    else response.writeHead(refusal()).end('<html></html>');
+  });
+  await once(server.listen(0, '127.0.0.1'), 'listening');
+  onTestFinished(() => server.close().closeAllConnections());
+  return connectKv({ servers: [`127.0.0.1:${(server.address() as AddressInfo).port}`] });
+}
+
+test.each([403, 404, 405, 501])('a client writes through a proxy that refuses positions with %i', async (code) => {
+  const onlyPuts = { put: { revision: 2 } };
+  const alsoStatus = { ...onlyPuts, status: { position: 5, notReady: 'it was removed' } };
+  for (const passed of [onlyPuts, alsoStatus]) {
+    const puts: unknown[] = [];
+    await using kv = await behindProxy(passed, () => code, puts);
+    expect(await kv.put('a', '', { timeoutMs: 10_000 })).toBe(2);
+    expect(puts).toEqual(['0']);
+  }
+});
+
+test.each([500, 502, 503, 504])('a client waits for a position while a proxy responds with %i', async (code) => {
+  const passed: Record<string, object> = { put: { revision: 2 } };
+  const puts: unknown[] = [];
+  let refusedCount = 0;
+  const refusal = (): number => {
+    if (++refusedCount === 6) passed['status'] = { position: 7 };
+    return code;
+  };
+  await using kv = await behindProxy(passed, refusal, puts);
+  await kv.put('a', '', { timeoutMs: 20_000 });
+  expect(puts).toEqual(['7']);
+});
+
 test('requests share connections, and what a server refuses keeps its code and its hint', async () => {
   const { service } = oneServer();
   const tokens = new Set<string | undefined>();

@@ -443,7 +443,7 @@ const tokenHint =
 export function errorFromResponse(status: number, body: unknown, url: string): GrpError {
   const error = isRecord(body) && isRecord(body['error']) ? body['error'] : undefined;
   if (typeof error?.['code'] !== 'string' || typeof error['message'] !== 'string') {
-    return cliError('CLI_NODE_ANSWER', { context: { url, reason: `status ${status}` } });
+    return cliError('CLI_NODE_ANSWER', { context: { url, status, reason: `status ${status}` } });
   }
   const hint = error['code'] === 'NODE_TOKEN_REFUSED' ? tokenHint : error['hint'];
   return new GrpError({

@@ -138,8 +138,12 @@ function mayBeRefusalOfProxy(cause: unknown): boolean {
   return !hasNotArrived(cause) && (cause instanceof GrpError || isConnectionError(cause));
 }
 
+/** The HTTP statuses with which a proxy refuses a route. Waiting would not help, unlike after 502. */
+const routeRefusals: readonly unknown[] = [403, 404, 405, 501];
+
 function isOutage(cause: unknown): boolean {
-  return cause instanceof GrpError && ['no-quorum', 'unreachable', 'failure'].includes(cause.kind);
+  if (!(cause instanceof GrpError) || routeRefusals.includes(cause.context['status'])) return false;
+  return ['no-quorum', 'unreachable', 'failure'].includes(cause.kind);
 }
 
 function isConnectionError(cause: unknown): boolean {

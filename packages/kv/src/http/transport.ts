@@ -223,7 +223,8 @@ function refusalOf(status: number, body: unknown): GrpError {
   // A proxy names no code. It would refuse a body that is too large at every attempt.
   const proxyCode = status === 413 ? 'NODE_BODY_TOO_LARGE' : 'KV_UNAVAILABLE';
   const { code = proxyCode, message = `The server responded with status ${status}.`, hint } = error ?? {};
-  return new GrpError({ code, kind, message, hint, traits: isKvErrorCode(code) ? kvError(code).traits : undefined });
+  const traits = isKvErrorCode(code) ? kvError(code).traits : undefined;
+  return new GrpError({ code, kind, message, hint, traits, context: error === undefined ? { status } : undefined });
 }
 
 export async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {
