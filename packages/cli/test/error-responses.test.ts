@@ -7,5 +7,7 @@ test('the hint for a refused token fits both a missing and a withdrawn one', () 
 });
 
 test("a proxy's error has its status, by which the key-value client tells a refused route from an outage", () => {
-  expect(errorFromResponse(405, undefined, 'http://a').context).toMatchObject({ status: 405 });
+  for (const body of [undefined, { error: { code: 'MethodNotAllowed', message: 'No.' } }]) {
+    expect(errorFromResponse(405, body, 'http://a').context).toMatchObject({ status: 405 });
+  }
 });

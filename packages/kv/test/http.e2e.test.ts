@@ -39,7 +39,8 @@ async function behindProxy(passed: Readonly<Record<string, object>>, refusal: ()
     const name = request.url?.slice('/v1/kv/'.length) ?? '';
     if (name === 'put') puts.push(request.headers['grp-position']);
     if (name in passed) response.end(JSON.stringify(passed[name]));
-    else response.writeHead(refusal()).end('<html></html>');
+    // Some proxies send a page, and others JSON that looks like an error of grp.
+    else response.writeHead(refusal()).end(name === 'range' ? '<html></html>' : '{"error":"No."}');
   });
   await once(server.listen(0, '127.0.0.1'), 'listening');
   onTestFinished(() => server.close().closeAllConnections());

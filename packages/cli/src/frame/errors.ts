@@ -450,6 +450,7 @@ export function errorFromResponse(status: number, body: unknown, url: string): G
     code: sanitizeText(error['code'], { lengthMax: 80 }),
     message: sanitizeText(error['message'], { lengthMax: 1_000 }),
     kind: kindOfStatus[status] ?? 'failure',
+    context: { status },
     hint: typeof hint === 'string' ? sanitizeText(hint, { lengthMax: 1_000 }) : undefined,
   });
 }

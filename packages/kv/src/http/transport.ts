@@ -224,7 +224,7 @@ function refusalOf(status: number, body: unknown): GrpError {
   const proxyCode = status === 413 ? 'NODE_BODY_TOO_LARGE' : 'KV_UNAVAILABLE';
   const { code = proxyCode, message = `The server responded with status ${status}.`, hint } = error ?? {};
   const traits = isKvErrorCode(code) ? kvError(code).traits : undefined;
-  return new GrpError({ code, kind, message, hint, traits, context: error === undefined ? { status } : undefined });
+  return new GrpError({ code, kind, message, hint, traits, context: { status } });
 }
 
 export async function jsonFrom(lines: AsyncIterable<string>): Promise<object> {
