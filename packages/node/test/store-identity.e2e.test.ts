@@ -188,7 +188,7 @@ test.each(Object.entries<Store>(stores))(
 
     // Now the given address leads to the second store, as after a restore.
     closeTunnel = await openTunnel(given, learnt);
-    // A client in use asks for the store's id only now and then, that of the chat once a second.
+    // A client does not ask for the store's id with each write. A chat client asks at most once a second.
     let count = 0;
     const eventsAfterWrite = () => client.write(`second${++count}`).then(() => logger.events());
     await expect.poll(eventsAfterWrite, { timeout: 5_000 }).toContain(`${name}.client-store-changed`);
