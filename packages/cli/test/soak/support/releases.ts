@@ -26,6 +26,7 @@ export const releaseLevels: Readonly<Record<string, number>> = {
   da865171: 6,
   f2e26798: 6,
   '75a4dc0c': 6,
+  '957f27f6': 6,
   today: 6,
 };
 
