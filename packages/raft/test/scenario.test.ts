@@ -353,6 +353,51 @@ test('a server has caught up when it has what the leader had committed at first,
   expect(script.status('n1').isCaughtUp).toBe(false);
 });
 
+/** Three servers that have committed five commands, and have then all been restarted. */
+function restartedGroup() {
+  const script = new Script({ voters: three, config: bare });
+  script.elect('n3');
+  script.deliver();
+  for (let count = 0; count < 5; count++) script.propose('n3');
+  script.live(200);
+  for (const id of three) script.restart(id);
+  return script;
+}
+
+test('after a restart of all servers, none has caught up before it has the acknowledged commands', () => {
+  const script = restartedGroup();
+  script.elect('n3');
+  for (let step = 0; step < 400; step++) {
+    const message = script.flying[0];
+    if (message === undefined) script.pass(1);
+    else script.deliver((flying) => flying === message);
+    const caughtUp = three.filter((id) => script.status(id).isCaughtUp);
+    for (const id of caughtUp) expect(texts(script.applied.get(id))).toHaveLength(5);
+  }
+  for (const id of three) expect(script.status(id).isCaughtUp).toBe(true);
+});
+
+test('a restarted leader has not caught up while its state machine replays the log', () => {
+  const script = restartedGroup();
+  script.areAppliesHeld = true;
+  script.elect('n3');
+  script.live(200);
+  const { commitIndex, lastIndex, isCaughtUp } = script.status('n3');
+  expect({ commitIndex, isCaughtUp }).toEqual({ commitIndex: lastIndex, isCaughtUp: false });
+  script.input('n3', { type: 'applied', index: commitIndex });
+  expect(script.status('n3').isCaughtUp).toBe(true);
+});
+
+test('a follower that has caught up once does not wait for the first commit of a later leader', () => {
+  const script = restartedGroup();
+  script.elect('n3');
+  script.live(200);
+  script.elect('n2');
+  script.deliver(({ message }) => message.type !== 'append-response');
+  expect(script.status('n2')).toMatchObject({ role: 'leader', isCaughtUp: false });
+  expect(script.status('n1')).toMatchObject({ leader: 'n2', isCaughtUp: true });
+});
+
 test('a committed change is reported with its place, one that is under way is not', () => {
   const script = new Script({ voters: three });
   elected(script);

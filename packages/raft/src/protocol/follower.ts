@@ -14,7 +14,6 @@ export function onAppend(state: RaftState, from: ServerId, request: AppendReques
   heedSetBack(state, from, request);
   learnGoal(state, request);
   state.leaderCommit = request.commit;
-  state.catchUpIndex ??= request.commit;
   state.handover.chosenTerm = request.isChosen === true ? request.term + 1 : undefined;
   hearRound(state, request.round);
   if (state.installing === undefined || state.rules.appendsWhileInstalling) takeEntries(state, request);

@@ -39,8 +39,8 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   /** The newest one that is known to be committed. */
   readonly committedConfiguration: ConfigurationEntry;
   /**
-   * Whether this server has everything that the leader had committed when this server first heard it after its start,
-   * is not far behind now, and knows the voters of its group.
+   * Whether this server has applied the commands that were acknowledged before it started, is not far behind now, and
+   * knows the voters of its group. It may still lack the latest commands, so use `read` if you need them.
    */
   readonly isCaughtUp: boolean;
   readonly isRecovering: boolean;
@@ -111,6 +111,7 @@ export class RaftMachine implements Machine<Input, Effect> {
       runDeadlines(state, pausedMs);
       this.#emitRole();
       endStep(state);
+      setCatchUpIndex(state);
     }
     const { effects } = state;
     state.effects = [];
@@ -194,12 +195,25 @@ export class RaftMachine implements Machine<Input, Effect> {
   }
 }
 
+/**
+ * Decides, once after each start, how far this server must apply its log before it counts as caught up.
+ *
+ * A new leader's commit index may be out of date until it has committed an entry of its own term (§8). After a restart of
+ * all servers, for example, it can be far below the last acknowledged command. So this waits for such an entry.
+ */
+function setCatchUpIndex(state: RaftState): void {
+  const { role, catchUpIndex, commit } = state;
+  if (catchUpIndex !== undefined || state.commitTerm !== state.term) return;
+  const leaderCommit = role === 'leader' ? commit : state.leaderCommit;
+  if (leaderCommit !== undefined) state.catchUpIndex = Math.max(commit, leaderCommit);
+}
+
 function isCaughtUp(state: RaftState): boolean {
   const { role, leader, commitTerm, term, catchUpIndex, leaderCommit, applied, config } = state;
+  if (catchUpIndex === undefined || applied < catchUpIndex) return false;
   if (role === 'leader') return commitTerm === term;
   if (state.configuration.voters.length === 0) return false;
-  if (leader === undefined || catchUpIndex === undefined || leaderCommit === undefined) return false;
-  return applied >= catchUpIndex && leaderCommit - applied <= config.caughtUpEntries;
+  return leader !== undefined && leaderCommit !== undefined && leaderCommit - applied <= config.caughtUpEntries;
 }
 
 type InputHandler<Given> = (state: RaftState, input: Given) => void;

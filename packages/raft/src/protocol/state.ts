@@ -54,7 +54,7 @@ export class RaftState {
   installing: SnapshotInfo | undefined;
   /** The leader's commit index when it was last heard. */
   leaderCommit: LogIndex | undefined;
-  /** The leader's commit index when this server first followed a leader after its start. */
+  /** The index that this server must apply after its start to count as caught up. See `setCatchUpIndex`. */
   catchUpIndex: LogIndex | undefined;
   isLowOnSpace = false;
   /** Its state differs from that of the majority, so it must not lead. */
