@@ -312,3 +312,21 @@ test.each<[string, (server: Server) => Promise<unknown>]>([
   for (let count = 0; count < 1_000 && !stop.signal.aborted; count++) await call(server).catch(() => {});
   expect(stop.signal.aborted).toBe(true);
 });
+
+test('a leader that is removed is not told that its directory has lost data', async () => {
+  const servers = await freeAddresses(['a', 'b', 'c']);
+  const warnings: unknown[] = [];
+  const logger = { log: (level: string, ...rest: unknown[]) => void (level === 'warn' && warnings.push(rest)) };
+  const all = await Promise.all(Object.keys(servers).map((id) => open(id, servers, { logger })));
+  await Promise.all(all.map((server) => server.ready()));
+  const leader = all.find(({ raft }) => raft.status().role === 'leader') as Server;
+  const reasons = new Set<string | undefined>();
+  const removal = leader.change([{ type: 'remove', id: leader.raft.status().id }]);
+  const code = () => {
+    reasons.add(leader.notReady()?.reason);
+    return leader.notReady()?.code;
+  };
+  await expect.poll(code, { interval: 1, timeout: 20_000 }).toBe('removed');
+  await removal;
+  expect(JSON.stringify([warnings, ...reasons])).not.toContain('this directory lacks');
+});

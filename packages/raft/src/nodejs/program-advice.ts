@@ -66,7 +66,10 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
 }
 
 /** For an empty server: whether it replaces a voter. If that one was a replacement, too, only its address shows this. */
-function hasLostVoter({ identity, manager }: ManagedServer, { id, servers }: Owner): boolean {
+function hasLostVoter(server: ManagedServer, { id, servers }: Owner): boolean {
+  const { identity, manager } = server;
+  // A server that has just been removed still has its log, and the others may still list it as a voter for a moment.
+  if ((server.status()?.lastIndex ?? 0) > 0) return false;
   if (identity !== undefined && identity.id !== id) return true;
   return manager.invitedMembers().some(({ view }) => view?.voters.includes(servers[id] as string));
 }
