@@ -5,7 +5,7 @@ export const networkError = defineErrors({
   NETWORK_PORT_IN_USE: {
     kind: 'conflict',
     message: 'Another process uses the $protocol port $port on $host.',
-    hint: 'Stop that process (find it with: ss -lntup), choose another port, or use port 0 for a free one.',
+    hint: 'Stop that process (find it with: ss -lntup), choose another port, or use port 0 for a free one. Workers of node:cluster cannot share a port, so give each its own.',
   },
   NETWORK_PERMISSION: {
     kind: 'denied',

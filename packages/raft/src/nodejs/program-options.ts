@@ -16,7 +16,8 @@ export interface RaftServerOptions<Command, Answer, Query, Result = Answer> exte
   readonly id: string;
   /**
    * The first servers by name, each with its `host:port` for other servers and clients; the same on all of them. Later,
-   * the log contains the servers, and `change` or `autopilot` adds and removes them.
+   * the log contains the servers, and `change` or `autopilot` adds and removes them. Port 0 only suits a group of one server,
+   * because the others could not find out which port was chosen.
    */
   readonly servers: Readonly<Record<string, string>>;
   /** The directory for this server's log. Each server needs its own. With an empty one, it joins as a new server. */
