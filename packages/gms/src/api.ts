@@ -178,8 +178,10 @@ export interface Group<Message = Uint8Array> {
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
   /**
-   * Like `multicast`, but without a promise, for many messages. False: the queue is full. If the message has waited in
-   * vain for the members of a new group, `onError` gets GMS_TOO_FEW.
+   * Like `multicast`, but without a promise, for many messages. Returns false if the queue is full. In a new group, an
+   * accepted message stays in the queue until the group opens, however long that takes.
+   * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED, GMS_TOO_FEW (a new group accepts
+   * posts for ten seconds while it waits for its `expect` members)
    */
   post(payload: Message): boolean;
   on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<Message>[Name]) => void): Cancel;

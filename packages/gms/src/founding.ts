@@ -27,7 +27,7 @@ const silentRetriesMax = 5;
 const groupSilenceMs = 3_000;
 /** A member that was in the group until now waits longer, because the group probably still exists. */
 const returnTimeoutMs = 10_000;
-/** How long the messages of a new group wait for the nodes that were counted at its creation. */
+/** How long the multicasts of a new group wait for the nodes that were counted at its creation. */
 const foundersMs = 10_000;
 
 const contactsMax = 1_024;
@@ -340,7 +340,7 @@ export function resetOpening(group: GroupState): void {
  * Call it before the first view of a group that is created now. Its nodes have counted each other, so the missing ones
  * are about to join, and messages wait for them instead of being refused.
  *
- * Invariant: while the deadline is set, this member has never sent a message, so it can still discard all of them.
+ * Invariant: while the deadline is set, this member has never sent a message, so it can still discard any of them.
  */
 export function awaitFounders(group: GroupState): void {
   if (group.lastEpoch === 0) group.deadlines.set('founders', group.now + foundersMs);
@@ -350,13 +350,19 @@ export function isAwaitingFounders({ deadlines }: GroupState): boolean {
   return deadlines.get('founders') !== undefined;
 }
 
-/** The counted nodes have not come. */
+/**
+ * The counted nodes have not come, so the waiting multicasts fail. Posted messages stay in the queue until the group
+ * opens, because `post` has already told its caller that they were accepted.
+ */
 export function onFoundersDeadline(group: GroupState): void {
-  const { own, table } = group;
-  if (own.isDrained) return;
-  own.discardAll();
-  emit(group, { type: 'discarded', members: table?.size ?? 1, needed: neededMembers(group) });
-  group.multicast.isFlowBlocked = false; // the queue has room, but `unblocked` waits until the group opens
+  const { own, table, opening } = group;
+  if (opening.waitingMulticasts.size === 0) return;
+  own.discard(opening.waitingMulticasts);
+  opening.waitingMulticasts.clear();
+  const lastPosted = own.isDrained ? 0 : own.nextNumber - 1;
+  emit(group, { type: 'discarded', members: table?.size ?? 1, needed: neededMembers(group), lastPosted });
+  // The queue may have room again, but `unblocked` must wait until the group opens.
+  if (!own.isFull) group.multicast.isFlowBlocked = false;
 }
 
 /** The donor of the state says whether the group accepts messages. */
@@ -394,6 +400,7 @@ function openGroup(group: GroupState): void {
   opening.hasOpened = true;
   group.deadlines.delete('open');
   group.deadlines.delete('founders');
+  opening.waitingMulticasts.clear();
   reportOpening(group);
 }
 

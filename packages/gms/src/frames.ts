@@ -203,7 +203,7 @@ export function writeLength(bytes: Uint8Array, offset: number, length: number): 
  */
 export function eachPayload(
   frame: Uint8Array,
-  { start, end, count }: Segment,
+  { start, end, count }: Pick<Segment, 'start' | 'end' | 'count'>,
   visit: (start: number, end: number) => void,
 ): void {
   let at = start;

@@ -64,7 +64,7 @@ import { Comparisons } from './comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
 import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
 import type { Effect, Input, JoinFailure } from './state.ts';
-import type { JoinDelay, Shortage } from './status.ts';
+import type { JoinDelay } from './status.ts';
 import { gmsError } from './errors.ts';
 import { LinkMonitor } from './link-monitor.ts';
 import { Listeners } from './listeners.ts';
@@ -327,6 +327,7 @@ class GroupNode implements LocalGroup<unknown> {
         throw gmsError('GMS_BUSY', { context: { what: 'multicasts' } });
       }
       const number = this.#append(message);
+      if (number !== undefined) this.#machine.noteMulticast(number);
       const receipt = number === undefined ? undefined : this.#receipts.wait(number, options);
       this.#askForFlush(); // only now, because without `defer` the leader delivers at once
       if (receipt === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
@@ -618,12 +619,9 @@ class GroupNode implements LocalGroup<unknown> {
     this.#stalls.progress();
   }
 
-  #onDiscarded({ members, needed }: Shortage): void {
-    const error = gmsError('GMS_TOO_FEW', { context: { members, needed } });
-    const hasPosted = this.#lastPosted > 0;
-    this.#lastPosted = 0;
-    this.#receipts.rejectAll(error);
-    if (hasPosted) this.#report(error);
+  #onDiscarded({ members, needed, lastPosted }: Extract<Effect, { type: 'discarded' }>): void {
+    this.#lastPosted = lastPosted;
+    this.#receipts.rejectAll(gmsError('GMS_TOO_FEW', { context: { members, needed } }));
   }
 
   #onJoinFailed(failure: JoinFailure): void {

@@ -305,6 +305,11 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.own.append(payload);
   }
 
+  /** Marks a request as a multicast. Unlike a post, it is discarded if the members of a new group do not come. */
+  noteMulticast(number: number): void {
+    if (this.isAwaitingFounders) this.#group.opening.waitingMulticasts.add(number);
+  }
+
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
     const group = this.#group;
     const { deadlines } = group;

@@ -1,5 +1,6 @@
 import {
   countMax,
+  eachPayload,
   headerBytes,
   lengthBytes,
   lengthBytesMax,
@@ -166,12 +167,23 @@ export class SendQueue {
     this.rewind(next);
   }
 
-  /** Drops all messages, none of which was ever sent. Later messages get their numbers, so the leader sees no gap. */
-  discardAll(): void {
-    const first = this.firstKept;
+  /**
+   * Drops the messages with these numbers. Call it only if no message in the queue has ever been sent. The remaining
+   * messages keep their order and are numbered again, because the leader would wait for a missing number.
+   */
+  discard(numbers: ReadonlySet<number>): void {
+    const { firstKept } = this;
     this.#closeBatch();
+    const batches = this.#batches;
     this.forget(Infinity);
-    this.nextNumber = first;
+    this.nextNumber = firstKept;
+    for (const { first, count, frame } of batches) {
+      let number = first;
+      eachPayload(frame, { start: headerBytes, end: frame.length, count }, (start, end) => {
+        if (!numbers.has(number)) this.append(frame.subarray(start, end));
+        number++;
+      });
+    }
   }
 
   #openBatch(needed: number): void {

@@ -352,6 +352,8 @@ interface Candidate {
 
 /** Whether the group accepts messages: `founding.ts`. */
 class OpeningState {
+  /** The request numbers of the multicasts that wait for the members of a new group. Posts are not listed. */
+  readonly waitingMulticasts = new Set<number>();
   isOpen = false;
   /** The group has accepted messages before. Since then, fewer members are enough. */
   hasOpened = false;
@@ -594,8 +596,11 @@ export type Effect =
   | { readonly type: 'leave-unconfirmed' }
   /** The others may lack the `unsentCount` own requests from `firstUnsent` on. `isDropped`: also delivered ones. */
   | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number; readonly isDropped: boolean }
-  /** All own requests were discarded unsent, because the new group still has too few members. */
-  | { readonly type: 'discarded'; readonly members: number; readonly needed: number }
+  /**
+   * The waiting multicasts were discarded unsent, because the new group still has too few members. `lastPosted` is the
+   * new number of the last posted message, or 0 if there is none.
+   */
+  | { readonly type: 'discarded'; readonly members: number; readonly needed: number; readonly lastPosted: number }
   /** Own requests before this one were delivered here, or are part of the received state. */
   | { readonly type: 'covered'; readonly next: number }
   /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */

@@ -74,7 +74,7 @@ describe('a new group', () => {
     expect([heard.get('b'), errors]).toEqual([['early'], []]);
   });
 
-  test('reports GMS_TOO_FEW after ten seconds, and never sends those messages', async () => {
+  test('rejects multicasts after ten seconds and never sends them, but delivers the accepted post', async () => {
     const { world, founder, errors, heard, restart } = await abandonedFounder();
     const foundedAt = world.now;
     expect(founder.post(bytes('posted'))).toBe(true);
@@ -82,14 +82,38 @@ describe('a new group', () => {
     const refusal = await outcome(world, founder.multicast(bytes('early')));
     expect(refusal).toMatchObject({ code: 'GMS_TOO_FEW', context: { members: 1, needed: 2 } });
     expect(world.now - foundedAt).toBeCloseTo(10_000, -2);
-    expect(errors).toEqual(['GMS_TOO_FEW']);
     expect(() => founder.post(bytes('refused'))).toThrow('1 of the 2 members');
 
     restart();
     await world.runUntil(() => founder.status === 'joined', { withinMs: 20_000 });
-    expect(await outcome(world, founder.multicast(bytes('late')))).toMatchObject({ sequence: 1 });
+    expect(await outcome(world, founder.multicast(bytes('late')))).toMatchObject({ sequence: 2 });
     await outcome(world, founder.leave());
-    expect([heard.get('a'), heard.get('b'), errors]).toEqual([['late'], ['late'], ['GMS_TOO_FEW']]);
+    expect([heard.get('a'), heard.get('b'), errors]).toEqual([['posted', 'late'], ['posted', 'late'], []]);
+  });
+
+  test('keeps posts of any size in order when it discards the multicasts between them', async () => {
+    const { world, founder, errors, heard, restart } = await abandonedFounder();
+    const posts = [0, 1, 200, 5_000, 70_000, 3, 900, 900].map((length, index) => String(index).repeat(length));
+    const refusals = posts.map((text) => {
+      const refusal = founder.multicast(bytes(`before ${text}`)).catch(({ code }: GrpError) => code);
+      expect(founder.post(bytes(text))).toBe(true);
+      return refusal;
+    });
+    await world.run(60_000);
+    restart();
+    await world.run(20_000);
+
+    expect(new Set(await Promise.all(refusals))).toEqual(new Set(['GMS_TOO_FEW']));
+    expect([heard.get('a'), heard.get('b'), errors]).toEqual([posts, posts, []]);
+  });
+
+  test('reports the kept posts if the member leaves before the group opens', async () => {
+    const { world, founder, errors } = await abandonedFounder();
+    founder.post(bytes('posted'));
+    await outcome(world, founder.multicast(bytes('early')));
+    await outcome(world, founder.leave());
+
+    expect(errors).toEqual(['GMS_UNSENT']);
   });
 
   test('tells onError nothing if only multicasts have waited', async () => {
@@ -109,12 +133,29 @@ describe('a new group', () => {
     const { world, founder, restart } = await abandonedFounder({ sendQueueBytes: 4_096, sendWindowBytes: 4_096 });
     const statuses: string[] = [];
     founder.on('unblocked', () => void statuses.push(founder.status));
-    founder.post(new Uint8Array(5_000));
+    founder.multicast(new Uint8Array(5_000)).catch(() => {});
     await world.run(15_000);
     restart();
     await world.run(20_000);
 
     expect(statuses).toEqual(['joined']);
+  });
+
+  test('delivers a queue that posts have filled, and reports unblocked only after it has opened', async () => {
+    const { world, founder, heard, restart } = await abandonedFounder({
+      sendQueueBytes: 4_096,
+      sendWindowBytes: 4_096,
+    });
+    const statuses = new Set<string>();
+    founder.on('unblocked', () => void statuses.add(founder.status));
+    founder.multicast(bytes('early')).catch(() => {});
+    const accepted: string[] = [];
+    while (founder.post(bytes(`${accepted.length}`))) accepted.push(`${accepted.length}`);
+    await world.run(15_000);
+    restart();
+    await world.run(20_000);
+
+    expect([heard.get('b'), [...statuses]]).toEqual([accepted, ['joined']]);
   });
 
   test('refuses at once if it was open, also in its first ten seconds', async () => {

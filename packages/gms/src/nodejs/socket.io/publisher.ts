@@ -118,7 +118,8 @@ export class Publisher {
   #post(part: Uint8Array): boolean {
     const { status } = this.#group;
     this.#wasJoined ||= status === 'joined';
-    if (status === 'blocked' && !this.#wasJoined) return false; // a new group discards its queue if members stay away
+    // Parts wait here until a new group opens. In the group's queue, they would delay `leave()` if it never does.
+    if (status === 'blocked' && !this.#wasJoined) return false;
 
     try {
       return this.#group.post(part);
