@@ -128,7 +128,7 @@ const table = {
   TRACKER_NICK_TAKEN: {
     kind: 'conflict',
     message: 'Somebody already has the nick $nick, or one that looks the same.',
-    hint: 'Choose another nick. After a crash, yours is free again within a minute, or at once if you use the same key.',
+    hint: 'Choose another nick. After a crash, yours is free again within a minute, or immediately if the client has the same secret key. To keep that key across restarts, open the client with the option dataDir.',
   },
   TRACKER_NOT_ALLOWED: {
     kind: 'denied',
@@ -206,6 +206,17 @@ export function unreachedError(address: string, timeoutMs: number, ending: strin
     message: `No tracker has responded at ${address} within ${timeoutMs} ms${why}.`,
     hint: 'Check the address, and that both sides use TLS or neither. "grp node start --role tracker" runs a tracker, by default on port 7949.',
     context: { address, timeoutMs },
+  });
+}
+
+/** The receiver of a relayed message is unknown or not connected. Unlike other commands, `relay` takes an id, not a nick. */
+export function receiverError(group: string, id: string): GrpError {
+  return new GrpError({
+    code: 'TRACKER_MEMBER_UNKNOWN',
+    kind: 'not-found',
+    message: `No connected member of ${group} has the id ${id}.`,
+    hint: "Pass the member's id from view.members, not its nick. If the id is right, the member has left or has lost its connection to the tracker.",
+    context: { group, id },
   });
 }
 

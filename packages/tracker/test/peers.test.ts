@@ -67,6 +67,16 @@ describe('tickets', () => {
 });
 
 describe('the relay', () => {
+  test('asks for an id if it is given the nick of a member', async () => {
+    const { chatter, settle } = await teaParty('ann', 'bob');
+    await expect(settle(chatter('ann').client.relay('tea', 'bob' as NodeId, Uint8Array.of(1)))).rejects.toMatchObject({
+      code: 'TRACKER_MEMBER_UNKNOWN',
+      kind: 'not-found',
+      message: 'No connected member of tea has the id bob.',
+      hint: expect.stringContaining('not its nick'),
+    });
+  });
+
   test('passes bytes on, tells who really sent them, and is bounded', async () => {
     const { chatter, world, settle } = await teaParty('ann', 'bob');
     const ann = chatter('ann').client.session?.id as NodeId;

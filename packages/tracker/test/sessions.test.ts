@@ -40,7 +40,8 @@ describe('a client that dies', () => {
     const { world, add } = await teaParty('ann', 'eve');
     world.crash('eve');
     await world.run(30_000);
-    expect(codeOf((await add('mallory', { nick: 'eve' })).error)).toBe('TRACKER_NICK_TAKEN');
+    const { error } = await add('mallory', { nick: 'eve' });
+    expect(error).toMatchObject({ code: 'TRACKER_NICK_TAKEN', hint: expect.stringContaining('dataDir') });
     await world.run(31_000);
     expect((await add('eve2', { nick: 'eve' })).client.session?.nick).toBe('eve');
   });

@@ -140,7 +140,10 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
 /** The options of `openTrackerClient`. Only `tracker` and `nick` are required. */
 export interface OpenTrackerClientOptions
   extends Omit<TrackerClientOptions, 'streams' | 'address' | 'signer' | 'crypto' | 'logger'>, OpenOptions {
-  /** The IP address and port at which other members reach your program. Without it, they can only use `send`. */
+  /**
+   * The IP address and port at which other members reach your program. Without it, they can only use `send`, and views
+   * list this member with the placeholder `127.0.0.1:9`.
+   */
   readonly address?: string | undefined;
   /** The member's secret key, 32 bytes. With the same key, it gets its nick and roles back. Default: a new key. */
   readonly seed?: Uint8Array | undefined;
@@ -169,7 +172,7 @@ export type OpenedTrackerEvent<Message = unknown> =
 /** A connected client with its own connection. */
 export interface OpenedTrackerClient<Message = unknown>
   extends Omit<TrackerClient, 'on' | 'events'>, Listenable<OpenedTrackerEvent<Message>>, AsyncDisposable {
-  /** As `relay`, for a value. `to` is the id of a member of the group. */
+  /** As `relay`, for a value. `to` is the `id` of a connected member of the group, not its nick. */
   send(group: string, to: string, message: Message, options?: RequestOptions): Promise<void>;
   /** @deprecated Use `on('message', listener)`. */
   onMessage(listener: (message: RelayedMessage<Message>) => void): Cancel;

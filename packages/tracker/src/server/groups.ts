@@ -1,5 +1,5 @@
 import { defined, GrpError, sanitizeText, type NodeId } from '@grp/core';
-import { trackerError } from '../errors.ts';
+import { receiverError, trackerError } from '../errors.ts';
 import { checkName, foldName } from '../names.ts';
 import { checkSuccession } from '../succession.ts';
 import {
@@ -537,8 +537,9 @@ export function view(tracker: TrackerState, { session }: MemberActor, { group: n
 }
 
 /**
- * Forwards bytes to a member that the sender cannot reach. The tracker adds the sender's id. If the receiver is not
- * connected or reads too slowly, the bytes are dropped.
+ * Forwards bytes to a member that the sender cannot reach. The tracker adds the sender's id. If the receiver reads too
+ * slowly, the bytes are dropped.
+ * @throws GrpError TRACKER_MEMBER_UNKNOWN if no connected member has this id
  */
 export function relay(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'relay'>): Reply {
   const { config, now, counts, effects } = tracker;
@@ -550,7 +551,7 @@ export function relay(tracker: TrackerState, { session }: MemberActor, command: 
   if (group.policy.moderated && rankOf(group, session) < ranks.voice && !enforcesModeration) {
     throw trackerError('TRACKER_NOT_ALLOWED', { group: name });
   }
-  if (connection === undefined) throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: name });
+  if (connection === undefined) throw receiverError(name, command.to);
   const all = config.relayTotalBytesPerSecond;
   const retryAfterMs =
     session.relays.take(now, { perSecond: config.relayBytesPerSecond, burst: config.relayBytesBurst }, length) ||

@@ -98,7 +98,10 @@ export interface Tracker extends Listenable<TrackerFault>, Closable {
   readonly publicKey: Uint8Array;
   /** Reads the journal, then listens. @throws GrpError TRACKER_JOURNAL_CORRUPT, TRACKER_JOURNAL_NEWER, DISK_IO */
   start(): Promise<void>;
-  /** Ends all connections and stops. Sessions and groups stay on disk. Only a slow disk can delay this. */
+  /**
+   * Ends all connections and stops. Sessions and groups stay on disk. Once it has resolved, the tracker writes nothing more,
+   * even if it was still starting. Only a slow disk can delay this.
+   */
   close(): Promise<void>;
   /** @deprecated Use `close`. */
   stop(): Promise<void>;
@@ -167,6 +170,8 @@ class TrackerServer implements Tracker {
   #journal: Journal | undefined;
   #cancelCheck = (): void => {};
   #checking: Promise<void> | undefined;
+  /** The start may create the key files and repair the journal, so `close()` waits for it. */
+  #starting: Promise<void> | undefined;
   readonly #edge: ConnectionEdge;
 
   constructor(ports: TrackerPorts, options: TrackerOptions) {
@@ -195,10 +200,16 @@ class TrackerServer implements Tracker {
   async start(): Promise<void> {
     if (this.#phase !== 'new') throw trackerError('TRACKER_STOPPED');
     this.#phase = 'starting';
+    this.#starting = this.#start();
+    await this.#starting;
+  }
+
+  async #start(): Promise<void> {
     const { crypto, disk, streams } = this.#ports;
     const { adminToken, motd } = this.#options;
     const fresh = randomBytes(this.#random.fork('key'), 32);
     const seed = disk ? await storedSeed(disk, fresh, (one) => crypto.signer(one).publicKey) : fresh;
+    if (this.#isStopped()) return;
     const signer = crypto.signer(seed);
     const onDurable = (record: number): void => this.#onDurable(record);
     const onFailure = (error: GrpError): void => this.#fail(error);
@@ -363,7 +374,8 @@ class TrackerServer implements Tracker {
       if (error === undefined && this.#held.size > 0) await Promise.allSettled([written]);
       for (const { reject } of this.#callers) reject(trackerError('TRACKER_STOPPED'));
       this.#callers.clear();
-      await Promise.all([written, this.#checking, disconnected]);
+      const started = this.#starting?.catch(() => {}); // the caller of `start()` gets the error
+      await Promise.all([started, written, this.#checking, disconnected]);
     }, error);
   }
 }
