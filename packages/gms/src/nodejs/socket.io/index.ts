@@ -5,21 +5,15 @@
  *
  * @module
  */
-import type { NodeId } from '@grp/core';
+import type { Cancel, NodeId } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, openChecks, warn } from '@grp/core/edge';
-import {
-  ClusterAdapterWithHeartbeat,
-  MessageType,
-  type Adapter,
-  type BroadcastOptions,
-  type ClusterMessage,
-  type ClusterResponse,
-  type ServerId,
-} from 'socket.io-adapter';
+import type { Adapter, ClusterMessage } from 'socket.io-adapter';
 import type { Group, ViewChange } from '../../api.ts';
 import { gmsError } from '../../errors.ts';
+import { environmentOf } from '../../group.ts';
+import { GmsAdapter } from './adapter.ts';
 import { decodeValue, isPart, Joiner } from './codec.ts';
-import { Gaps, isCounted, type Numbered } from './gaps.ts';
+import { Gaps, type Numbered } from './gaps.ts';
 import { Publisher } from './publisher.ts';
 
 /** Settings of `gmsAdapter`. */
@@ -54,17 +48,29 @@ export function gmsAdapter(
   };
 }
 
+/**
+ * A member without an adapter never responds to a roll call. So a new server waits only this long for the members that it
+ * has never heard from. The time is between the default `suspectMs` (2 s) and Socket.IO's timeout for requests (5 s).
+ */
+const firstRollCallMs = 3_000;
+
 /** Connects the adapters of all namespaces of a server with its member of the group. */
 class Connection {
+  readonly #group: Group;
   readonly #self: NodeId;
   readonly #report: (cause: unknown) => void;
   readonly #publisher: Publisher;
   readonly #gaps: Gaps;
   readonly #joiner = new Joiner();
   readonly #adapters = new Set<GmsAdapter>();
+  /** The adapter of the namespace `/`. It knows which members are Socket.IO servers. */
+  #main: GmsAdapter | undefined;
+  /** Set once the first roll call has begun. It cancels the time limit of that call. */
+  #cancelFirstRollCall: Cancel | undefined;
   #isExcluded = false;
 
   constructor(group: Group, report: (cause: unknown) => void) {
+    this.#group = group;
     this.#self = group.self.id;
     this.#report = report;
     this.#publisher = new Publisher(group, report);
@@ -74,6 +80,7 @@ class Connection {
       this.#attempt(() => this.#receive(sender, sequence, payload)),
     );
     group.on('view', (change) => this.#onView(change));
+    group.on('unblocked', () => this.#beginFirstRollCall());
     group.on('stable', () => {
       if (this.#publisher.hasUnreportedDrops) this.#announce();
     });
@@ -89,19 +96,57 @@ class Connection {
       send: (message) => this.#attempt(() => this.#publisher.send(message)),
       report: this.#report,
       close: async () => {
+        if (adapter === this.#main) this.#cancelFirstRollCall?.();
         // Socket.IO also closes single namespaces. The server stops with its last one.
         if ([...this.#adapters].every(({ isClosed }) => isClosed)) await this.#publisher.drain();
         this.#adapters.delete(adapter);
       },
     });
     this.#adapters.add(adapter);
+    if (adapter.isMain) this.#main = adapter;
     adapter.announce();
+    if (this.#cancelFirstRollCall === undefined) this.#beginFirstRollCall();
+    else this.#beginRollCall(adapter);
     return adapter;
+  }
+
+  /** Finds out which members are servers, as soon as this one has joined. Until then, requests wait for nobody. */
+  #beginFirstRollCall(): void {
+    const main = this.#main;
+    const { status, view } = this.#group;
+    if (this.#cancelFirstRollCall !== undefined || main === undefined || main.isClosed) return;
+    if (status !== 'joined' || view === undefined) return;
+
+    const { clock } = environmentOf(this.#group);
+    this.#cancelFirstRollCall = clock.wakeAt(clock.now() + firstRollCallMs, () => {
+      for (const member of main.presumedMembers) {
+        for (const adapter of this.#adapters) this.#attempt(() => adapter.dismiss(member));
+      }
+    });
+    main.presume(view.members.map(({ id }) => id).filter((id) => id !== this.#self));
+    for (const adapter of this.#adapters) this.#beginRollCall(adapter);
+  }
+
+  /** Finds out which of the other servers have the namespace of an adapter. `adapter.ts` explains the messages. */
+  #beginRollCall(adapter: GmsAdapter): void {
+    const main = this.#main;
+    const { status } = this.#group;
+    if (main === undefined || main.isClosed || adapter.isClosed || status === 'left' || status === 'closed') return;
+    adapter.presume(main.members);
+    this.#probe(adapter);
+  }
+
+  #probe(adapter: GmsAdapter): void {
+    if (!adapter.isMain && adapter.presumedMembers.length > 0) this.#main?.probeFor(adapter);
   }
 
   /** Tells the other servers that this one exists, and how many messages it has sent. */
   #announce(): void {
-    for (const adapter of this.#adapters) if (!adapter.isClosed) adapter.announce();
+    for (const adapter of this.#adapters) {
+      if (adapter.isClosed) continue;
+      adapter.announce();
+      this.#probe(adapter); // an earlier probe or its responses may be lost
+    }
   }
 
   #receive(sender: NodeId, sequence: number, payload: unknown): void {
@@ -134,6 +179,7 @@ class Connection {
     if (this.#isExcluded) this.#onGap('it was outside the group');
     else for (const member of lost) this.#report(gmsError('GMS_ADAPTER_SERVER_LOST', { context: { member } }));
     this.#isExcluded = false;
+    this.#beginFirstRollCall();
   }
 
   #onGap(reason: string): void {
@@ -148,93 +194,5 @@ class Connection {
     } catch (cause) {
       this.#report(cause);
     }
-  }
-}
-
-/** The base class needs heartbeats to notice crashes. The group's view reports them, so this is the longest time of a timer. */
-const heartbeatInterval = 2 ** 31 - 1;
-
-interface AdapterPorts {
-  readonly send: (message: ClusterMessage | ClusterResponse) => void;
-  readonly report: (cause: unknown) => void;
-  readonly close: () => Promise<void>;
-}
-
-/** The part of a namespace of Socket.IO that leads to the transports of its clients. */
-interface Clients {
-  readonly sockets: ReadonlyMap<string, { readonly conn: { close(): void } }>;
-}
-
-/** The adapter of one namespace on one server. */
-class GmsAdapter extends ClusterAdapterWithHeartbeat {
-  readonly #ports: AdapterPorts;
-  readonly #namespace: string;
-  /** The other servers that have this namespace, and their members of the group. */
-  readonly #servers = new Map<ServerId, NodeId>();
-  #closing: Promise<void> | undefined;
-  isClosed = false;
-
-  constructor(namespace: { readonly name: string }, ports: AdapterPorts) {
-    super(namespace, { heartbeatInterval, heartbeatTimeout: Infinity });
-    this.#namespace = namespace.name;
-    this.#ports = ports;
-  }
-
-  /** Socket.IO 4.8.1 never calls this, so `Connection.add` announces the server. */
-  override init(): void {}
-
-  announce(): void {
-    super.init();
-  }
-
-  receive(sender: NodeId, message: ClusterMessage): void {
-    if (message.nsp !== this.#namespace || message.uid === this.uid) return;
-    if (message.type === MessageType.ADAPTER_CLOSE) this.#servers.delete(message.uid);
-    else this.#servers.set(message.uid, sender);
-    if (!this.isClosed) this.onMessage(message, '');
-  }
-
-  /** Stops waiting for responses of servers whose members have left the group, and returns these members. */
-  retain(members: ReadonlySet<NodeId>): NodeId[] {
-    const lost = [...this.#servers].filter(([, member]) => !members.has(member));
-    for (const [uid] of lost) {
-      this.#servers.delete(uid);
-      this.onMessage({ type: MessageType.ADAPTER_CLOSE, uid, nsp: this.#namespace });
-    }
-    return lost.map(([, member]) => member);
-  }
-
-  /** After `socket.disconnect()`, a client would not reconnect. */
-  closeTransports(): void {
-    for (const { conn } of (this.nsp as Clients).sockets.values()) conn.close();
-  }
-
-  /** Socket.IO ignores this promise, so a value that it cannot encode would end the process. */
-  override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
-    return super.broadcast(packet, options).catch(this.#ports.report);
-  }
-
-  // oxlint-disable-next-line typescript/no-misused-promises -- `Adapter` allows a promise, and `io.close()` waits for it
-  override close(): Promise<void> {
-    if (!this.isClosed) super.close();
-    // A later response would tell the others that this server is back.
-    this.isClosed = true;
-    return (this.#closing ??= this.#ports.close());
-  }
-
-  protected override doPublish(message: ClusterMessage): Promise<string> {
-    if (!this.isClosed) this.#ports.send(message);
-    else if (isCounted(message)) {
-      // Listeners of `disconnect` can run after the namespace has closed. The others must not think that it is back.
-      this.#ports.send(message);
-      this.#ports.send({ type: MessageType.ADAPTER_CLOSE, uid: this.uid, nsp: this.#namespace });
-    }
-    return Promise.resolve('');
-  }
-
-  /** All members receive it. Only the server that asked knows the number of the request. */
-  protected override doPublishResponse(_requester: ServerId, response: ClusterResponse): Promise<void> {
-    if (!this.isClosed) this.#ports.send(response);
-    return Promise.resolve();
   }
 }
