@@ -171,7 +171,8 @@ export interface Group<Message = Uint8Array> {
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
   /**
-   * Sends a message to all members, including this one. Resolves when it is delivered here.
+   * Sends a message to all members, including this one. Resolves when it is delivered here. Between the events `excluded`
+   * and `view`, it rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the message is based on.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
    * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
    * the majority, was excluded or was closed before it knew)

@@ -35,6 +35,25 @@ test('what cannot be sent is refused, with a code, and the group is unharmed', a
   expect(a.status).toBe('closed');
 });
 
+test('a member that rejoins refuses a multicast until the event that the hint names', async () => {
+  const world = groupWorld(['a', 'b', 'c']);
+  await joinAll(world);
+  const c = world.node('c');
+  const results: Promise<unknown>[] = [];
+  const send = (): void => void results.push(c.multicast(bytes('x')).catch((cause: unknown) => cause));
+  c.on('excluded', send);
+  c.on('view', send);
+  world.pause('c');
+  await world.run(5_000);
+  world.resume('c');
+  await world.run(10_000);
+
+  expect(await Promise.all(results)).toMatchObject([
+    { code: 'GMS_NOT_JOINED', hint: expect.stringContaining('"view" event') },
+    { sequence: 1 },
+  ]);
+});
+
 test('a join to a dead seed ends in time', async () => {
   const world = groupWorld(['a', 'b']);
   const joining = world.node('a').join([addressOf(world, 'b')], { timeoutMs: 2_000 });
