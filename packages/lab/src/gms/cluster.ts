@@ -37,9 +37,9 @@ const quick = { intervalMs: 100, suspectMs: 1_000, hintMs: 400 };
 /** So little that the messages of most runs change from datagrams to streams. */
 const streamAfterBytes = 4_000;
 
-/** During a fault, a member may leave, or a new group may stay too small. The checkers know which messages may be lost then. */
+/** During a fault, a member may leave. The checkers know which messages may be lost then. */
 function onError(error: GrpError): void {
-  if (!['GMS_UNSENT', 'GMS_LEAVE_UNCONFIRMED', 'GMS_TOO_FEW'].includes(error.code)) warn(error);
+  if (!['GMS_UNSENT', 'GMS_LEAVE_UNCONFIRMED'].includes(error.code)) warn(error);
 }
 
 /** One process of a group member in the simulator. The state of its application is the list of delivered messages. */
