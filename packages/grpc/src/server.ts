@@ -93,6 +93,8 @@ export class GrpcServer {
   readonly #http1: HttpServer | undefined;
   readonly #turns: Turns;
   #cancelCheck: Cancel = () => {};
+  /** Set while `start` is opening the port. */
+  #starting: Promise<unknown> | undefined;
   /** One for each `close` that waits. */
   readonly #onEmpty: (() => void)[] = [];
 
@@ -108,7 +110,13 @@ export class GrpcServer {
   }
 
   /** Listens on all addresses of the host's name. Port 0 takes a free one. Rejects with the error of the system. */
-  async start(bind: Address): Promise<{ readonly port: number }> {
+  start(bind: Address): Promise<{ readonly port: number }> {
+    const starting = this.#start(bind).finally(() => (this.#starting = undefined));
+    this.#starting = starting;
+    return starting;
+  }
+
+  async #start(bind: Address): Promise<{ readonly port: number }> {
     const { host, port: wanted } = parseAddress(bind);
     const { listener, connectionsMax = connectionsMaxDefault } = this.#options;
     if (listener !== undefined) {
@@ -129,7 +137,7 @@ export class GrpcServer {
       } catch (cause) {
         // `localhost` often has an address of IPv6 on systems without IPv6.
         if (!missingAddress.includes((cause as NodeJS.ErrnoException).code ?? '')) {
-          await this.close(0);
+          await this.#close(0);
           throw cause;
         }
         missing.push(cause);
@@ -163,6 +171,12 @@ export class GrpcServer {
   /** Waits up to `graceMs` for calls to end, then cancels them. */
   async close(graceMs: Millis): Promise<void> {
     checkValue('close', 'graceMs', graceMs ?? 0, is.either(amountCheck, is.number()));
+    // A port that is still being opened would otherwise stay open. The caller of `start` gets its error.
+    if (this.#starting !== undefined) await this.#starting.catch(() => {});
+    await this.#close(graceMs);
+  }
+
+  async #close(graceMs: Millis): Promise<void> {
     this.#cancelCheck();
     const { clock } = this.#options;
     const closed = this.#servers.map((server) => new Promise((resolve) => void server.close(resolve)));

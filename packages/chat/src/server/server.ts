@@ -215,6 +215,7 @@ export function createChatServer(given: ChatServerOptions): ChatServer {
       upkeep.close();
       health.set(false);
       await server.close(graceMs);
+      upkeep.close(); // a start that was still under way may have begun it in the meantime
       endStreams(streams);
     },
   };

@@ -120,6 +120,7 @@ export class EtcdServer {
   /** When there was a leader the last time. */
   #ledAt: Millis = -Infinity;
   #cancelCheck: Cancel = () => {};
+  #isClosed = false;
   #responses: Responses | undefined;
 
   constructor(given: EtcdServerOptions) {
@@ -192,9 +193,10 @@ export class EtcdServer {
   /** @throws GrpError KV_PORT_UNUSABLE */
   async start(): Promise<{ readonly port: number }> {
     const { bind } = this.#options;
+    this.#isClosed = false;
     try {
       const listening = await this.#server.start(bind);
-      this.#check();
+      if (!this.#isClosed) this.#check();
       return listening;
     } catch (cause) {
       const problem = cause instanceof Error ? cause.message : String(cause);
@@ -209,6 +211,7 @@ export class EtcdServer {
 
   /** Lets calls end for `graceMs`, then cuts them. */
   close(graceMs = graceMsDefault): Promise<void> {
+    this.#isClosed = true;
     this.#cancelCheck();
     return this.#server.close(graceMs);
   }
