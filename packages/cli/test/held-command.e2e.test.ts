@@ -8,12 +8,25 @@ import { lookUp } from '../src/client/cluster-state.ts';
 
 const holderProgram = `
   const { runHeld } = await import('${new URL('../src/commands/kv/index.ts', import.meta.url).href}');
-  const lock = { name: 'a', token: 1, signal: new AbortController().signal, check() {} };
-  process.exitCode = await runHeld(lock, ['sh', '-c', process.argv[1]], 10);`;
+  process.on('SIGTERM', () => {}); // like grp, which already listens when the command starts
+  const lost = new AbortController();
+  process.on('SIGALRM', () => lost.abort());
+  process.stdin.isTTY = process.argv[3] === 'true';
+  const lock = { name: 'a', token: 1, signal: lost.signal, check() {} };
+  const options = { sparesDaemons: process.argv[2] === 'true' };
+  process.exitCode = await runHeld(lock, ['sh', '-c', process.argv[1]], 10, options);`;
 
-/** The script prints the id of its worker first. */
-async function hold(script: string) {
-  const args = ['--conditions=@grp/source', '--input-type=module', '--eval', holderProgram, script];
+/** The script prints the id of its worker first. SIGALRM makes the holder lose its lock. */
+async function hold(script: string, { sparesDaemons = true, hasTerminal = false } = {}) {
+  const args = [
+    '--conditions=@grp/source',
+    '--input-type=module',
+    '--eval',
+    holderProgram,
+    script,
+    `${sparesDaemons}`,
+    `${hasTerminal}`,
+  ];
   const holder = spawn(process.execPath, args, { stdio: ['ignore', 'pipe', 'pipe'] });
   const printed = { stdout: '', stderr: '' };
   for (const name of ['stdout', 'stderr'] as const) {
@@ -59,5 +72,56 @@ describe.runIf(process.platform === 'linux')('under a lock', () => {
     holder.kill('SIGKILL');
     await until(() => lookUp(worker) === undefined);
     expect(lookUp(worker)).toBeUndefined();
+  });
+});
+
+describe.runIf(process.platform === 'linux').each([false, true])('a daemon (with a terminal: %s)', (hasTerminal) => {
+  /** The starter ends after a scan has seen it. The printed process is a child of the daemon. */
+  const starter = `sh -c 'setsid sh -c "sleep 600 & echo \\$!; wait" & sleep 2; echo started'`;
+
+  async function deploy(rest: string, sparesDaemons = true) {
+    const held = await hold(`${starter}; ${rest}`, { sparesDaemons, hasTerminal });
+    await until(() => held.printed.stdout.includes('started'));
+    await sleep(2_500); // until the next scan
+    return held;
+  }
+
+  test('survives the signals of an operator, while a worker is waited for and killed', async () => {
+    const { holder, worker, printed, ended } = await deploy(`${service} & wait`);
+    const other = Number(printed.stdout.trim().split('\n').at(-1));
+    holder.kill('SIGTERM');
+    await until(() => printed.stderr.includes('Waiting for'));
+    holder.kill('SIGTERM');
+    await ended;
+    expect(printed.stderr).toContain(`the command: ${other}.`);
+    expect([lookUp(other), lookUp(worker)]).toEqual([undefined, expect.anything()]);
+  });
+
+  test('is stopped if the lock is lost, even after a signal has spared it', async () => {
+    const { holder, worker, printed, ended } = await deploy(`${service} & wait`);
+    holder.kill('SIGTERM');
+    await until(() => printed.stderr.includes('Waiting for'));
+    holder.kill('SIGALRM');
+    await ended;
+    expect(lookUp(worker)).toBeUndefined();
+  });
+
+  test('is stopped with the command of an election', async () => {
+    const { holder, worker, ended } = await deploy('sleep 600', false);
+    holder.kill('SIGTERM');
+    await ended;
+    expect(lookUp(worker)).toBeUndefined();
+  });
+
+  test.each([
+    ['still has its parent', `setsid ${service} & wait`],
+    ['has lost its parent, but is in the same session', `(${service} &); sleep 600`],
+    ['loses its parent after the stop', `trap 'sleep 2.5; exit' TERM; (setsid ${service} & wait) & wait`],
+  ])('is not a worker that %s', async (_, script) => {
+    const { holder, worker, printed } = await hold(script, { hasTerminal });
+    await sleep(2_500);
+    holder.kill('SIGTERM');
+    await until(() => printed.stderr.includes('Waiting for') || holder.exitCode !== null);
+    expect(printed.stderr).toContain(`the command: ${worker}.`);
   });
 });

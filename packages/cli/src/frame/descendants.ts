@@ -7,6 +7,8 @@ export interface RunningProcess {
   readonly pid: number;
   readonly parent: number;
   readonly group: number;
+  /** The id of its session. Without `/proc`, this is known only for the leader of a session. */
+  readonly session: number | undefined;
   /** Its start time, which distinguishes it from a later process with the same id. */
   readonly start: string;
 }
@@ -39,13 +41,57 @@ export function trackDescendants(
       return one.group === ownGroup && hasVariables(one.pid, variables);
     };
 
-    const found = new Set(all.filter(belongs));
-    // The set grows while it is read.
-    for (const { pid } of found) for (const one of all) if (one.parent === pid) found.add(one);
-    known = new Map([...found].map(({ pid, start }) => [pid, start]));
+    const found = withDescendants(all.filter(belongs), all);
+    known = startTimes(found);
     unrelated = new Set(ids.filter((pid) => pid !== process.pid && !known.has(pid)));
-    return [...found];
+    return found;
   };
+}
+
+/**
+ * Remembers which processes of a command are daemons. A daemon runs in a different session from the command and has no
+ * parent in the command, like a server after `pg_ctl start` has returned. Its descendants are treated as daemons, too.
+ */
+export class Daemons {
+  #known = new Map<number, string>();
+
+  /**
+   * Adds the daemons of a scan. The scan must be from before any stop, because a signal that ends a script makes its
+   * workers look like daemons.
+   * @param found the command and its descendants
+   */
+  note(found: readonly RunningProcess[], root: number | undefined): void {
+    const command = found.find(({ pid }) => pid === root);
+    if (command === undefined) return;
+
+    const ids = new Set(found.map(({ pid }) => pid));
+    const isDetached = ({ session, parent }: RunningProcess): boolean =>
+      session !== undefined && session !== command.session && !ids.has(parent);
+    const daemons = found.filter((one) => isDetached(one) || this.#has(one));
+    this.#known = startTimes(withDescendants(daemons, found));
+  }
+
+  /** Returns the processes of a scan that are neither daemons nor descendants of a daemon. */
+  exclude(found: readonly RunningProcess[]): readonly RunningProcess[] {
+    const daemons = found.filter((one) => this.#has(one));
+    this.#known = startTimes(withDescendants(daemons, found));
+    return found.filter((one) => !this.#has(one));
+  }
+
+  #has({ pid, start }: RunningProcess): boolean {
+    return this.#known.get(pid) === start;
+  }
+}
+
+function withDescendants(parents: readonly RunningProcess[], all: readonly RunningProcess[]): RunningProcess[] {
+  const found = new Set(parents);
+  // The set grows while it is read.
+  for (const { pid } of found) for (const one of all) if (one.parent === pid) found.add(one);
+  return [...found];
+}
+
+function startTimes(processes: readonly RunningProcess[]): Map<number, string> {
+  return new Map(processes.map(({ pid, start }) => [pid, start]));
 }
 
 /** `ids` also has the skipped processes. `all` leaves out zombies, because the first process of a container may never collect them. */
@@ -59,20 +105,36 @@ function listProcesses(skipped: ReadonlySet<number>): {
   const rows = lines.split('\n').filter((line) => /^\s*\d/.test(line));
   const all = rows.flatMap((row) => {
     if (skipped.has(idOf(row))) return [];
-    const [pid, state = 'X', parent, group, ...start] = (hasProc ? rowOfProc(row) : row).trim().split(/\s+/);
+    const [pid, state = 'X', parent, group, session, ...start] = hasProc ? fieldsOfProc(row) : fieldsOfPs(row);
     if (/^[ZXx]/.test(state)) return [];
-    return { pid: Number(pid), parent: Number(parent), group: Number(group), start: start.join(' ') };
+    return {
+      pid: Number(pid),
+      parent: Number(parent),
+      group: Number(group),
+      session: session === undefined ? undefined : Number(session),
+      start: start.join(' '),
+    };
   });
   return { all, ids: rows.map(idOf) };
 }
 
 const idOf = (row: string): number => Number.parseInt(row, 10);
 
-/** The same row as `ps` prints, which many containers lack. See proc(5). */
-function rowOfProc(pid: string): string {
+/** The id of a process, its state, parent, group and session, and then the words of its start time. */
+type Fields = readonly (string | undefined)[];
+
+/** Reads `/proc`, because many containers lack `ps`. See proc(5). */
+function fieldsOfProc(pid: string): Fields {
   const line = orEmpty(() => readFileSync(`/proc/${pid}/stat`, 'latin1'));
+  if (line === '') return [pid];
   const fields = line.slice(line.lastIndexOf(')') + 2).split(' ');
-  return [pid, ...fields.slice(0, 3), fields[19]].join(' ');
+  return [pid, ...fields.slice(0, 4), fields[19]];
+}
+
+/** The `ps` of macOS cannot print the id of a session, but the state of a session's leader contains an `s`. */
+function fieldsOfPs(row: string): Fields {
+  const [pid, state, parent, group, ...start] = row.trim().split(/\s+/);
+  return [pid, state, parent, group, state?.includes('s') === true ? pid : undefined, ...start];
 }
 
 function hasVariables(pid: number, variables: Readonly<Record<string, string>>): boolean {

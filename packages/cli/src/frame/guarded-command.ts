@@ -5,7 +5,7 @@ import type { Socket } from 'node:net';
 import type CrossSpawn from 'cross-spawn';
 import { cliError } from './errors.ts';
 import { exitCodeOfSignal, pendingSignals } from './exit.ts';
-import { trackDescendants, type RunningProcess } from './descendants.ts';
+import { Daemons, trackDescendants, type RunningProcess } from './descendants.ts';
 
 const isPosix = process.platform !== 'win32';
 /**
@@ -48,6 +48,11 @@ interface GuardedOptions {
    * are surveyed each second. So a worker stays known after it has lost its parent, in any process group and with any title.
    */
   readonly onLeftBehind?: (pids: readonly number[]) => void;
+  /**
+   * While this returns true, `kill` and `stop` spare the daemons that the surveys have seen, and `exitCode` does not wait
+   * for them. If this process is killed, the watcher still ends them.
+   */
+  readonly sparesDaemons?: () => boolean;
 }
 
 /** A command that does not outlive this process, however it ends. */
@@ -102,6 +107,7 @@ function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
   const root = (): number | undefined => ((child.exitCode ?? child.signalCode) === null ? child.pid : undefined);
   const group = options.keepsTerminal ? undefined : child.pid;
   const descendants = trackDescendants(root, group, options.env);
+  const daemons = new Daemons();
   /** The last signal of `stop`, and the process groups that have got it. */
   let stopping: { readonly signal: NodeJS.Signals; readonly groups: Set<number | undefined> } | undefined;
   let killer: NodeJS.Timeout | undefined;
@@ -118,12 +124,21 @@ function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
     return found;
   };
   watch.write(`${targetsOf([]).join(' ')}\n`);
-  const surveys = options.onLeftBehind && setInterval(survey, surveyMs, true).unref();
+  const unspared = (found: readonly RunningProcess[]): readonly RunningProcess[] =>
+    options.sparesDaemons?.() === true ? daemons.exclude(found) : found;
+  const surveyWhileRunning = async (): Promise<void> => {
+    const found = survey(true);
+    if (options.sparesDaemons?.() !== true) return;
+    // Ctrl-C may have ended the parent of a worker just before the scan, and we have not handled our own signal yet.
+    await pendingSignals();
+    if (stopping === undefined) daemons.note(found, root());
+  };
+  const surveys = options.onLeftBehind && setInterval(() => void surveyWhileRunning(), surveyMs).unref();
 
   const kill = (signal: NodeJS.Signals): void => {
     // A program that gives its children other groups, as PostgreSQL does, passes signals on in its own way.
     const reachesAll = group === undefined || signal === 'SIGKILL';
-    for (const target of targetsOf(reachesAll ? descendants() : [])) sendSignal(target, signal);
+    for (const target of targetsOf(reachesAll ? unspared(descendants()) : [])) sendSignal(target, signal);
   };
   const stop = (signal: NodeJS.Signals, graceMs?: number): void => {
     survey(); // before the signal ends a parent
@@ -146,9 +161,9 @@ function guard(child: ChildProcess, options: GuardedOptions, watch: Socket) {
     if (options.keepsTerminal) await pendingSignals();
     for (let polls = 0; performance.now() < giveUpAt; polls++) {
       if (stopping === undefined) break;
-      const left = survey();
+      const left = unspared(survey());
       // A process may start another one and end while the list is read, so an empty list is read again.
-      if (left.length === 0 && survey().length === 0) break;
+      if (left.length === 0 && unspared(survey()).length === 0) break;
 
       signalOrphans(left, stopping);
       if (giveUpAt < Infinity) kill('SIGKILL');

@@ -215,17 +215,23 @@ const graceShare = 0.05;
 const stopping: readonly NodeJS.Signals[] = ['SIGINT', 'SIGTERM', 'SIGQUIT'];
 const forwarded: readonly NodeJS.Signals[] = [...stopping, 'SIGHUP', 'SIGUSR1', 'SIGUSR2'];
 
+interface HeldOptions {
+  /** Called when the command is asked to stop. */
+  readonly onStop?: () => void;
+  /** True: signals leave the daemons of the command alone. A lost lock stops them in any case. */
+  readonly sparesDaemons?: boolean;
+}
+
 /**
  * Runs a command while the lock is held. The command gets the fencing token in `GRP_LOCK_TOKEN`. Returns its exit code,
  * or at least 128 if a signal has ended it.
- * @param onStop called when the command is asked to stop
  * @throws GrpError KV_LOCK_LOST, after the command has been stopped
  */
 export async function runHeld(
   lock: KvLock,
   command: readonly string[],
   ttl: number,
-  onStop: () => void = () => {},
+  { onStop, sparesDaemons = false }: HeldOptions = {},
 ): Promise<number> {
   const env = { GRP_LOCK_NAME: lock.name, GRP_LOCK_TOKEN: String(lock.token) };
   let isWaiting = false;
@@ -233,6 +239,7 @@ export async function runHeld(
     env,
     keepsTerminal: process.stdin.isTTY,
     stdio: ['inherit', 'inherit', 'inherit'],
+    sparesDaemons: () => sparesDaemons && !lock.signal.aborted,
     onLeftBehind(pids) {
       isWaiting = true;
       process.stderr.write(
@@ -242,7 +249,7 @@ export async function runHeld(
   });
   const forward = (name: NodeJS.Signals): void => {
     if (!stopping.includes(name)) return kill(name);
-    onStop();
+    onStop?.();
     stop(isWaiting && name !== 'SIGQUIT' ? 'SIGKILL' : name);
   };
   for (const name of forwarded) process.on(name, forward);
@@ -273,7 +280,13 @@ const ttlMsDefault = 10_000;
 
 /** The base of `kv lock` and `kv elect`, which run a command while they hold a lock or lead. */
 abstract class HoldingCommand extends KvCommand {
-  async hold(flags: HoldingFlags, name: string, value: string, command: readonly string[]): Promise<void> {
+  async hold(
+    flags: HoldingFlags,
+    name: string,
+    value: string,
+    command: readonly string[],
+    { sparesDaemons = false } = {},
+  ): Promise<void> {
     const interruption = this.armSignals();
     const { signal } = interruption;
     const ttl = Math.max(1, Math.ceil((flags.ttl ?? ttlMsDefault) / 1_000));
@@ -285,7 +298,7 @@ abstract class HoldingCommand extends KvCommand {
         const work = async (lock: KvLock): Promise<void> => {
           if (command.length > 0) {
             signal.throwIfAborted();
-            const running = runHeld(lock, command, ttl, () => (wasStopped = true));
+            const running = runHeld(lock, command, ttl, { onStop: () => (wasStopped = true), sparesDaemons });
             interruption.disarm(); // from now on the command gets the signals
             process.exitCode = await running;
             return;
@@ -569,7 +582,9 @@ export const kvCommands = {
   }),
   'kv:lock': command(HoldingCommand, {
     summary: 'Run a command under a distributed lock: on one host at a time',
-    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. After SIGINT, SIGTERM or SIGQUIT, the lock is held until all processes of COMMAND have ended. Once grp says that it waits for them, a further Ctrl-C or SIGTERM kills them. If the lock is lost, because no majority of the servers could be reached in time, they get SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. A COMMAND that ends by itself may leave a daemon. Without COMMAND the lock is held until Ctrl-C.
+    description: `Waits until no other process holds the lock, then runs COMMAND, and frees the lock when it ends. Exit code and signals of COMMAND pass through. After SIGINT, SIGTERM or SIGQUIT, the lock is held until all processes of COMMAND have ended. Once grp says that it waits for them, a further Ctrl-C or SIGTERM kills them. If the lock is lost, because no majority of the servers could be reached in time, they get SIGTERM and then SIGKILL before another host can have the lock. If grp itself is killed, COMMAND is stopped, too. Without COMMAND the lock is held until Ctrl-C.
+
+A COMMAND that ends by itself may leave a daemon. Signals also spare a daemon and its descendants, and grp does not wait for them. A daemon is a process that a scan has seen in another session and without a parent in COMMAND, before any stop. If the lock is lost or grp is killed, daemons are stopped, too.
 
 ${scanLimitText('GRP_LOCK_TOKEN')}`,
     examples: {
@@ -588,12 +603,12 @@ ${scanLimitText('GRP_LOCK_TOKEN')}`,
     oneNode: false,
     shared: { sets: ['ttl', 'wait', 'once'] },
     async run({ args, flags, argv }) {
-      await this.hold(flags, args.name, hostname(), argv.slice(1).map(String));
+      await this.hold(flags, args.name, hostname(), argv.slice(1).map(String), { sparesDaemons: true });
     },
   }),
   'kv:elect': command(HoldingCommand, {
     summary: 'Join a leader election, and run a command while this host leads',
-    description: `As "kv lock", for a service that runs on one host all the time: when its host fails or COMMAND ends, the next candidate leads. Others see who leads with --show.
+    description: `As "kv lock", for a service that runs on one host all the time: when its host fails or COMMAND ends, the next candidate leads. Others see who leads with --show. Unlike "kv lock", it also stops the daemons of COMMAND at a signal.
 
 ${scanLimitText('GRP_LOCK_TOKEN')}`,
     examples: {
