@@ -1,7 +1,8 @@
 import { fileURLToPath } from 'node:url';
 import { homedir, userInfo } from 'node:os';
 import { exitCodes, type GrpError } from '@grp/core';
-import { beforeSeparator, wordsFirst } from './frame/argv.ts';
+import type { Interfaces } from '@oclif/core';
+import { beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { guardOutput } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
@@ -48,8 +49,9 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
     const { run, settings } = await import('./frame/oclif.ts');
     settings.enableAutoTranspile = false; // not needed, because Node.js runs the sources directly
     const commands = pjson === undefined ? await builtOptions(root, argv) : { pjson, ignoreManifest: true };
-    const options = { root: fileURLToPath(root), ...commands };
-    await run([...argv], options as Parameters<typeof run>[1]);
+    const options = { root: fileURLToPath(root), ...commands } as Interfaces.LoadOptions;
+    const words = given.includes('-h') ? await expandShortHelp(given, options) : argv;
+    await run([...words], options);
     return exitCodeSoFar();
   } catch (thrown) {
     const exit = oclifExit(thrown);
@@ -65,6 +67,19 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
     await flushed(process.stderr);
     restoreStreams();
   }
+}
+
+/** Returns the command line for oclif, with `--help` where `-h` means help. A program's command may have its own `-h`. */
+async function expandShortHelp(given: readonly string[], options: Interfaces.LoadOptions): Promise<readonly string[]> {
+  const { globalFlags } = await import('./frame/flags.ts');
+  const { Config } = await import('./frame/oclif.ts');
+  const hasHelp = async (id: string): Promise<boolean> => {
+    const config = await Config.load(options);
+    const command = config.findCommand(id);
+    if (command === undefined) return config.findTopic(id) !== undefined;
+    return Object.values(command.flags).every(({ char }) => char !== 'h');
+  };
+  return wordsFirst(await withShortHelp(given, globalFlags, hasHelp), globalFlags);
 }
 
 /**

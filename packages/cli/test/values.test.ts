@@ -15,6 +15,9 @@ import { bytesText, timeText } from '@grp/node/api';
 describe('values on the command line', () => {
   test.each([
     ['500ms', 500],
+    ['1d', 86_400_000],
+    ['1h30m', 5_400_000],
+    ['1m0.5s20ms', 60_520],
     ['5s', 5_000],
     ['1.5m', 90_000],
     ['1h', 3_600_000],
@@ -23,9 +26,12 @@ describe('values on the command line', () => {
   ])('%s is %i ms', (text, ms) => {
     expect(parseDuration(text)).toBe(ms);
   });
-  test.each(['5', '', 's', '-1s', '1d', '1e3s', '600h', 'NaNs'])('%j is no duration', (text) => {
-    expect(() => parseDuration(text)).toThrow(GrpError);
-  });
+  test.each(['5', '', 's', '-1s', '25d', '24d24h', '1h30', '1h 30m', '1.h', '1e3s', '600h', 'NaNs'])(
+    '%j is no duration',
+    (text) => {
+      expect(() => parseDuration(text)).toThrow(GrpError);
+    },
+  );
 
   test.each([
     ['2%', 0.02],

@@ -6,11 +6,10 @@ export function beforeSeparator(argv: readonly string[]): readonly string[] {
   return end === -1 ? argv : argv.slice(0, end);
 }
 
-/** Moves global flags before the command behind its words, because oclif expects the command first. */
-export function wordsFirst(
-  argv: readonly string[],
-  globalFlags: Readonly<Record<string, { readonly type: string }>>,
-): readonly string[] {
+type GlobalFlags = Readonly<Record<string, { readonly type: string }>>;
+
+/** The position of the command's first word, behind any global flags. */
+function commandStart(argv: readonly string[], globalFlags: GlobalFlags): number {
   const kinds = new Map<string, string>(Object.entries(globalFlags).map(([name, { type }]) => [`--${name}`, type]));
   let start = 0;
   while (start < argv.length) {
@@ -18,8 +17,30 @@ export function wordsFirst(
     if (!kinds.has(name)) break;
     start += kinds.get(name) === 'boolean' || value !== undefined ? 1 : 2;
   }
+  return start;
+}
+
+/** Moves global flags before the command behind its words, because oclif expects the command first. */
+export function wordsFirst(argv: readonly string[], globalFlags: GlobalFlags): readonly string[] {
+  const start = commandStart(argv, globalFlags);
   const words = argv.slice(start);
   const end = words.findIndex((word) => word.startsWith('-'));
   const at = end === -1 ? words.length : end;
   return at === 0 ? argv : [...words.slice(0, at), ...argv.slice(0, start), ...words.slice(at)];
+}
+
+/**
+ * Replaces `-h` with `--help` if it directly follows `grp`, a topic or the name of a command. Anywhere else it stays an
+ * unknown flag, so that `grp kv lock x df -h` fails instead of printing the help and exiting with 0.
+ * @param hasHelp whether `-h` means help for an id such as `kv` or `kv:lock`
+ */
+export async function withShortHelp(
+  argv: readonly string[],
+  globalFlags: GlobalFlags,
+  hasHelp: (id: string) => Promise<boolean>,
+): Promise<readonly string[]> {
+  const start = commandStart(argv, globalFlags);
+  const end = argv.findIndex((word, index) => index >= start && word.startsWith('-'));
+  if (argv[end] !== '-h') return argv;
+  return end === start || (await hasHelp(argv.slice(start, end).join(':'))) ? argv.with(end, '--help') : argv;
 }

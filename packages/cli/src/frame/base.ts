@@ -20,6 +20,7 @@ import {
   completeArgv,
   envName,
   givenFlags,
+  normalizeChoices,
   unreadableSwitches,
   wantsJson,
   refuseTypographicFlags,
@@ -125,7 +126,8 @@ export abstract class GrpCommand extends Command {
   ): Promise<Interfaces.ParserOutput<F, B, A>> {
     const isFirst = this.#typed === undefined;
     this.#typed ??= [...argv];
-    const config = await readConfigFile(argv, process.env);
+    const warn = (line: string): void => this.#warnOnce(line);
+    const config = await readConfigFile(argv, process.env, warn);
     // A later call must not load roles: the node is running by then.
     if (this.#isStart && isFirst) {
       this.#given = await loadGivenRoles(otherRolesIn(argv, process.env, config?.table['role']), this.config);
@@ -150,7 +152,7 @@ export abstract class GrpCommand extends Command {
     const file = await this.#readUntyped(argv, table, { config, environment, unshared, isFirst });
 
     const parsed = await super.parse(options ?? (input as Interfaces.Input<F, B, A>), [
-      ...completeArgv(argv, table, environment, file),
+      ...normalizeChoices(completeArgv(argv, table, environment, file, warn), table),
     ]);
     const flags = parsed.flags as unknown as GlobalFlags;
     this.#json = flags.json;

@@ -2,6 +2,7 @@ import { isRecord, type GrpError } from '@grp/core';
 import { cliError, clusterFileHint } from './errors.ts';
 import { globalFlags } from './flags.ts';
 import { readTextFile } from './input.ts';
+import { meantPath } from './meant-paths.ts';
 import { envName, type FileValues, givenFlags, nearest, readSwitch } from './values.ts';
 import { readSettings } from './yaml.ts';
 
@@ -30,17 +31,19 @@ export interface ConfigTable {
 
 /**
  * Reads the YAML or JSON file that `--config` or `GRP_CONFIG` names. Undefined: there is none.
+ * @param warn gets the warnings about the path in `GRP_CONFIG`
  * @throws GrpError CLI_CONFIG_UNREADABLE, TEXT_ENCODING, CLI_CONFIG_INVALID
  */
 export async function readConfigFile(
   argv: readonly string[],
   environment: NodeJS.ProcessEnv,
+  warn: (line: string) => void = () => {},
 ): Promise<ConfigTable | undefined> {
   const position = argv.findIndex((token) => token === '--config' || token.startsWith('--config='));
   const token = givenFlags(argv, globalFlags).has('config') ? argv[position] : undefined;
   const named = token === '--config' ? argv[position + 1] : token?.slice('--config='.length);
-  const file = named ?? environment[envName('config')];
-  if (file === undefined || file === '') return undefined;
+  const file = named ?? meantPath(environment[envName('config')] ?? '', envName('config'), warn);
+  if (file === '') return undefined;
   const text = await readTextFile(file, 4 * sizeMax).catch((cause: GrpError) => {
     if (cause.code !== 'CLI_FILE_UNREADABLE') throw cause;
     throw cliError('CLI_CONFIG_UNREADABLE', { context: { file, reason: String(cause.context['reason']) }, cause });

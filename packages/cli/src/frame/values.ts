@@ -5,6 +5,7 @@ import type { Interfaces } from '@oclif/core';
 import { formatAddress, parseAddress, tryParseAddress } from '@grp/core';
 import { beforeSeparator } from './argv.ts';
 import { cliError, valueError } from './errors.ts';
+import { isPathFlag, meantPath } from './meant-paths.ts';
 
 /**
  * The candidate with the fewest different letters, if they are at most a third of its length. Two swapped neighbours
@@ -56,6 +57,8 @@ type FlagTable = Readonly<
     Pick<Interfaces.Flag<unknown>, 'aliases' | 'char' | 'type'> & {
       readonly multiple?: boolean;
       readonly allowNo?: boolean;
+      readonly helpValue?: unknown;
+      readonly options?: readonly string[];
     }
   >
 >;
@@ -132,7 +135,8 @@ export function givenFlags(argv: readonly string[], flags: FlagTable): ReadonlyS
 
 /**
  * Adds flags from the environment and the config file to the command line: flags > `GRP_*` > file > default. Given
- * flags are not changed. Added ones are parsed like typed ones.
+ * flags are not changed. Added ones are parsed like typed ones, after `meantPath` has done a shell's work on their paths.
+ * @param warn gets the warnings about these paths
  * @throws GrpError CLI_FLAG_VALUE if the file has an invalid value for a switch
  */
 export function completeArgv(
@@ -140,6 +144,7 @@ export function completeArgv(
   flags: FlagTable,
   environment: NodeJS.ProcessEnv,
   file: FileValues,
+  warn: (line: string) => void = () => {},
 ): readonly string[] {
   const given = givenFlags(argv, flags);
   const added: string[] = [];
@@ -159,9 +164,27 @@ export function completeArgv(
       } else if (flag.allowNo === true) added.push(`--no-${name}`);
       continue;
     }
-    for (const one of Array.isArray(value) ? value : [value]) added.push(`--${name}=${String(one)}`);
+    const source = isFromFile ? `${name} in the config file` : envName(name);
+    for (const text of [value].flat().map(String)) {
+      added.push(`--${name}=${isPathFlag(name, flag) ? meantPath(text, source, warn) : text}`);
+    }
   }
   return [...added, ...argv];
+}
+
+/** Lets a flag that takes one of several words accept them in any case: `--log-level INFO` becomes `--log-level info`. */
+export function normalizeChoices(argv: readonly string[], flags: FlagTable): readonly string[] {
+  const choiceOf = (name: string, text: string): string => {
+    const { options = [] } = flags[name] ?? {};
+    return options.includes(text) ? text : (options.find((word) => word.toLowerCase() === text.toLowerCase()) ?? text);
+  };
+  const words = beforeSeparator(argv).map((word, index) => {
+    const [, name, value] = /^--([^=]+)=(.*)$/s.exec(word) ?? [];
+    if (name !== undefined && value !== undefined) return `--${name}=${choiceOf(name, value)}`;
+    const previous = argv[index - 1] ?? '';
+    return previous.startsWith('--') ? choiceOf(previous.slice(2), word) : word;
+  });
+  return [...words, ...argv.slice(words.length)];
 }
 
 /** Hyphens, dashes and minus signs with which editors, chats and web pages replace `-`. */
@@ -181,19 +204,25 @@ export function refuseTypographicFlags(argv: readonly string[], known: Readonly<
   }
 }
 
-const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 };
+const unitsMs: Readonly<Record<string, number>> = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 };
+const durationPart = /(\d+(?:\.\d+)?)(ms|s|m|h|d)/g;
 
 /**
- * `500ms`, `5s`, `1.5m`, `1h` as milliseconds. A number without a unit is refused.
+ * `500ms`, `5s`, `1.5m`, `1h30m`, `1d` as milliseconds. A number without a unit is refused.
  * @throws GrpError CLI_VALUE
  */
 export function parseDuration(text: string): number {
-  const match = /^(\d+(?:\.\d+)?)(ms|s|m|h)$/.exec(text.trim());
-  const ms = match === null ? Number.NaN : Number(match[1]) * (unitsMs[match[2] as string] as number);
-  if (text.trim() === '0') return 0;
+  const word = text.trim();
+  if (word === '0') return 0;
+  const parts = [...word.matchAll(durationPart)];
+  const isDuration = parts.length > 0 && word.replaceAll(durationPart, '') === '';
+  const ms = parts.reduce((sum, [, amount, unit = '']) => sum + Number(amount) * (unitsMs[unit] as number), 0);
   // 2³¹ − 1 ms is the longest time of a timer.
-  if (Number.isNaN(ms) || ms > 2_147_483_647) {
-    throw valueError(`"${text}" is not a duration.`, 'Write a number and a unit, at most 24 days: 500ms, 5s, 2m, 1h.');
+  if (!isDuration || ms > 2_147_483_647) {
+    throw valueError(
+      `"${text}" is not a duration.`,
+      'Write a number and a unit, at most 24 days: 500ms, 5s, 2m, 1h30m, 1d.',
+    );
   }
   return Math.round(ms);
 }
