@@ -11,6 +11,16 @@ const texts = {
     message: 'The time zone $timeZone is not known.',
     hint: 'Write a name of the tz database, such as Europe/Berlin or UTC.',
   },
+  JOB_SCHEDULE_UNCLEAR: {
+    kind: 'usage',
+    message: 'The schedule $schedule has a ? that is neither the day nor the weekday. grp reads it as: $reading.',
+    hint: 'If that is right, write * instead. If the last field is a year, as in Amazon EventBridge, leave it out.',
+  },
+  JOB_TIME_ZONE_UNCLEAR: {
+    kind: 'usage',
+    message: 'The time zone $timeZone is not a name of the tz database. grp reads it as $reading.',
+    hint: 'Write the full name of the zone that you mean, such as Europe/London.',
+  },
   JOB_OPTION_INVALID: {
     kind: 'usage',
     message: 'The option $option of the job $name is not valid: $problem.',

@@ -29,11 +29,11 @@ import { jobError } from './errors.ts';
 import { hostZones } from './host-zones.ts';
 import { JobsMachine, type HostTime, type JobsEffect, type JobsInput, type JobView, type JobWrite } from './machine.ts';
 import {
-  checkJob,
   closeWaitMs,
   millisOf,
   resolvePolicy,
   resolveOptions,
+  validateJob,
   type CloseOptions,
   type JobFunction,
   type JobOptions,
@@ -45,6 +45,7 @@ import { Reporter, type JobEvent } from './reporter.ts';
 import type { AttemptEnd } from './rules.ts';
 import { lastDue, parseSchedule } from './schedule.ts';
 import type { JobRecord, JobRun } from './state.ts';
+import { scheduleWarnings } from './unclear.ts';
 
 interface Scheduled {
   readonly work: JobFunction;
@@ -142,7 +143,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
    * @param wait ends only the wait. To stop the run, too, close the jobs.
    */
   async once(name: string, options: JobOptions, work: JobFunction, wait?: WaitOptions): Promise<JobRun | undefined> {
-    checkJob(name, options);
+    validateJob(name, options);
     checkValue('jobs.once', 'work', work, is.function);
     return this.#within('jobs.once', wait, (signal) => this.#once(name, { ...options }, work, signal));
   }
@@ -188,9 +189,10 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   }
 
   #define(name: string, options: JobOptions, work: JobFunction, only?: Millis): void {
-    checkJob(name, options);
+    validateJob(name, options);
     checkValue('jobs.schedule', 'work', work, is.function);
     if (this.#jobs.has(name)) throw jobError('JOB_NAME_TWICE', { context: { name } });
+    for (const warning of scheduleWarnings(options)) this.#reporter.unclear(name, warning);
     const policy = resolvePolicy(name, options);
     const { cron } = options;
     const timeZone = options.timeZone ?? 'UTC';

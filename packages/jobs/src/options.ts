@@ -1,12 +1,13 @@
 // The options of `openJobs`, of a job and of `close`, with their checks and defaults. Each duration has a name for ms, such
 // as `ttlMs`, and a deprecated one for seconds, such as `ttl`.
 import type { AnyLogger, Clock, Millis } from '@grp/core';
-import { checkOptions, checkValue, is, openChecks, type Check, type OptionChecks } from '@grp/core/edge';
+import { checkOptions, checkValue, is, openChecks, warnOnce, type Check, type OptionChecks } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobNews } from './machine.ts';
 import { checkName } from './records.ts';
 import { parseSchedule, type ScheduleText } from './schedule.ts';
 import type { JobPolicy, JobRun } from './state.ts';
+import { scheduleWarnings } from './unclear.ts';
 
 /** The options of `openJobs`. */
 export interface JobsOptions {
@@ -114,10 +115,17 @@ const amountCheck = (max: number): Check =>
   is.such(`a number from 0 to ${max}`, (value) => value === null || (isAmount(value) && Number(value) <= max));
 
 /**
- * Checks a job as `schedule` does, without a store.
+ * Checks a job as `schedule` does, without a store. If grp may read the schedule differently from what you mean, as with
+ * the time zone `BST`, the process gets a warning.
  * @throws GrpError JOB_NAME_INVALID, JOB_SCHEDULE_INVALID, JOB_TIME_ZONE_INVALID, JOB_OPTION_INVALID
  */
 export function checkJob(name: string, options: JobOptions): void {
+  validateJob(name, options);
+  for (const warning of scheduleWarnings(options)) warnOnce(warning, warning.hint ?? '');
+}
+
+/** Like `checkJob`, but without the warnings. It is for a job that will be scheduled, because its logger gets them then. */
+export function validateJob(name: string, options: JobOptions): void {
   checkName(name);
   checkValue('A job', 'its options', options, is.recordOf(is.anything));
   resolvePolicy(name, options);

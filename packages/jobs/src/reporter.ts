@@ -1,5 +1,5 @@
 import { causeText, Events, GrpError, type Logger } from '@grp/core';
-import { callbackError, guarded, guardedLogger, warn as warnOf } from '@grp/core/edge';
+import { callbackError, guarded, guardedLogger, warn as warnOf, warnOnce } from '@grp/core/edge';
 import { jobError } from './errors.ts';
 import type { JobNews, JobNotice } from './machine.ts';
 import type { JobsOptions } from './options.ts';
@@ -62,6 +62,13 @@ export class Reporter {
         jobError('JOB_CLOCK_UNSET', { context: { time: new Date(notice.wall).toISOString() } }),
       );
     }
+  }
+
+  /** Warns about a schedule. Without a logger, the warning is not repeated if `checkJob` has already given it. */
+  unclear(job: string, warning: GrpError): void {
+    const { message, hint = '' } = warning;
+    if (this.#options.logger === undefined) warnOnce(warning, hint);
+    else this.#logger.log('warn', 'job.schedule-unclear', { job, text: `${message} ${hint}` });
   }
 
   /** `job` is undefined if the store cannot be reached. */

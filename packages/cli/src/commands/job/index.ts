@@ -117,8 +117,9 @@ ${scanLimitText('GRP_JOB_TOKEN')}`,
       if (wrongHook !== undefined) {
         throw usageError(`--hook cannot be used: ${wrongHook}.`, 'Give a command, or a URL with http or https.');
       }
-      const { checkJob, listJobs, openJobs } = await import('@grp/jobs');
-      checkJob(name, options);
+      const { listJobs, openJobs } = await import('@grp/jobs');
+      const { validateJob } = await import('@grp/jobs/internal');
+      validateJob(name, options);
       const interruption = this.armSignals();
       const { signal } = interruption;
       // Also with --json, because stdout belongs to the command.

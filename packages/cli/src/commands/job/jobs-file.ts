@@ -1,5 +1,6 @@
 import { causeText, isRecord } from '@grp/core';
-import { checkJob, type JobOptions } from '@grp/jobs';
+import type { JobOptions } from '@grp/jobs';
+import { validateJob } from '@grp/jobs/internal';
 import { readSettings, type ProblemPlace } from '../../frame/yaml.ts';
 import { cliError } from '../../frame/errors.ts';
 import { readTextFile } from '../../frame/input.ts';
@@ -57,7 +58,7 @@ async function readJob(name: string, job: unknown, problems: string[]): Promise<
   if (cron === undefined) return undefined;
   const options = { ...jobOptions(values), on: tags };
   try {
-    checkJob(name, options);
+    validateJob(name, options);
   } catch (cause) {
     problems.push(`${name}: ${causeText(cause).replace(/\.$/, '')}`);
   }
