@@ -5,7 +5,7 @@
  */
 export { invalidAddress, isBareHost } from './address.ts';
 export { FailoverLog } from './failover-log.ts';
-export { portHint } from './port-hint.ts';
+export { bindHint, portHint, seedBindHint } from './port-hint.ts';
 export { SlowServers } from './slow-servers.ts';
 export {
   isExpectedStore,

@@ -1,6 +1,7 @@
 // Finds out what listens at an address, and why a connection has failed. The clients of all protocols use this.
 import { connect } from 'node:net';
 import { GrpError, parseAddress, sanitizeText, systemErrorCode, type HostPort } from '@grp/core';
+import { bindHint } from '@grp/core/internal';
 import { healthTraits, httpOffset } from '@grp/host/api';
 import type { NodeStatus } from '@grp/node';
 import { cliError, startCommandOf } from '../frame/errors.ts';
@@ -111,15 +112,16 @@ export async function missingApiHint(url: string): Promise<string | undefined> {
 export const clusterPortsHint = 'For the servers of a cluster file, give --cluster-config FILE.';
 
 /** Nothing listens. The users of the chat and the tracker do not need the HTTP API, so the hint leaves it out. */
-function absent({ url, protocol }: Attempt, cause: Error): GrpError {
+export function absent({ url, protocol }: Pick<Attempt, 'url' | 'protocol'>, cause: Error): GrpError {
   const error = unreachable(url, cause, true);
   if (protocol === 'http') return error;
 
   const [server, flag] = protocol === 'chat' ? ['chat server', '--node'] : ['tracker', '--tracker'];
   const file = protocol === 'chat' ? ` ${clusterPortsHint}` : '';
+  const bind = systemErrorCode(cause) === 'ECONNREFUSED' ? bindHint([url]) : '';
   return reworded(error, {
     message: `No ${server} responds at ${url} (${reasonOf(cause)}).`,
-    hint: `Start one with "${startCommandOf(protocol)}", or name one with ${flag} HOST.${file}`,
+    hint: `Start one with "${startCommandOf(protocol)}", or name one with ${flag} HOST.${bind}${file}`,
   });
 }
 

@@ -2,6 +2,7 @@
 import { networkInterfaces } from 'node:os';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { formatAddress, GrpError, systemErrorCode, tryParseAddress } from '@grp/core';
+import { bindHint } from '@grp/core/internal';
 import { isLoopback } from '@grp/core/edge';
 import { resolveNode } from './cluster-state.ts';
 import { cliError } from '../frame/errors.ts';
@@ -118,8 +119,11 @@ export async function serviceAddress(
   }
 
   const status = await asking.catch((cause: GrpError) => {
-    const mayHaveFile = role === 'chat' && node !== undefined && cause.kind === 'unreachable';
-    throw mayHaveFile ? reworded(cause, { hint: `${cause.hint} ${clusterPortsHint}` }) : cause;
+    if (node === undefined || cause.kind !== 'unreachable') throw cause;
+    // The users of these roles need only the role's own port, which `--bind` opens.
+    const bind = cause.context['reason'] === 'connection refused' ? bindHint([formatAddress(host, httpPort)]) : '';
+    const file = role === 'chat' ? ` ${clusterPortsHint}` : '';
+    throw reworded(cause, { hint: `${cause.hint}${bind}${file}` });
   });
   const port = status.ports[role];
   if (port !== undefined) return formatAddress(await serviceHost(host, port, status), port);

@@ -1,5 +1,6 @@
 // Names the seeds and ports that do not respond, and why. All roles share this, whichever protocol they join with.
 import { formatAddress, parseAddress, sleep, type Address, type StreamEnd, type Streams } from '@grp/core';
+import { seedBindHint } from '@grp/core/internal';
 import { addressOfRole, defaultPort, type Membership } from '../roles/membership.ts';
 import type { Networks } from './networks.ts';
 import type { HostContext } from '../options/options.ts';
@@ -58,7 +59,8 @@ export class SeedWatch {
       const found = await this.#check();
       const seeds = found.join(', ');
       if (this.silent() !== undefined && seeds !== this.#silent.join(', ')) {
-        logger.log('warn', 'node.seeds-silent', { seeds, hint: 'Check --join, and run: grp doctor --peer HOST' });
+        const hint = `${seedBindHint(found)} Check --join, and run: grp doctor --peer HOST`.trimStart();
+        logger.log('warn', 'node.seeds-silent', { seeds, hint });
       }
       this.#silent = found;
       await sleep(clock, checkMs, signal);

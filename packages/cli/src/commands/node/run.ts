@@ -2,6 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { dirname } from 'node:path';
 import { setFlagsFromString } from 'node:v8';
 import { type LogLevel, defined, systemClock } from '@grp/core';
+import { seedBindHint } from '@grp/core/internal';
 import { withResolvers } from '@grp/core/compat';
 import { readsFlags } from '@grp/host/api';
 import type { Node, NodeLogger, NodeOptions, Role } from '@grp/node';
@@ -226,7 +227,9 @@ function joinError(node: Node, options: NodeSpec['options'], joinTimeoutMs: numb
   const context = { role, seeds: (options.join ?? []).join(', '), timeoutMs: joinTimeoutMs };
   if (role === 'swim' || (node.swim?.members().length ?? 0) <= 1) {
     const seeds = silentSeeds?.join(', ') || context.seeds;
-    return cliError('CLI_JOIN_TIMEOUT', { context: { ...context, seeds } });
+    const details = { context: { ...context, seeds } };
+    const { hint } = cliError('CLI_JOIN_TIMEOUT', details);
+    return cliError('CLI_JOIN_TIMEOUT', { ...details, hint: `${seedBindHint(silentSeeds ?? [])} ${hint}`.trimStart() });
   }
   const group = role === 'gms' ? (options.roleOptions?.gms?.group ?? options.group ?? 'default') : role;
   return cliError('GMS_NO_GROUP', { context: { ...context, group, reason } });
