@@ -22,6 +22,14 @@ test.each(startForms)('the operations page starts a node the same way everywhere
   expect(`${line} ${Object.keys(env).join(' ')}`).toMatch(/--data-dir|GRP_DATA_DIR/);
 });
 
+test('the image has an init process', () => {
+  expect(requireBlock('image')).toMatch(/apt-get install .*\btini\b.*^ENTRYPOINT \["tini", "--", "grp"/ms);
+});
+
+test('the pod advertises its address without a port, which an IPv6 address would swallow', () => {
+  expect(requireBlock('pod')).toContain('--advertise=$(IP)\n');
+});
+
 test.skipIf(spawnSync('systemd-analyze', ['--version']).error !== undefined)(
   'systemd finds no fault in the unit',
   () => {

@@ -94,11 +94,12 @@ export function healthCheck(): string {
   return words.map((word) => `"${word}"`).join(' ');
 }
 
+/** Leaves out the image's init process, because the tests do not run the node as process 1. */
 function entryPoint(): string {
   const line = requireBlock('image')
     .split('\n')
     .find((one) => one.startsWith('ENTRYPOINT '));
-  return (JSON.parse(line?.slice('ENTRYPOINT '.length) ?? '[]') as string[]).join(' ');
+  return (JSON.parse(line?.slice('ENTRYPOINT '.length) ?? '[]') as string[]).join(' ').replace(/^tini -- /, '');
 }
 
 function imageVariables(): Readonly<Record<string, string>> {

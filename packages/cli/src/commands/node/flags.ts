@@ -91,7 +91,11 @@ export const startFlags = {
     },
   ),
   bind: text('address and first port to listen on (default: 127.0.0.1:7946; port 0: free ports)', 'H:P'),
-  port: whole('the port of --bind; for a server of the cluster file, its port in that file', 0, 65_535),
+  port: whole(
+    'the port of --bind, with the chat at this port + 5; for a server of the cluster file, its chat port in that file',
+    0,
+    65_535,
+  ),
   advertise: text('address where others reach this node, if it is not --bind; its port moves all ports', 'H:P'),
   join: list('addresses or DNS names of any members, separated by commas', 'H:P'),
   http: text('address of the HTTP API (default: 127.0.0.1, first port + 7)', 'H:P'),
