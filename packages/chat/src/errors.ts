@@ -119,7 +119,7 @@ const texts = {
   CHAT_UNREACHABLE: {
     kind: 'unreachable',
     message: 'No server could carry out the request within $timeoutMs ms. The last error: $problem.',
-    hint: 'Check the addresses of the servers; a majority of the servers must run. A node serves the chat at its base port + 5, by default 7951.',
+    hint: 'Check the addresses of the servers; a majority of the servers must run. A node serves the chat at its base port + 5, by default 7951. For clients on other hosts, it needs --bind 0.0.0.0.',
   },
   CHAT_NO_QUORUM: {
     kind: 'no-quorum',

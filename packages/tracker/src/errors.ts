@@ -204,7 +204,7 @@ export function unreachedError(address: string, timeoutMs: number, ending: strin
     code: 'TRACKER_LOST',
     kind: 'unreachable',
     message: `No tracker has responded at ${address} within ${timeoutMs} ms${why}.`,
-    hint: 'Check the address, and that both sides use TLS or neither. "grp node start --role tracker" runs a tracker, by default on port 7949.',
+    hint: 'Check the address, and that both sides use TLS or neither. "grp node start --role tracker" runs a tracker, by default on port 7949. For clients on other hosts, it needs --bind 0.0.0.0.',
     context: { address, timeoutMs },
   });
 }

@@ -43,6 +43,7 @@ import {
   FailoverLog,
   isExpectedStore,
   otherStoreProblem,
+  bindHint,
   portHint,
   SlowServers,
   stillMoving,
@@ -639,7 +640,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
 
   /** A client inside a server has its addresses from the group. */
   #portHint(): string {
-    return this.#hasReachedServer || this.#ports.leader !== undefined ? '' : portHint(this.#store.given, raftOffset);
+    if (this.#hasReachedServer || this.#ports.leader !== undefined) return '';
+    return portHint(this.#store.given, raftOffset) + bindHint(this.#store.given);
   }
 }
 

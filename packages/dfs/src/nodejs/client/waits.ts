@@ -1,7 +1,7 @@
 // Whom the calls of a client wait for, for the warning about no progress.
 import { GrpError, type Clock, type OpenOptions } from '@grp/core';
 import { Stalls, type Stall } from '@grp/core/edge';
-import { portHint } from '@grp/core/internal';
+import { bindHint, portHint } from '@grp/core/internal';
 import type { Readable } from 'node:stream';
 import type { ServerId } from '../../model.ts';
 
@@ -23,7 +23,7 @@ export class Waits {
 
   /** @param servers the addresses that the program has given */
   constructor(clock: Clock, logger: OpenOptions['logger'], servers: readonly string[]) {
-    this.#portHint = portHint(servers, dfsOffset);
+    this.#portHint = portHint(servers, dfsOffset) + bindHint(servers);
     this.#clock = clock;
     this.#stalls = new Stalls(clock, logger, 'dfs.stalled');
   }
