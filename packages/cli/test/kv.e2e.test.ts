@@ -4,11 +4,13 @@ import { mkdtempSync, readFileSync } from 'node:fs';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { text } from 'node:stream/consumers';
+import { setTimeout as sleep } from 'node:timers/promises';
 import { kvError, type KvLock } from '@grp/kv';
-import { afterAll, beforeAll, describe, expect, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { lookUp } from '../src/client/cluster-state.ts';
 import { killClusterNow } from '../src/commands/cluster/control.ts';
 import { runHeld, parseTransaction } from '../src/commands/kv/index.ts';
-import { grpCommand, runGrp } from './support/process.ts';
+import { grpCommand, runGrp, startGrp } from './support/process.ts';
 
 const dir = mkdtempSync(join(tmpdir(), 'grp-kv-'));
 const kv = (...args: string[]) => {
@@ -59,6 +61,27 @@ test('a command under a lock that asks for the same lock is refused at once', as
   const inner = [...grpCommand, 'kv', 'lock', 'job', '--dir', dir, '--', 'true'];
   expect(await kv('lock', 'job', '--', ...inner)).toMatchObject({ code: 6 });
   expect(await kv('lock', 'other', '--', ...inner)).toMatchObject({ code: 0 });
+});
+
+test.runIf(process.platform === 'linux').each([
+  { verb: 'lock', effect: 'spares' },
+  { verb: 'elect', effect: 'stops' },
+])('SIGTERM to kv $verb $effect a daemon of its command', async ({ verb, effect }) => {
+  // The starter lives long enough for a scan to see the daemon as its child, so grp knows of the daemon.
+  const starter = `sh -c 'setsid sleep 600 >/dev/null 2>&1 & echo $!; sleep 2.5'`;
+  const script = `${starter}; echo started; exec sleep 600`;
+  const holder = startGrp(['kv', verb, `deploy-${verb}`, '--dir', dir, '--', 'sh', '-c', script]);
+  onTestFinished(() => void holder.child.kill('SIGKILL'));
+  const daemon = Number(await holder.line(/^\d+$/));
+  onTestFinished(() => void (lookUp(daemon) !== undefined && process.kill(daemon, 'SIGKILL')));
+  await holder.line(/^started$/);
+  await sleep(2_500); // until a scan has seen the daemon without its starter
+
+  holder.child.kill('SIGTERM');
+  expect(await holder.ended).toBe(143);
+  // A daemon must also survive the watcher, which acts only when grp has ended.
+  await sleep(500);
+  expect(lookUp(daemon) === undefined ? 'stops' : 'spares').toBe(effect);
 });
 
 test('with --once, a job that failed is run again, and one that ended well is not', async () => {
