@@ -11,12 +11,27 @@ test.each(['', 'kv', 'kv lock', 'top', 'backup', '--no-color kv ls'])('"grp %s -
   expect(await grp(...words, '-h')).toMatchObject({ code: 0, stdout });
 });
 
-test.each(['kv lock x df -h', 'kv lock x -h', 'kv lock --ttl 5s -h', 'backup dir -h', 'kv get -- a -h', 'nothing -h'])(
-  '"grp %s" fails',
-  async (line) => {
-    expect(await grp(...line.split(' '))).toMatchObject({ code: 2, stdout: '' });
-  },
-);
+test('flags may follow -h', async () => {
+  const { stdout } = await grp('node', 'start', '--help', '--all');
+  expect(await grp('node', 'start', '-h', '--all')).toMatchObject({ code: 0, stdout });
+});
+
+test.each([
+  'kv lock x df -h',
+  'kv elect x df -h',
+  'job once x --cron @daily df -h',
+  'kv lock -h db1 x -- df',
+  'kv lock -h -- df',
+  '-h db1 kv lock x df',
+
+  'kv lock x -h',
+  'kv lock --ttl 5s -h',
+  'backup dir -h',
+  'kv get -- a -h',
+  'nothing -h',
+])('"grp %s" fails', async (line) => {
+  expect(await grp(...line.split(' '))).toMatchObject({ code: 2, stdout: '' });
+});
 
 test('a choice may be written in any case', () => {
   const flags = {

@@ -31,7 +31,8 @@ export function wordsFirst(argv: readonly string[], globalFlags: GlobalFlags): r
 
 /**
  * Replaces `-h` with `--help` if it directly follows `grp`, a topic or the name of a command. Anywhere else it stays an
- * unknown flag, so that `grp kv lock x df -h` fails instead of printing the help and exiting with 0.
+ * unknown flag, so that `grp kv lock x df -h` fails instead of printing the help and exiting with 0. It also stays one
+ * if arguments follow, because the author of `grp kv lock -h db1 x -- backup` means a host, as in `psql`.
  * @param hasHelp whether `-h` means help for an id such as `kv` or `kv:lock`
  */
 export async function withShortHelp(
@@ -41,6 +42,7 @@ export async function withShortHelp(
 ): Promise<readonly string[]> {
   const start = commandStart(argv, globalFlags);
   const end = argv.findIndex((word, index) => index >= start && word.startsWith('-'));
-  if (argv[end] !== '-h') return argv;
+  const hasArguments = argv.slice(end + 1).some((word) => !/^--./.test(word));
+  if (argv[end] !== '-h' || hasArguments) return argv;
   return end === start || (await hasHelp(argv.slice(start, end).join(':'))) ? argv.with(end, '--help') : argv;
 }
