@@ -1,7 +1,7 @@
 import { defineErrors } from '@grp/core';
 
 export const joinHint =
-  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A group whose majority has crashed takes members back only if all of them join with the option expect.';
+  'Check that one of these nodes is running and in the group, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts. A group whose majority has crashed takes members back only if all of them join with the option expect.';
 
 export const gmsError = defineErrors({
   GMS_PAYLOAD_TOO_LARGE: {

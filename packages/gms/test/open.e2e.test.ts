@@ -61,6 +61,7 @@ test('a join that fails says where it looked', async () => {
   await expect(ann.join([nobody], { timeoutMs: 200 })).rejects.toMatchObject({
     code: 'GMS_JOIN_TIMEOUT',
     message: `No member of the multicast group at ${nobody} accepted this member within 200 ms.`,
+    hint: expect.stringContaining('bound to a loopback address'),
   });
   await expect(ann.join(['no where'])).rejects.toMatchObject({
     code: 'GMS_SEEDS_INVALID',

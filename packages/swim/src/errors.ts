@@ -14,7 +14,7 @@ export const swimError = defineErrors({
   SWIM_JOIN_FAILED: {
     kind: 'unreachable',
     message: 'None of the seeds responded: $seeds.',
-    hint: 'Check that they are running, that UDP and TCP packets reach them, and that all nodes have the same key and label.',
+    hint: 'Check that they are running, that UDP and TCP packets reach them, and that all nodes have the same key and label. A seed that is bound to a loopback address cannot be reached from other hosts.',
   },
   SWIM_STOPPED: { kind: 'failure', message: 'This member has stopped.', hint: 'Create a new one.' },
   SWIM_NOT_STARTED: { kind: 'usage', message: 'This member has not been started.', hint: 'Call start() first.' },

@@ -266,7 +266,8 @@ export class Joiner {
 export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[]): Stall | undefined {
   const members = swim.members();
   const silent = seeds.filter((seed) => !members.some(({ address, status }) => address === seed && status === 'alive'));
-  const hint = 'Check that they run, that UDP and TCP reach them, and that they have the same key and label.';
+  const hint =
+    'Check that they run, that UDP and TCP reach them, and that they have the same key and label. A seed that is bound to a loopback address cannot be reached from other hosts.';
   if (silent.length === 0) return undefined;
   return { what: `The join of ${members[0]?.name}`, waitsFor: `a response from ${silent.join(', ')}`, hint };
 }

@@ -211,7 +211,7 @@ describe('join', () => {
       code: 'SWIM_JOIN_FAILED',
       kind: 'unreachable',
       message: 'None of the seeds responded: no where (is not host:port), 10.0.0.2:1 (refused).',
-      hint: expect.stringContaining('UDP and TCP'),
+      hint: expect.stringMatching(/UDP and TCP.* bound to a loopback address/),
     });
   });
 
