@@ -3,6 +3,7 @@ import { homedir, userInfo } from 'node:os';
 import { exitCodes, type GrpError } from '@grp/core';
 import type { Interfaces } from '@oclif/core';
 import { beforeSeparator, withShortHelp, wordsFirst } from './frame/argv.ts';
+import { usageError } from './frame/errors.ts';
 import { guardAgainstHangs } from './frame/hangs.ts';
 import { guardOutput } from './frame/pipes.ts';
 import { isOn, wantsJson } from './frame/values.ts';
@@ -51,6 +52,7 @@ async function runCommand(given: readonly string[], { root, pjson }: CliOptions)
     const commands = pjson === undefined ? await builtOptions(root, argv) : { pjson, ignoreManifest: true };
     const options = { root: fileURLToPath(root), ...commands } as Interfaces.LoadOptions;
     const words = given.includes('-h') ? await expandShortHelp(given, options) : argv;
+    await refuseFlagsBeforeVerb(words, options);
     await run([...words], options);
     return exitCodeSoFar();
   } catch (thrown) {
@@ -80,6 +82,19 @@ async function expandShortHelp(given: readonly string[], options: Interfaces.Loa
     return Object.values(command.flags).every(({ char }) => char !== 'h');
   };
   return wordsFirst(await withShortHelp(given, globalFlags, hasHelp), globalFlags);
+}
+
+/**
+ * oclif reads `grp kv --ttl 5s lock x -- backup` as the bare topic `kv`, so it would print the help and exit with 0.
+ * @throws GrpError CLI_USAGE
+ */
+async function refuseFlagsBeforeVerb(argv: readonly string[], options: Interfaces.LoadOptions): Promise<void> {
+  const [noun = '', flag = '', ...rest] = beforeSeparator(argv);
+  if (!flag.startsWith('-') || rest.length === 0 || [flag, ...rest].includes('--help')) return;
+  const config = await (await import('./frame/oclif.ts')).Config.load(options);
+  if (config.findCommand(noun) !== undefined) return;
+  const verb = rest.find((word) => config.findCommand(`${noun}:${word}`) !== undefined);
+  if (verb !== undefined) throw usageError(`Write flags after "${noun} ${verb}", not between these words.`);
 }
 
 /**

@@ -23,7 +23,6 @@ test.each([
   'kv lock -h db1 x -- df',
   'kv lock -h -- df',
   '-h db1 kv lock x df',
-
   'kv lock x -h',
   'kv lock --ttl 5s -h',
   'backup dir -h',
@@ -31,6 +30,18 @@ test.each([
   'nothing -h',
 ])('"grp %s" fails', async (line) => {
   expect(await grp(...line.split(' '))).toMatchObject({ code: 2, stdout: '' });
+});
+
+test.each(['kv -h db1 lock x -- df', 'kv --ttl 5s lock x -- df', '--no-color job --cron @daily once x -- df'])(
+  '"grp %s" fails instead of showing the help of the topic',
+  async (line) => {
+    const stderr = expect.stringContaining('Write flags after');
+    expect(await grp(...line.split(' '))).toMatchObject({ code: 2, stdout: '', stderr });
+  },
+);
+
+test.each(['kv --dir x', 'kv --help lock'])('"grp %s" still shows a help', async (line) => {
+  expect(await grp(...line.split(' '))).toMatchObject({ code: 0, stderr: '' });
 });
 
 test('a choice may be written in any case', () => {
