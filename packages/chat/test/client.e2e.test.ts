@@ -75,6 +75,7 @@ describe('a client of three servers', () => {
     await expect(client.send('general', 'x', { timeoutMs: 500 })).rejects.toMatchObject({
       code: 'CHAT_UNREACHABLE',
       kind: 'unreachable',
+      hint: expect.stringContaining('--bind'),
     });
     for (let position = 0; position < 3; position++) await open(position);
     expect(await client.users()).toEqual(['ann']);

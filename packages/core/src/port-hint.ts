@@ -16,7 +16,7 @@ export function portHint(servers: readonly string[], offset: number): string {
 }
 
 /**
- * For servers that have refused a connection: a node that runs on another host may be listening only on loopback, which is
+ * For servers that a client could not reach: a node that runs on another host may be listening only on loopback, which is
  * the default. Returns a sentence with a space in front, or nothing if all these servers are on loopback themselves.
  */
 export function bindHint(servers: readonly string[]): string {

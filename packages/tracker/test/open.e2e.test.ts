@@ -65,7 +65,7 @@ test('a first connection that fails says so, and does not promise another attemp
   await expect(connect({ tracker: tracker.address, nick: 'ann', timeoutMs: 200 })).rejects.toMatchObject({
     code: 'TRACKER_LOST',
     message: `No tracker has responded at ${tracker.address} within 200 ms (connection: refused).`,
-    hint: expect.stringContaining('--role tracker'),
+    hint: expect.stringMatching(/--role tracker.*--bind/),
   });
 });
 
