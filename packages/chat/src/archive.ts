@@ -237,7 +237,7 @@ export class ArchiveReader {
     if (room.members.has(account)) throw this.#invalid('the member is there twice');
     if (this.#without.has(account)) return;
     if (!this.#accounts.has(account)) throw this.#invalid('the member has no account');
-    room.members.set(account, read);
+    this.#state.addMember(room, account, read);
   }
 
   #message(fields: Fields): void {

@@ -1,3 +1,8 @@
+/** Whether a pattern can match more than one name. */
+export function hasWildcards(pattern: string): boolean {
+  return /[*?]/.test(pattern);
+}
+
 /**
  * Matches a glob pattern with `*` and `?`, regardless of case. A mismatch backtracks only to the last `*`, so the time is
  * at most proportional to the product of both lengths.

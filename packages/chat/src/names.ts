@@ -24,6 +24,11 @@ export function foldName(name: string): string {
   return name.toLowerCase();
 }
 
+/** Returns the indexes of the two accounts in the state's name for a conversation, such as `@3:17`. */
+export function sidesOf(conversation: string): readonly number[] {
+  return conversation.slice(1).split(':').map(Number);
+}
+
 /** A room in a request: `general`, or `@bob` for the conversation with bob. */
 type RoomRequest =
   | { readonly type: 'room'; readonly name: string }

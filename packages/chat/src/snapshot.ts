@@ -186,7 +186,7 @@ export class StateRestorer {
   #membership({ room, name, read }: ContentOf<'membership'>): void {
     const account = this.#state.account(name);
     if (account === undefined) throw invalid('a membership of nobody');
-    this.#room(room).members.set(account.index, read);
+    this.#state.addMember(this.#room(room), account.index, read);
   }
 
   #message(name: string, message: MessageRecord): void {

@@ -21,6 +21,8 @@ import { isGranted, type Cancel, type Right } from '@grp/core';
 import { decodeCommand, type AccountChange, type Change, type ChangeOf } from './log-messages.ts';
 import { MessageIds } from './message-ids.ts';
 import { allRooms, clockErrorMaxMs, Retention } from './retention.ts';
+import { RoomIndex } from './room-index.ts';
+import { SortedNames } from './sorted-names.ts';
 import type { ChatView } from './view.ts';
 
 /** The memory for an account, a room, a message or an invitation, besides its text. */
@@ -44,9 +46,11 @@ export class ChatState implements ChatView {
   /** By folded name. */
   readonly #accounts = new Map<string, Account>();
   readonly #accountsByIndex = new Map<number, Account>();
+  readonly accountNames = new SortedNames();
   /** By hash of the token. This hash and request ids have the form of `keyOf`. */
   readonly #sessions = new Map<string, Session>();
   readonly #rooms = new Map<string, Room>();
+  readonly roomIndex = new RoomIndex();
   readonly recentRooms = new RecentRooms();
   /** The ids of requests that have created a message. They stay as long as the message. */
   readonly #messageIds = new MessageIds();
@@ -232,7 +236,9 @@ export class ChatState implements ChatView {
   }
 
   restoreAccount(account: Account): void {
-    this.#accounts.set(foldName(account.name), account);
+    const folded = foldName(account.name);
+    this.#accounts.set(folded, account);
+    this.accountNames.add(folded);
     this.#accountsByIndex.set(account.index, account);
     if (isDeleted(account)) this.#deleted.add(account.index);
     this.sizeBytes += overheadBytes + account.name.length;
@@ -246,8 +252,15 @@ export class ChatState implements ChatView {
     const room: Room = { name, createdAtMs, invitedOnly, messages: new MessageList(name), members: new Map() };
     room.messages.forget(this.#deletedRooms.get(name)?.lastSequence ?? 0);
     this.#rooms.set(name, room);
+    this.roomIndex.add(room);
     this.sizeBytes += overheadBytes + name.length;
     return room;
+  }
+
+  /** Adds an account to a room. `read` is the sequence of the last message that counts as read. */
+  addMember(room: Room, account: number, read: number): void {
+    this.#membersOf(room).set(account, read);
+    this.roomIndex.noteMembership(room, account);
   }
 
   restoreDeletedRoom(room: DeletedRoom): void {
@@ -376,7 +389,7 @@ export class ChatState implements ChatView {
     this.#deleted.add(index);
     const rooms = new Set<string>();
     for (const room of this.#rooms.values()) {
-      if (room.invitedOnly && this.#membersOf(room).delete(index)) rooms.add(room.name);
+      if (room.invitedOnly && this.#removeMember(room, index)) rooms.add(room.name);
     }
     if (rooms.size === 0) return;
 
@@ -390,12 +403,13 @@ export class ChatState implements ChatView {
    */
   #deleteAccount(index: number, account: Account): Outcome {
     this.#accounts.delete(foldName(account.name));
+    this.accountNames.delete(foldName(account.name));
     this.#accountsByIndex.delete(account.index);
     this.#formerNames.add(account.name);
     this.sizeBytes -= overheadBytes + account.name.length;
     for (const [key, session] of this.#sessions) if (session.account === account) this.#sessions.delete(key);
     for (const room of this.#rooms.values()) {
-      if (room.members.has(account.index)) this.#membersOf(room).delete(account.index);
+      if (room.members.has(account.index)) this.#removeMember(room, account.index);
     }
     return this.#done(index);
   }
@@ -431,7 +445,7 @@ export class ChatState implements ChatView {
     const room = known ?? this.restoreRoom(resolved.name, this.nowMs);
     if (wanted.startsWith('@')) {
       const other = this.account(wanted.slice(1)) as Account;
-      for (const { index } of [account, other]) if (!room.members.has(index)) this.#membersOf(room).set(index, 0);
+      for (const { index } of [account, other]) if (!room.members.has(index)) this.addMember(room, index, 0);
     }
     return room;
   }
@@ -464,14 +478,14 @@ export class ChatState implements ChatView {
     if (hash !== undefined && invited === undefined) return failed('invitation-ended');
     const room = invited ?? this.#openRoom(account, wanted);
     if ('error' in room) return failed(room.error);
-    if (!room.members.has(account.index)) this.#membersOf(room).set(account.index, room.messages.length);
+    if (!room.members.has(account.index)) this.addMember(room, account.index, room.messages.length);
     return { ...this.#done(index), room: room.name };
   }
 
   #leave(index: number, account: Account, { room: wanted }: ChangeOf<'leave'>): Outcome {
     const room = this.#knownRoom(account, wanted);
     if ('error' in room) return failed(room.error);
-    this.#membersOf(room).delete(account.index);
+    this.#removeMember(room, account.index);
     return this.#done(index);
   }
 
@@ -483,7 +497,7 @@ export class ChatState implements ChatView {
     if (this.#rooms.size >= this.limits.roomsMax || this.#isFull(wanted.length)) return failed('full');
     this.raise(invitedVersion);
     const room = this.restoreRoom(asked.name, this.nowMs, true);
-    room.members.set(account.index, room.messages.length);
+    this.addMember(room, account.index, room.messages.length);
     return { ...this.#done(index), room: room.name };
   }
 
@@ -503,6 +517,7 @@ export class ChatState implements ChatView {
     const { name, messages } = room;
     this.#shrink(room, () => messages.forget(messages.length));
     this.#rooms.delete(name);
+    this.roomIndex.delete(room);
     this.endings.privateRooms[room.invitedOnly ? 'add' : 'delete'](name);
     this.sizeBytes -= overheadBytes + name.length;
     this.retention.set(name, 0);
@@ -545,10 +560,10 @@ export class ChatState implements ChatView {
     const other = this.account(name);
     if (other === undefined || isDeleted(other)) return failed('user-unknown');
     if (isRemoved) {
-      this.#membersOf(room).delete(other.index);
+      this.#removeMember(room, other.index);
       // The person may know a link to the room.
       for (const old of this.#invitations.values()) if (old.room === room.name) this.#dropInvitation(old);
-    } else if (!room.members.has(other.index)) this.#membersOf(room).set(other.index, 0);
+    } else if (!room.members.has(other.index)) this.addMember(room, other.index, 0);
     return this.#done(index);
   }
 
@@ -610,7 +625,17 @@ export class ChatState implements ChatView {
     return session === undefined ? failed('not-logged-in') : act(session.account);
   }
 
-  /** Returns the members of a room for a change. */
+  /** Removes an account from a room, and returns whether it was a member. */
+  #removeMember(room: Room, account: number): boolean {
+    const wasMember = this.#membersOf(room).delete(account);
+    if (wasMember) this.roomIndex.noteMembership(room, account);
+    return wasMember;
+  }
+
+  /**
+   * Returns the members of a room for a change. Who is in a private room must change only through `addMember` and
+   * `#removeMember`, which keep `roomIndex` up to date.
+   */
   #membersOf(room: Room): Map<number, number> {
     for (const changes of this.#watching) changes.membership(room);
     return room.members;

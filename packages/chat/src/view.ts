@@ -2,6 +2,8 @@ import type { StateConfig } from './config.ts';
 import type { Account, DeletedRoom, Endings, Invitation, MessageRecord, OutcomeError, Room, Session } from './model.ts';
 import type { RecentRooms } from './recent-rooms.ts';
 import type { Retention } from './retention.ts';
+import type { RoomIndex } from './room-index.ts';
+import type { SortedNames } from './sorted-names.ts';
 
 /** The state, for reading only. */
 export interface ChatView {
@@ -11,12 +13,16 @@ export interface ChatView {
   readonly nowMs: number;
   account(name: string): Account | undefined;
   accounts(): Iterable<Account>;
+  /** The names of all accounts in lower case, sorted. Without it, each page of the list of accounts sorts them. */
+  readonly accountNames?: Pick<SortedNames, 'after'>;
   /** Returns the account with this index. */
   accountAt(index: number): Account | undefined;
   /** Returns the session for a token's hash (in the form of `keyOf`), unless it has expired at `nowMs`. */
   session(tokenHash: string, nowMs: number): Session | undefined;
   room(name: string): Room | undefined;
   rooms(): Iterable<Room>;
+  /** The rooms that each account can read. Without it, each list of rooms visits all rooms. */
+  readonly roomIndex?: Pick<RoomIndex, 'readableBy'>;
   /** An index for the search. Without it, each search visits all rooms. */
   readonly recentRooms?: RecentRooms;
   /** What this server remembers of deleted rooms and closed accounts. */

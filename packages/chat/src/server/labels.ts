@@ -2,8 +2,9 @@
 import { isGranted } from '@grp/core';
 import { grantsIn, type Account, type Room } from '../model.ts';
 import { formerName } from '../deleted-accounts.ts';
-import { foldName } from '../names.ts';
+import { foldName, sidesOf } from '../names.ts';
 import type { ChatView } from '../view.ts';
+import { roomsOf } from './lists.ts';
 
 /** Messages whose authors are checked to find the other side of a conversation. */
 const authorsMax = 1_000;
@@ -28,14 +29,14 @@ export function isFormer(view: ChatView, account: Account, room: Room): boolean 
  */
 export function formerConversation(view: ChatView, account: Account, wanted: string): string | undefined {
   const names = [foldName(wanted), formerName(foldName(wanted))];
-  const rooms = [...view.rooms()].filter((room) => isFormer(view, account, room));
+  const rooms = Array.from(roomsOf(view, account), ({ room }) => room).filter((room) => isFormer(view, account, room));
   return rooms.findLast((room) => names.includes(foldName(labelOf(view, account, room) ?? '')))?.name;
 }
 
 /** The index of the other account in a conversation. In a conversation with oneself, it is one's own. */
 export function otherSide({ name }: Pick<Room, 'name'>, { index }: Account): number | undefined {
   if (!name.startsWith('@')) return undefined;
-  const sides = name.slice(1).split(':').map(Number);
+  const sides = sidesOf(name);
   if (!sides.includes(index)) return undefined;
   return sides.find((side) => side !== index) ?? index;
 }

@@ -1,8 +1,7 @@
 import { isGranted } from '@grp/core';
 import { randomBytes } from 'node:crypto';
 import { isDeleted } from '../deleted-accounts.ts';
-import { matchesPattern } from '../glob.ts';
-import { foldName, nameProblem, parseRoom } from '../names.ts';
+import { nameProblem, parseRoom } from '../names.ts';
 import { chatError, outcomeCodes } from '../errors.ts';
 import { ByteRange, hasSameBytes, keyOf, decodeText, utf8 } from '../fields.ts';
 import { AskedSend, encodeSend } from '../hot-codec.ts';
@@ -28,6 +27,7 @@ import { incarnationOf, isHonoured, roomNameOf } from './access.ts';
 import { closeAccount, closeByName, resetPassword } from './closing.ts';
 import { invite } from './invitations.ts';
 import { formerConversation, isFormer, labelOf, otherSide } from './labels.ts';
+import { matchingAccounts, roomsOf } from './lists.ts';
 import {
   checkRequestId,
   hashOf,
@@ -433,12 +433,13 @@ export class ChatOperations {
       registeredByMs === undefined
         ? !isDeleted(account)
         : account.createdAtMs <= registeredByMs || account.createdAtMs > wrongClockMs;
-    const names = [...this.#options.view().accounts()]
-      .filter(isListed)
-      .map(({ name }) => name)
-      .filter((name) => foldName(name) > foldName(after) && (pattern === '' || matchesPattern(pattern, name)))
-      .toSorted((one, other) => (foldName(one) < foldName(other) ? -1 : 1));
-    return { names: names.slice(0, max), more: names.length > max };
+    const names: string[] = [];
+    for (const account of matchingAccounts(this.#options.view(), pattern, after)) {
+      if (!isListed(account)) continue;
+      if (names.length === max) return { names, more: true };
+      names.push(account.name);
+    }
+    return { names, more: false };
   }
 
   /** Returns all open rooms and the caller's conversations. */
@@ -452,12 +453,10 @@ export class ChatOperations {
     const view = this.#options.view();
     const rooms: RoomFacts[] = [];
     const countUnread = unreadCounter(account);
-    let position = 0;
-    for (const room of view.rooms()) {
-      if (position++ < from) continue;
+    for (const { room, position } of roomsOf(view, account, from)) {
       const facts = this.#facts(room, account, countUnread);
       if (facts === undefined || (unread && facts.unread === 0)) continue;
-      if (limit > 0 && rooms.length === limit) return { rooms, next: position - 1 };
+      if (limit > 0 && rooms.length === limit) return { rooms, next: position };
       rooms.push(facts);
     }
     return { rooms, next: 0 };
