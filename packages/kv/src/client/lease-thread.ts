@@ -19,6 +19,14 @@ interface BlockingWork {
   readonly limitMs: Millis;
 }
 
+/** What the thread needs to know about all current work. Its size does not depend on how much work there is. */
+interface WorkSummary {
+  /** The longest limit of any work. */
+  readonly limitMs: Millis;
+  /** For warnings, such as `the job report and the job backup`. */
+  readonly names: string;
+}
+
 interface LeaseThreadOptions {
   readonly route: LeaseRoute;
   readonly id: bigint;
@@ -44,8 +52,8 @@ interface ThreadData {
 /** Tells the thread that the event loop turns. */
 interface Heartbeat {
   readonly renewedAt: Millis;
-  /** Empty: the thread has nothing to do. */
-  readonly works: readonly BlockingWork[];
+  /** Undefined if the thread has nothing to do. */
+  readonly work: WorkSummary | undefined;
   readonly target: unknown;
   /** The CAs that the process trusts. Undefined: they are as before. */
   readonly certificates: readonly string[] | undefined;
@@ -56,7 +64,7 @@ type RenewalResult = { readonly renewedAt: Millis } | { readonly problem: string
 
 /** What the thread knows. */
 interface ThreadState {
-  last: Pick<Heartbeat, 'works' | 'target'>;
+  last: Pick<Heartbeat, 'work' | 'target'>;
   heardAt: Millis;
   /** When the last successful renewal was sent, by the process or the thread. */
   renewedAt: Millis;
@@ -83,6 +91,8 @@ const lateShare = 0.4;
 const attemptShare = 0.2;
 /** One failure is normal while the servers elect a leader. */
 const failuresBeforeWarning = 2;
+/** A warning names this many pieces of work, and only counts the others. */
+const namesMax = 10;
 
 const start = `import('node:worker_threads').then(async ({ workerData }) =>
   (await import(workerData.self)).LeaseThread.run(workerData))`;
@@ -95,6 +105,8 @@ export class LeaseThread {
   readonly #options: LeaseThreadOptions;
   readonly #port: MessagePort;
   readonly #works = new Set<BlockingWork>();
+  /** How many of `#works` have each limit. All jobs of one `openJobs` share a limit, so this map stays small. */
+  readonly #countsByLimit = new Map<Millis, number>();
   #timer: NodeJS.Timeout | undefined;
   #renewedAt = -Infinity;
   #sentCertificates: readonly string[] | undefined;
@@ -133,25 +145,41 @@ export class LeaseThread {
   /** Keeps the lease until the result is called. */
   keep(work: BlockingWork): Cancel {
     this.#works.add(work);
+    this.#countLimit(work.limitMs, 1);
     this.#timer ??= setInterval(() => this.#beat(), this.#options.ttlMs * heartbeatShare).unref();
     this.#beat();
     return () => {
-      if (this.#works.delete(work)) this.#beat();
+      if (!this.#works.delete(work)) return;
+      this.#countLimit(work.limitMs, -1);
+      this.#beat();
     };
+  }
+
+  #countLimit(limitMs: Millis, change: 1 | -1): void {
+    const count = (this.#countsByLimit.get(limitMs) ?? 0) + change;
+    if (count === 0) this.#countsByLimit.delete(limitMs);
+    else this.#countsByLimit.set(limitMs, count);
+  }
+
+  #summarize(): WorkSummary | undefined {
+    if (this.#works.size === 0) return undefined;
+    let limitMs = 0;
+    for (const one of this.#countsByLimit.keys()) limitMs = Math.max(limitMs, one);
+    return { limitMs, names: namesOf(this.#works) };
   }
 
   #beat(): void {
     const { route, ageMs } = this.#options;
-    const works = [...this.#works];
+    const work = this.#summarize();
     // Node.js returns the same array until the program sets other CAs.
     const trusted = trustStore.getCACertificates?.();
     const certificates = trusted === this.#sentCertificates ? undefined : trusted;
     this.#sentCertificates = trusted;
 
-    const heartbeat: Heartbeat = { renewedAt: sharedNow() - ageMs(), works, target: route.target(), certificates };
+    const heartbeat: Heartbeat = { renewedAt: sharedNow() - ageMs(), work, target: route.target(), certificates };
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
     this.#port.postMessage(heartbeat);
-    if (works.length > 0) return;
+    if (work !== undefined) return;
     clearInterval(this.#timer);
     this.#timer = undefined;
   }
@@ -166,18 +194,18 @@ export class LeaseThread {
     const { route } = (await import(module)) as RouteModule;
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
     parentPort?.postMessage('loaded'); // for tests, in which the sources load for longer than a lease lasts
-    const last = { works: [], target: undefined };
+    const last = { work: undefined, target: undefined };
     const state: ThreadState = { last, heardAt: sharedNow(), renewedAt: -Infinity, failures: 0 };
     port.on('message', (heartbeat: Heartbeat) => noteHeartbeat(state, heartbeat));
     const heartbeatMs = ttlMs * heartbeatShare;
     for (;;) {
       await sleep(heartbeatMs / 2);
-      const { works, target } = state.last;
+      const { work, target } = state.last;
       const askedAt = sharedNow();
       const blockedMs = askedAt - state.heardAt - heartbeatMs;
-      const isNeeded = works.some(({ limitMs }) => blockedMs <= limitMs);
+      const isNeeded = work !== undefined && blockedMs <= work.limitMs;
       if (!isNeeded) {
-        if (works.length > 0) warnOfBlock(works, blockedMs);
+        if (work !== undefined) warnOfBlock(work, blockedMs);
         await once(port, 'message');
         continue;
       }
@@ -209,7 +237,7 @@ function report(state: ThreadState, port: MessagePort, result: RenewalResult): v
     state.failures = 0;
   } else {
     state.failures++;
-    if (state.failures === failuresBeforeWarning) warnOfRenewal(state.last.works, result.problem);
+    if (state.failures === failuresBeforeWarning) warnOfRenewal(state.last.work, result.problem);
   }
   // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
   if (state.failures <= 1) port.postMessage(result);
@@ -246,18 +274,24 @@ function warnOfFailure(cause: unknown): void {
   process.emitWarning(text, { type: 'GrpWarning', code: 'KV_THREAD_FAILED' });
 }
 
-function warnOfRenewal(works: readonly BlockingWork[], problem: string): void {
-  const text = `This process is blocked during ${namesOf(works)}, and its thread cannot renew the lease: ${problem}`;
+function warnOfRenewal(work: WorkSummary | undefined, problem: string): void {
+  const text = `This process is blocked during ${work?.names ?? 'its work'}, and its thread cannot renew the lease: ${problem}`;
   writeWarning('KV_THREAD_FAILED', text);
 }
 
-function warnOfBlock(works: readonly BlockingWork[], blockedMs: Millis): void {
-  const text = `This process has been blocked for ${Math.round(blockedMs / 1_000)} s during ${namesOf(works)}. Another process may now take over.`;
+function warnOfBlock({ names }: WorkSummary, blockedMs: Millis): void {
+  const text = `This process has been blocked for ${Math.round(blockedMs / 1_000)} s during ${names}. Another process may now take over.`;
   writeWarning('KV_PROCESS_BLOCKED', text);
 }
 
-function namesOf(works: readonly BlockingWork[]): string {
-  return works.map(({ name }) => name).join(' and ');
+function namesOf(works: ReadonlySet<BlockingWork>): string {
+  const names: string[] = [];
+  for (const { name } of works) {
+    if (names.length === namesMax) break;
+    names.push(name);
+  }
+  if (works.size > namesMax) names.push(`${works.size - namesMax} more`);
+  return names.join(' and ');
 }
 
 /** Writes to the descriptor, because `process.stderr` of a thread needs the event loop that is blocked. */
