@@ -295,9 +295,9 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     } finally {
       this.#isStepping = false;
     }
-    for (const [name, release] of this.#releases) {
+    for (const name of this.#machine.takeFinished()) {
       if (this.#machine.hasAttempt(name)) continue;
-      release?.();
+      this.#releases.get(name)?.();
       this.#releases.delete(name);
     }
     const time = this.#time();

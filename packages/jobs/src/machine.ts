@@ -200,6 +200,8 @@ export class JobsMachine {
   /** The jobs with an attempt or a write. */
   readonly #active = new Set<Job>();
   readonly #unregistered = new Set<Job>();
+  /** The names that the next `takeFinished` returns. */
+  #finished = new Set<string>();
   /** By how much the clocks were ahead of the monotonic one when all jobs were last looked at. */
   #ahead = { cluster: NaN, own: NaN, isSet: false };
 
@@ -220,6 +222,13 @@ export class JobsMachine {
   /** Whether this host runs the job, or has not yet recorded how its attempt has ended. */
   hasAttempt(name: string): boolean {
     return this.#jobs.get(name)?.attempt !== undefined;
+  }
+
+  /** Returns the jobs that have finished an attempt since the last call. Their next attempt may already have begun. */
+  takeFinished(): ReadonlySet<string> {
+    const finished = this.#finished;
+    this.#finished = new Set();
+    return finished;
   }
 
   /** Whether the store has all jobs of this host. */
@@ -370,7 +379,10 @@ export class JobsMachine {
     job.until = Infinity;
     // No other attempt begins here before the function has returned, even if it ignores the signal.
     if (attempt !== undefined && attempt.end === undefined) return this.#whileWorking(job, attempt, now);
-    if (attempt !== undefined && !this.#canRecord(job, attempt)) job.attempt = undefined;
+    if (attempt !== undefined && !this.#canRecord(job, attempt)) {
+      job.attempt = undefined;
+      this.#finished.add(job.definition.name);
+    }
     if (!this.#canWrite(job, now)) return [];
     const record = job.record?.value;
     if (record !== undefined && (job.attempt !== undefined || this.#isHolder(job))) {

@@ -1,6 +1,8 @@
 // An event or a list costs what it touches. These tests count steps.
-import { expect, test, vi } from 'vitest';
-import { listJobs } from '../src/index.ts';
+import { ManualClock } from '@grp/testkit/manual-clock';
+import { memoryKv } from '@grp/testkit/memory-kv';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { listJobs, openJobs } from '../src/index.ts';
 import { JobsMachine, type JobsInput } from '../src/machine.ts';
 import { resolvePolicy } from '../src/options.ts';
 import { statePrefix } from '../src/records.ts';
@@ -67,4 +69,38 @@ test('a list of jobs reads the rules of their time zone once, and the next list 
   await listJobs(store, { now: start });
   expect(offsets).not.toHaveBeenCalled();
   vi.restoreAllMocks();
+});
+
+test.each([20, 200])('a run that starts and ends does not look at the %i other running jobs', async (count) => {
+  const clock = new ManualClock();
+  const { kv } = memoryKv(clock);
+  const kept = new Set<string>();
+  const openLease = kv.lease.bind(kv);
+  kv.lease = async (ttl) => {
+    const lease = await openLease(ttl);
+    lease.keepWhileBlocked = async ({ name }) => {
+      kept.add(name);
+      return () => void kept.delete(name);
+    };
+    return lease;
+  };
+  const jobs = openJobs(kv, { clock });
+  const [others, own] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  for (let at = 0; at < count; at++) jobs.schedule(`other-${at}`, { cron: 'every 10 seconds' }, () => others.promise);
+  await clock.advance(10_000);
+  expect(kept.size).toBe(count);
+
+  const looks = vi.spyOn(JobsMachine.prototype, 'hasAttempt');
+  onTestFinished(() => looks.mockRestore());
+  jobs.schedule('own', { cron: 'every 10 seconds' }, () => own.promise);
+  await clock.advance(10_000);
+  expect(kept.size).toBe(count + 1);
+  own.resolve();
+  await clock.advance(1);
+  expect([kept.size, looks.mock.calls.length]).toEqual([count, 1]);
+
+  others.resolve();
+  await jobs.close();
+  expect(kept.size).toBe(0);
+  await kv.close();
 });
