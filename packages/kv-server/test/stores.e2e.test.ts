@@ -7,7 +7,7 @@ import { listRuns, openJobs } from '@grp/jobs';
 import type { Kv } from '@grp/kv';
 import { connectEtcd, type EtcdClientOptions } from '@grp/kv/etcd';
 import { isLong } from '@grp/testkit/long';
-import { afterAll, beforeAll, describe, expect, onTestFinished, test } from 'vitest';
+import { afterAll, beforeAll, describe, expect, onTestFinished, test, vi } from 'vitest';
 import { testCertificate, testKey } from '@grp/testkit/certificate';
 import { hasEtcd, startEtcd, type EtcdCluster } from '@grp/testkit/etcd';
 import { openKv } from '../src/index.ts';
@@ -118,6 +118,33 @@ for (const [index, [title, open]] of Object.entries(stores).entries()) {
       await kv.put(named('limit'), '5');
       expect((await observed.next()).value).toMatchObject([{ value: '5' }]);
       await observed.return();
+    });
+
+    test('observe applies changes without reading again, and yields what a list returns', async () => {
+      const kv = await open();
+      const prefix = named('observed/');
+      const states = kv.observe({ prefix });
+      await states.next();
+      await kv.put(`${prefix}m`, 'first');
+      await states.next();
+
+      const { id: lease } = await kv.grantLease(60);
+      const changes = [
+        () => kv.put(`${prefix}ä`, Uint8Array.of(255, 0), { lease }),
+        () => kv.put(`${prefix}m`, 'second'),
+        () => kv.txn({ do: [{ put: `${prefix}a`, value: '' }, { delete: `${prefix}m` }] }),
+        () => kv.revokeLease(lease),
+        () => kv.delete({ prefix }),
+      ];
+      const reads = vi.spyOn(kv.backend, 'range');
+      for (const change of changes) {
+        await change();
+        expect((await states.next()).value).toStrictEqual(await kv.list({ prefix }));
+      }
+      // Only `list` has read.
+      expect(reads).toHaveBeenCalledTimes(changes.length);
+      reads.mockRestore();
+      await states.return();
     });
 
     test('a watch continues from a read, also if the revisions of its entries have left the history', async () => {

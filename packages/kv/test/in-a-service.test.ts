@@ -167,7 +167,7 @@ describe('a lock at a remote store', () => {
   });
 });
 
-test('observe keeps one watch, and reads once for changes that it has missed while it was not read', async () => {
+test('observe keeps one watch, and skips the changes that it has missed while it was not read', async () => {
   const { kv, other, seen, after } = remoteStore();
   const states = kv.observe('a');
   const next = async () => (await after(20, states.next())).value?.map(({ value }) => value);
@@ -178,7 +178,7 @@ test('observe keeps one watch, and reads once for changes that it has missed whi
     expect(await next()).toEqual(values.slice(-1));
   }
   expect(await after(100, states.next())).toBe('pending');
-  expect(seen).toMatchObject({ watches: 1, reads: 4 });
+  expect(seen).toMatchObject({ watches: 1, reads: 2 });
 });
 
 describe('JSON.stringify', () => {

@@ -26,7 +26,7 @@ import {
   type OptionChecks,
 } from '@grp/core/edge';
 import { create } from '@grp/core/wire';
-import type { AtRevision, KvBackend, KvMember, ReadOptions, WatchOptions } from '../backend.ts';
+import type { AtRevision, KvBackend, KvMember, ReadOptions, WatchedEvents, WatchOptions } from '../backend.ts';
 import { pooledUtf8, valueBytes } from '../bytes.ts';
 import { kvConfig } from '../config.ts';
 import { kvError } from '../errors.ts';
@@ -71,6 +71,7 @@ import {
 } from './options.ts';
 import { readAll } from './pages.ts';
 import { Queues } from './queues.ts';
+import { applyChanges } from './range-copy.ts';
 import { Releases } from './releases.ts';
 import { TimedBackend } from './timed-backend.ts';
 import {
@@ -318,7 +319,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   /**
    * Returns the entries of these keys, and again after each change, until `signal` aborts or the store is closed. If
-   * several changes follow each other quickly, some states are left out, but never the last one.
+   * several changes follow each other quickly, some states are left out, but never the last one. Each result is a new
+   * array of new entries. The servers send only what has changed, except at the start, at the first change, and after a
+   * reconnect or a compaction.
    * @throws GrpError KV_UNAVAILABLE at the beginning; later, it waits for a majority of the servers
    * @example
    * for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
@@ -336,8 +339,11 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     const range = rangeOfKeys(keys);
     const request = create(RangeRequest, range);
     const read = async () => ({ range, ...(await readAll(this.#client, request, { signal })) });
+    const source = { read: () => this.#calls.track(read()), localRevision: () => this.backend.revision };
+    const follow = (changes: AsyncIterable<WatchedEvents>) => applyChanges(changes, source);
     try {
-      for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries }, signal)) {
+      for await (const { value } of observed(this.#client, { read, isSame: hasSameEntries, follow }, signal)) {
+        if (signal.aborted) return;
         yield value.map(entryOf);
       }
     } catch (cause) {
