@@ -317,7 +317,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
       this.#jobs.get(name)?.abort?.abort(error);
     } else {
       const { write } = effect;
-      records.writeJob(this.#store, write, { signal: this.#closed.signal }).then(
+      records.writeJob(this.#store, write, { signal: this.#newSignal() }).then(
         (view) => {
           const hasTakenEffect = view.record?.value === write.record;
           if (hasTakenEffect) this.#report(write);
@@ -334,11 +334,18 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     }
   }
 
+  /**
+   * Returns a signal for one request or pause, which aborts when the jobs are closed. Node.js visits all listeners of a
+   * signal whenever it adds one, so a shared signal would take quadratic time when thousands of jobs are due together.
+   */
+  #newSignal(): AbortSignal {
+    return anySignal([this.#closed.signal]);
+  }
+
   /** Reads the state of a job until the store responds. */
   async #read(name: string, type: 'view' | 'written'): Promise<void> {
-    const { signal } = this.#closed;
     await this.#keep(async () => {
-      const view: JobView = await records.readJob(this.#store, name, { signal });
+      const view: JobView = await records.readJob(this.#store, name, { signal: this.#newSignal() });
       this.#push({ type, view });
       return true;
     });
@@ -348,7 +355,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
   async #readRecord(name: string): Promise<JobRecord | undefined> {
     let record: JobRecord | undefined;
     await this.#keep(async () => {
-      record = (await records.readJob(this.#store, name, { signal: this.#closed.signal })).record?.value;
+      record = (await records.readJob(this.#store, name, { signal: this.#newSignal() })).record?.value;
       return true;
     });
     return record;
@@ -433,7 +440,7 @@ export class Jobs implements AsyncDisposable, Closable, Listenable<JobEvent> {
     const { signal } = this.#closed;
     if (!this.#endWith(error) && !signal.aborted && !this.#isAway) this.#reporter.error(error, undefined);
     this.#isAway = true;
-    await sleep(this.#clock, retryMs, signal);
+    await sleep(this.#clock, retryMs, this.#newSignal());
   }
 
   /** If the program has closed its store, this process may be about to end. */

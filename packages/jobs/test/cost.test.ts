@@ -1,4 +1,6 @@
 // An event or a list costs what it touches. These tests count steps.
+import { getEventListeners } from 'node:events';
+import { sleep } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { memoryKv } from '@grp/testkit/memory-kv';
 import { expect, onTestFinished, test, vi } from 'vitest';
@@ -103,4 +105,53 @@ test.each([20, 200])('a run that starts and ends does not look at the %i other r
   await jobs.close();
   expect(kept.size).toBe(0);
   await kv.close();
+});
+
+/** Opens jobs on a store that waits 100 ms before each transaction, and listens to the request's signal meanwhile. */
+function jobsOnSlowStore() {
+  const clock = new ManualClock();
+  const { kv } = memoryKv(clock);
+  const store = { isAway: false, waiting: 0 };
+  const txn = kv.txn.bind(kv);
+  kv.txn = async (transaction, options) => {
+    store.waiting++;
+    await sleep(clock, 100, options?.signal);
+    store.waiting--;
+    if (store.isAway) throw new Error('the store is away');
+    return txn(transaction, options);
+  };
+  onTestFinished(() => kv.close());
+  return { clock, store, jobs: openJobs(kv, { clock, onError() {} }) };
+}
+
+test.each([20, 200])('the requests and pauses of %i jobs do not pile up listeners on one signal', async (count) => {
+  const { clock, store, jobs } = jobsOnSlowStore();
+  let listenersMax = 0;
+  const add = vi.spyOn(AbortSignal.prototype, 'addEventListener');
+  onTestFinished(() => add.mockRestore());
+  add.mockImplementation(function (this: AbortSignal, ...given) {
+    listenersMax = Math.max(listenersMax, getEventListeners(this, 'abort').length);
+    EventTarget.prototype.addEventListener.apply(this, given);
+  });
+
+  const done = new Set<number>();
+  for (let at = 0; at < count; at++) jobs.schedule(`job-${at}`, { cron: 'every 10 seconds' }, () => void done.add(at));
+  await clock.advance(5_000);
+  store.isAway = true;
+  await clock.advance(7_000);
+  store.isAway = false;
+  await clock.advance(15_000);
+  expect(done.size).toBe(count);
+  expect(listenersMax).toBeLessThan(10);
+  await Promise.all([jobs.close(), clock.advance(3_000)]);
+});
+
+test('closing the jobs aborts the requests of all jobs', async () => {
+  const { clock, store, jobs } = jobsOnSlowStore();
+  for (let at = 0; at < 200; at++) jobs.schedule(`job-${at}`, { cron: 'every 10 seconds' }, () => {});
+  await clock.advance(1);
+  expect(store.waiting).toBeGreaterThanOrEqual(200);
+  await jobs.close();
+  await clock.advance(1);
+  expect(store.waiting).toBe(0);
 });
