@@ -199,6 +199,8 @@ export class JobsMachine {
   readonly #deadlines = new Deadlines<Job>();
   /** The jobs with an attempt or a write. */
   readonly #active = new Set<Job>();
+  /** The jobs whose function has not returned yet. */
+  readonly #working = new Set<Job>();
   readonly #unregistered = new Set<Job>();
   /** The names that the next `takeFinished` returns. */
   #finished = new Set<string>();
@@ -211,7 +213,7 @@ export class JobsMachine {
 
   /** Whether a function of this host has not returned yet. */
   get isWorking(): boolean {
-    return [...this.#active].some(({ attempt }) => attempt !== undefined && attempt.end === undefined);
+    return this.#working.size > 0;
   }
 
   /** Whether nothing of this host is running or being written. */
@@ -276,6 +278,8 @@ export class JobsMachine {
     else this.#deadlines.set(job, job.until);
     if (job.attempt !== undefined || job.isWriting) this.#active.add(job);
     else this.#active.delete(job);
+    if (job.attempt !== undefined && job.attempt.end === undefined) this.#working.add(job);
+    else this.#working.delete(job);
     if (job.record?.value === undefined) this.#unregistered.add(job);
     else this.#unregistered.delete(job);
   }

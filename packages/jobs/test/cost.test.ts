@@ -155,3 +155,29 @@ test('closing the jobs aborts the requests of all jobs', async () => {
   await clock.advance(1);
   expect(store.waiting).toBe(0);
 });
+
+test.each([20, 200])('while `close` waits for %i runs, the end of one does not visit the others', async (count) => {
+  const clock = new ManualClock();
+  const { kv } = memoryKv(clock);
+  onTestFinished(() => kv.close());
+  const jobs = openJobs(kv, { clock });
+  const ends: (() => void)[] = [];
+  const work = () => new Promise<void>((resolve) => ends.push(resolve));
+  for (let at = 0; at < count; at++) jobs.schedule(`job-${at}`, { cron: 'every 10 seconds' }, work);
+  await clock.advance(10_000);
+  expect(ends).toHaveLength(count);
+  let isClosed = false;
+  const closing = jobs.close({ waitMs: 60_000 }).then(() => (isClosed = true));
+  await clock.advance(1);
+
+  const iterations = vi.spyOn(Set.prototype, Symbol.iterator);
+  ends.pop()?.();
+  await clock.advance(1);
+  const sizes = iterations.mock.contexts.map((set) => (set as Set<unknown>).size);
+  iterations.mockRestore();
+  expect(Math.max(...sizes)).toBeLessThan(10);
+  expect(isClosed).toBe(false);
+
+  for (const end of ends) end();
+  await closing;
+});
