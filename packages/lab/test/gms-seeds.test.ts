@@ -1,6 +1,7 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
 import { expect, test } from 'vitest';
+import { GmsRun } from '../src/gms/run.ts';
 import { gmsChaosRun, gmsScenarios, runGmsScenario } from '../src/runs.ts';
 
 // Ring 2: whole members over @grp/link and the simulated network, at 10 % loss with duplication and reordering.
@@ -48,4 +49,42 @@ test.each([
   { seed: 190, who: 'follower' },
 ])('the others serve in time beside a slow $who, although all lines lose packets', ({ seed }) => {
   expect(runGmsScenario('slow', { seed, nodeCount: 5, durationMs: 10_000, loss: 0.1 }).violations).toEqual([]);
+});
+
+test.each([
+  ['crash', 'crash'],
+  ['churn', 'leave'],
+  ['pause', 'pause'],
+] as const)('in the scenario %s, a group of three loses a member and recovers', (scenario, fault) => {
+  let count = 0;
+  for (let seed = 1; seed <= scaled(4); seed++) {
+    const { violations, faults } = runGmsScenario(scenario, { seed, nodeCount: 3, durationMs: 6_000 });
+    expect(violations, `seed ${seed}`).toEqual([]);
+    count += faults?.[fault] ?? 0;
+  }
+  expect(count).toBeGreaterThan(0);
+});
+
+test('a group of three can spare no member while its view changes', () => {
+  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 });
+  run.converge(20_000);
+  expect(run.maySpare()).toBe(true);
+  run.world.network.partition(['n1'], ['n2'], ['n3']);
+  run.until(() => run.world.node('n2').group.status === 'blocked', 5_000, 'the view change');
+  expect(run.maySpare()).toBe(false);
+});
+
+test('a group of three recovers if one member is excluded while the leave of another stays unconfirmed', () => {
+  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 }); // found by seed 184 of the scenario chaos
+  const { network } = run.world;
+  run.converge(20_000);
+  network.partition(['n3']);
+  run.until(() => run.world.node('n1').group.view?.members.length === 2, 10_000, 'the exclusion');
+  network.partition(['n1'], ['n2'], ['n3']);
+  run.traffic(4);
+  run.leave('n2');
+  run.world.runFor(7_000);
+  run.reap();
+  run.settle();
+  expect(run.finish()).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
 });

@@ -32,17 +32,25 @@ const faults = {
   partition: partition(0.4),
   loss: ({ world: { network }, random }) =>
     network.set({ loss: below(random, 3) / 10, duplication: below(random, 3) / 10, reorder: below(random, 4) / 10 }),
-  delay: ({ world: { network }, random }) => network.set({ delay: { medianMs: 1 + below(random, 20), sigma: 1 } }),
-  suspicion({ suspected, random, servers }) {
+  delay(run) {
+    run.world.network.set({ delay: { medianMs: 1 + below(run.random, 20), sigma: 1 } });
+    run.count('delay');
+  },
+  suspicion(run) {
+    const { suspected, random, servers } = run;
     suspected.clear();
     if (chance(random, 0.7)) for (const one of sample(random, servers, 1 + below(random, 2))) suspected.add(one);
+    run.count('suspicion', suspected.size);
   },
   master: (run) => run.handOver(pick(run.random, run.servers) as string),
   log(run, name) {
     const { world, random } = run;
     run.logTrouble = { errors: below(random, 4) / 10, silence: below(random, 2) / 10 };
     const app = world.state(name) === 'running' ? world.node(name) : undefined;
-    if (app instanceof DfsNode) app.raft.storage.setTrouble({ slowMs: below(random, 30) });
+    if (!(app instanceof DfsNode)) return;
+    const slowMs = below(random, 30);
+    app.raft.storage.setTrouble({ slowMs });
+    if (slowMs > 0) run.count('disk-slowMs');
   },
   disk(run, name) {
     const fault = pick(run.random, [{ slowMs: 150 }, { slowMs: 20 }, { fails: true }, { full: true }, {}, {}]) ?? {};
@@ -171,6 +179,7 @@ function wipe(run: DfsRun, name: string): void {
 function loseAcknowledged(run: DfsRun, name: string): void {
   const others = run.servers.filter((other) => other !== name);
   for (const other of others) run.disk(other).trouble = { slowMs: 50 + below(run.random, 150) };
+  run.count('disk-slowMs', others.length);
   const endsAt = run.world.now + 500;
   run.world.at(endsAt, () => {
     for (const other of others) run.disk(other).trouble = {};

@@ -8,6 +8,11 @@ export interface ChaosTarget {
   readonly hasViolations: boolean;
 }
 
+/** A run that counts the faults which the world does not count itself. */
+interface CountingTarget extends ChaosTarget {
+  count(name: string): void;
+}
+
 /** The faults of a protocol by name. Each one gets a randomly chosen node. */
 export type Faults<Run, Kind extends string> = Readonly<Record<Kind, (run: Run, name: string) => void>>;
 
@@ -62,10 +67,13 @@ export function cut(healChance: number): (run: ChaosTarget, name: string) => voi
 export function slowLine(
   healChance: number,
   bandwidths: readonly number[] = [125_000, 1_250_000],
-): (run: ChaosTarget, name: string) => void {
-  return ({ world: { network }, random }, name) => {
+): (run: CountingTarget, name: string) => void {
+  return (run, name) => {
+    const { random } = run;
+    const { network } = run.world;
     if (chance(random, healChance)) return network.set({ bandwidth: Infinity });
 
+    run.count('line');
     const bandwidth = pick(random, bandwidths) as number;
     const choices: readonly PairNames[][] = [[{ from: name }], [{ to: name }], [{ from: name }, { to: name }], [{}]];
     for (const pair of pick(random, choices) ?? []) network.set({ bandwidth }, pair);

@@ -10,6 +10,7 @@ import type {
   World,
 } from '@grp/sim';
 import { checkLinearizability, registerModel } from '@grp/sim/checkers';
+import { faultsAmong } from './fault-counts.ts';
 
 /** Options of a run of any protocol. */
 export interface RunOptions {
@@ -28,6 +29,8 @@ export interface RunReport {
   readonly traceHash: string;
   /** How often each fault and each step happened. A fault with count 0 was not tested. */
   readonly counts: Readonly<Record<string, number>>;
+  /** The part of `counts` that stands for faults. If it is empty, the run has tested only normal operation. */
+  readonly faults?: Readonly<Record<string, number>>;
   /** Operations of the clients, if the scenario has clients and `trace.recordMax` is above 0. */
   readonly operations?: readonly Operation[];
   /** The recorded events, if `trace.recordMax` is above 0. */
@@ -104,11 +107,13 @@ export abstract class Run<App, Event = never> {
   finish(): RunReport {
     this.#add(this.checkers.flatMap((checker) => checker.finish()));
     const { world } = this;
+    const counts = { ...world.counts(), ...this.#counts };
     return {
       violations: this.#violations,
       figures: this.#figures,
       traceHash: world.traceHash(),
-      counts: { ...world.counts(), ...this.#counts },
+      counts,
+      faults: faultsAmong(counts),
       trace: world.trace(),
     };
   }

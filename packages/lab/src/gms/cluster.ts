@@ -7,7 +7,7 @@ import {
   type Delivery,
   type DeliveryLevel,
   type GmsConfig,
-  type GroupHandle,
+  type LocalGroup,
   type HeartbeatConfig,
   type JoinOptions,
   type StateTransfer,
@@ -44,8 +44,9 @@ function onError(error: GrpError): void {
 
 /** One process of a group member in the simulator. The state of its application is the list of delivered messages. */
 export class GmsMember {
-  readonly group: GroupHandle;
+  readonly group: LocalGroup;
   readonly id: NodeId;
+  #isLeaveUnconfirmed = false;
   #row: string[] = [];
   #digest = 0;
   #incoming = '';
@@ -73,7 +74,10 @@ export class GmsMember {
       id: this.id,
       delivery,
       state,
-      onError,
+      onError: (error) => {
+        if (error.code === 'GMS_LEAVE_UNCONFIRMED') this.#isLeaveUnconfirmed = true;
+        onError(error);
+      },
       ...(config && { config }),
     });
     this.#listen();
@@ -83,6 +87,11 @@ export class GmsMember {
   /** The messages so far, including those in a received state. */
   get row(): readonly string[] {
     return this.#row;
+  }
+
+  /** Whether the member has left, and the others have confirmed that. */
+  get hasLeftCleanly(): boolean {
+    return this.group.status === 'left' && !this.#isLeaveUnconfirmed;
   }
 
   join(seeds: readonly Address[], founding: Pick<JoinOptions, 'expect' | 'nodes' | 'joinOnly'> = {}): void {

@@ -1,4 +1,4 @@
-import { below, chance, pick, sample } from '@grp/core';
+import { below, chance, pick, sample, type Cancel, type NodeId } from '@grp/core';
 import { heartbeatConfig } from '@grp/gms/portable';
 import type { Checker, World } from '@grp/sim';
 import { groupCheckers, type GroupEvent } from '@grp/sim/checkers';
@@ -48,6 +48,10 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
   protected readonly checkers: readonly Checker<GroupEvent>[];
   /** Members that will crash in the middle of a multicast. */
   readonly #armed = new Set<string>();
+  /** Removes the listeners of `#disarmAtViewChange`. */
+  readonly #watches: Cancel[] = [];
+  /** The ids of members that ended before their leave was confirmed. */
+  readonly #unconfirmed = new Set<NodeId>();
   #lastDeliveryAt = 0;
   #longestGapMs = 0;
   #isOver = false;
@@ -64,7 +68,10 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
 
   crash(name: string, kind: 'process' | 'host' = 'process'): void {
     if (this.world.state(name) === 'crashed') return;
-    this.observe({ type: 'crash', at: this.world.now, node: this.world.node(name).id });
+    const { id, hasLeftCleanly } = this.world.node(name);
+    if (this.leaving.has(name) && !hasLeftCleanly) this.#unconfirmed.add(id);
+    this.#armed.delete(id);
+    this.observe({ type: 'crash', at: this.world.now, node: id });
     this.world.crash(name, kind);
   }
 
@@ -93,11 +100,19 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
       if (this.world.state(name) === 'running' && this.world.node(name).group.status === 'left') this.crash(name);
     }
     // The view may have become too small to lose another member.
-    if (this.#armed.size > 0 && !this.#livesOn(0)) this.#disarm();
+    if (this.#armed.size > 0 && !this.#livesOn(0) && !this.#isSteadyTrio()) this.#disarm();
+  }
+
+  /** Calls off the planned crash as soon as a view change begins, because the next view may need that member. */
+  #disarmAtViewChange(): void {
+    for (const name of this.running()) {
+      this.#watches.push(this.world.node(name).group.on('blocked', () => this.#disarm()));
+    }
   }
 
   #disarm(): void {
     this.#armed.clear();
+    for (const cancel of this.#watches.splice(0)) cancel();
     for (const name of this.world.names) {
       if (this.world.state(name) !== 'crashed') this.world.node(name).group.crashAfterSends(Infinity, () => {});
     }
@@ -107,7 +122,22 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
    * Whether one more member may fail. Without a majority of the newest view, the group may be lost, which is no error.
    */
   maySpare(): boolean {
-    return this.#livesOn(1);
+    return this.#livesOn(1) || this.#isSteadyTrio();
+  }
+
+  /**
+   * Whether this is a cluster of three whose members are all in the same view, with no view change pending. `#livesOn`
+   * keeps one member in reserve for a pending change, so by that rule alone, three members could never lose one.
+   */
+  #isSteadyTrio(): boolean {
+    const { world } = this;
+    if (world.names.length !== 3 || this.running().length !== 3) return false;
+    const members = world.names.map((name) => world.node(name));
+    const viewId = members[0]?.group.view?.id;
+    // A member is `blocked` for as long as it takes part in a view change.
+    return members.every(
+      ({ group: { status, view } }) => status === 'joined' && view?.members.length === 3 && view.id === viewId,
+    );
   }
 
   // A view with one member less may have been decided already, without being installed anywhere.
@@ -173,9 +203,31 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
       world.runFor(50);
       this.traffic(3);
     }
-    this.figure('settleMs', this.converge(settleMs));
+    const isWhole = (): boolean => {
+      if (world.names.length === 3) this.#releaseSurvivor();
+      this.reap();
+      return this.isWhole();
+    };
+    this.figure('settleMs', this.wait(isWhole, settleMs, 20));
     world.runFor(1_000);
     this.#isOver = true;
+  }
+
+  /**
+   * A leave takes time. If one of three members is excluded meanwhile, and the leave then ends unconfirmed, the last
+   * member has lost the majority of its view of two. That is a stated limit, so this does what the error
+   * GMS_LEAVE_UNCONFIRMED tells the operator to do: it declares the leaver dead.
+   */
+  #releaseSurvivor(): void {
+    for (const name of this.running()) {
+      const { group } = this.world.node(name);
+      if (group.status !== 'blocked' || group.view?.members.length !== 2) continue;
+      for (const { id } of group.view.members) {
+        if (!this.#unconfirmed.delete(id)) continue;
+        this.count('declared-dead');
+        group.down([id]);
+      }
+    }
   }
 
   override finish(): RunReport {
@@ -207,12 +259,15 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
     const { world } = this;
     if (world.state(name) === 'crashed') return this.restart(name);
     if (!this.maySpare() || !this.running().includes(name)) return;
+    // Three members can lose only one, so this fault replaces a planned crash that has not happened yet.
+    if (world.names.length === 3) this.#disarm();
     if (kind === 'crash') this.crash(name, chance(world.random, 0.3) ? 'host' : 'process');
     else if (kind === 'leave' && world.node(name).group.status === 'joined') this.leave(name);
     else if (kind === 'mid-multicast') {
       this.count(kind);
       const id = world.node(name).id;
       this.#armed.add(id);
+      if (world.names.length === 3) this.#disarmAtViewChange();
       world.node(name).group.crashAfterSends(1 + below(world.random, 12), () => {
         if (this.#isOver || world.node(name).id !== id) return;
         this.crash(name);

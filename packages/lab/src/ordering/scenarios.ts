@@ -22,8 +22,11 @@ const faults = {
   cut: cut(0.5),
   loss: ({ world: { network }, random }) =>
     network.set({ loss: below(random, 4) / 10, duplication: below(random, 3) / 10 }),
-  reorder: ({ world: { network }, random }) =>
-    network.set({ reorder: below(random, 5) / 10, delay: { medianMs: 1 + below(random, 20), sigma: 0.5 } }),
+  reorder(run) {
+    const { world, random } = run;
+    world.network.set({ reorder: below(random, 5) / 10, delay: { medianMs: 1 + below(random, 20), sigma: 0.5 } });
+    run.count('delay');
+  },
   leave(run, name) {
     if (run.world.state(name) === 'crashed') run.restart(name);
     else if (run.canDoWithout([name]) && run.running().includes(name)) run.leave(name);
@@ -31,7 +34,6 @@ const faults = {
   exclude,
   line(run, name) {
     slowLine(0.3, [12_500, 125_000])(run, name);
-    run.count('line');
     if (run.running().includes(name)) run.world.node(name).send(below(run.random, 30_000));
   },
 } satisfies Faults<OrderingRun, string>;

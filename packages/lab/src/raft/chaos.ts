@@ -59,7 +59,10 @@ export function raftChaosRun(options: RaftChaosOptions): RaftRunReport {
       }
     }
   }
-  if (timing.delayMs > 0) world.network.set({ delay: { medianMs: timing.delayMs, sigma: 1 } });
+  if (timing.delayMs > 0) {
+    world.network.set({ delay: { medianMs: timing.delayMs, sigma: 1 } });
+    run.count('delay');
+  }
   const endsAt = world.now + options.durationMs;
   world.runFor(below(random, 1_500));
   chaos(run, {

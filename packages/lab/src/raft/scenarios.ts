@@ -69,7 +69,13 @@ export function steadyRaftRun(options: RaftRunOptions & { readonly durationMs: M
   const run = withLeader(options);
   const { world, random } = run;
   world.runFor(500);
-  const term = run.world.node(run.leader() as string).replica.status().term;
+  // Under heavy loss, the group may have no leader whose stability could be checked.
+  const first = run.leader();
+  if (first === undefined) {
+    if (!run.hasViolations) run.violate('stable leadership', 'the first leader did not last for 500 ms.');
+    return run.finish();
+  }
+  const term = world.node(first).replica.status().term;
   for (const endsAt = world.now + options.durationMs; world.now < endsAt;) {
     world.setCpuMs(pick(random, world.names) as string, below(random, 3));
     world.runFor(500);
@@ -152,7 +158,8 @@ export function importRun(options: RaftRunOptions & { readonly durationMs: Milli
   // A takeover by the highest id is over by then.
   world.runFor(run.config.takeoverStableMs + 5_000);
   run.until(() => run.leader() !== undefined, 5_000, 'the first election');
-  const leader = run.leader() as string;
+  const leader = run.leader();
+  if (leader === undefined) return run.finish(); // `until` has recorded the violation
   const term = termOf(leader);
   // As on streams, messages wait instead of being dropped, and none is lost during the import.
   world.network.set({ bandwidth, queueBytesMax: 1e9, loss: 0, delay: preset === 'wan' ? 15 : 1 });
@@ -173,6 +180,7 @@ export function importRun(options: RaftRunOptions & { readonly durationMs: Milli
   world.runFor(options.durationMs);
   run.until(() => latencies.length === count, 10_000, 'the last write of the import');
 
+  run.count('line');
   run.count(`${preset}-${megabits}-mbit`);
   run.figure('writeMaxMs', Math.round(Math.max(0, ...latencies)));
   if (run.leader() !== leader || termOf(leader) !== term) {
