@@ -49,6 +49,37 @@ describe('sim run', () => {
     expect(stdout).toContain('No violation.');
   });
 
+  test('says if no fault has happened, in all runs or in some', async () => {
+    const run = (...more: string[]) =>
+      grp('sim', 'run', 'gms', '--scenario', 'crash', '--seeds', '1..6', '--duration', '1s', ...more);
+    expect(await run('--nodes', '2')).toMatchObject({ code: 0, stdout: expect.stringContaining('No fault happened,') });
+    expect((await run('--nodes', '2', '--loss', '5%')).stdout).toContain('other than the loss of datagrams');
+    expect((await run('--nodes', '2', '--json')).lines[0]).toMatchObject({ seedsWithoutFault: 6 });
+    expect((await run('--nodes', '3')).stdout).toMatch(/No fault happened in [1-5] of the 6 runs/);
+    const kills = await grp('sim', 'run', 'swim', '--scenario', 'kill', '--seeds', '1..2', '--duration', '1s');
+    expect(kills.stdout).not.toContain('No fault');
+  });
+
+  test('the replay of a seed ends with 8 and names the failed checks, but only if a check has failed', async () => {
+    const file = join(folder, 'replayed.ndjson');
+    const record = (loss: string) =>
+      grp('sim', 'run', 'swim', '--seed', '1', '--duration', '5s', '--loss', loss, '--trace', file);
+    expect((await record('0')).code).toBe(0);
+    expect(await grp('lab', 'replay', file)).toMatchObject({
+      code: 0,
+      stdout: expect.not.stringContaining('Violated'),
+    });
+
+    expect((await record('0.8')).code).toBe(8);
+    const text = await grp('lab', 'replay', file);
+    const json = await grp('lab', 'replay', file, '--json');
+    process.exitCode = 0;
+    expect([text.code, json.code]).toEqual([8, 8]);
+    const { violations } = json.lines[0] as unknown as { violations: { checker: string }[] };
+    expect(violations).not.toEqual([]);
+    for (const { checker } of violations) expect(text.stdout).toContain(`${checker}, first at`);
+  });
+
   test('a violation ends with exit code 8 and the command that shows it again', async () => {
     // Half of all datagrams lost is more than is promised: healthy members are declared down.
     const argv = ['--seed', '1', '--scenario', 'kill', '--loss', '60%', '--duration', '2m'];

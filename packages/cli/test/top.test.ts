@@ -2,6 +2,7 @@ import { LastResponses, summarize } from '@grp/node/api';
 import { describe, expect, test } from 'vitest';
 import { coloursFor } from '../src/frame/output.ts';
 import {
+  cutToScreen,
   changesBetween,
   type TopNode,
   type TopSample,
@@ -230,4 +231,11 @@ describe('in a local cluster whose reports are late', () => {
   test('the verdict names a node that does not', async () => {
     expect(await verdict(['n3'])).toEqual(['n2 has not responded yet']);
   });
+});
+
+test('a command that the terminal wraps does not push the first line off the screen', () => {
+  const lines = ['grp top', `  ${'x'.repeat(170)}`, ...Array.from({ length: 7 }, (_, index) => `row ${index}`)];
+  const text = lines.join('\n');
+  expect(cutToScreen(text, { columns: 200, rows: 10 })).toBe(text);
+  expect(cutToScreen(text, { columns: 80, rows: 10 }).split('\n')).toEqual([...lines.slice(0, 6), '… 3 more lines']);
 });

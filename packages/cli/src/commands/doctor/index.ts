@@ -273,7 +273,7 @@ async function clusterFindings(
 export const Doctor = command(GrpCommand, {
   summary: 'Find out why grp does not work here',
   description: `Checks Node.js, network, ports, disk, clock, key file and open-file limit, and a node that is running here, with its cluster. For each --peer, also its name, each port of its roles, a long datagram, and its clock. Each problem comes with a solution.
-Writes and removes a small file in --data-dir, and changes nothing else. Exit code 1: something does not work.`,
+Writes and removes a small file in --data-dir, and changes nothing else. Exit code 1: a check is marked as a problem. Warnings leave the exit code at 0, and they include a node that is not ready and a cluster without a quorum. To test for those in a script, use "grp node status --check".`,
   examples: {
     'This machine, for a node with defaults': 'grp doctor',
     'With the address and key of a real node': 'grp doctor --bind 10.0.0.5:7946 --key-file cluster.key',

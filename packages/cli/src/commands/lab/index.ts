@@ -45,7 +45,11 @@ abstract class LessonCommand extends GrpCommand {
     const result = this.show(lessonDocument(schema, run, { events: shown.events }), () =>
       lessonText(run, this.textOptions(shown)),
     );
-    const error = lessonError(run);
+    return this.endWith(result, lessonError(run));
+  }
+
+  /** Returns the result of the command. If a check has failed, the command exits with 8. */
+  endWith<Result>(result: Result, error: Error | undefined): Result {
     if (error === undefined) return result;
     if (!this.jsonEnabled()) throw error;
     process.exitCode = 8; // the document is still printed, because it helps to find the reason
@@ -186,7 +190,8 @@ Exit code 8: the hash differs, or a check failed.`,
     oneNode: false,
     shared: { sets: ['rows', 'ascii', 'events'] },
     async run({ args, flags }) {
-      const { openSource, recordingDocument, seedDocument, traceText } = await import('./lessons.ts');
+      const { openSource, recordingDocument, seedDocument, seedError, seedText, traceText } =
+        await import('./lessons.ts');
       const source = await openSource([args.file].flat(), replayOf(this));
       if (source.type === 'lesson') return this.conclude(source.run, 'grp.lab.replay/1', flags);
       if (source.type === 'recording') {
@@ -195,9 +200,9 @@ Exit code 8: the hash differs, or a check failed.`,
           traceText(trace, [], this.textOptions(flags)),
         );
       }
-      const { report, trace } = source.run;
-      const hash = `Trace hash ${report.traceHash.slice(0, 16)}; ${report.violations.length} violations.`;
-      return this.show(seedDocument(source.run, flags.events), () => traceText(trace, [hash], this.textOptions(flags)));
+      const { run } = source;
+      const result = this.show(seedDocument(run, flags.events), () => seedText(run, this.textOptions(flags)));
+      return this.endWith(result, seedError(run));
     },
   }),
   'lab:export': command(GrpCommand, {

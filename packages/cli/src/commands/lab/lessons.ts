@@ -4,7 +4,8 @@ import { once } from 'node:events';
 import { existsSync, statSync } from 'node:fs';
 import { createInterface } from 'node:readline';
 import { isDeepStrictEqual } from 'node:util';
-import { defined, parseRecord, systemClock, systemRandom } from '@grp/core';
+import { defined, parseRecord, plural, systemClock, systemRandom } from '@grp/core';
+import { groupBy } from '@grp/core/compat';
 import {
   labLessons,
   levels,
@@ -41,6 +42,7 @@ import { document, type Colours, table, wrap } from '../../frame/output.ts';
 import { findRecordings } from '../../client/cluster-state.ts';
 import { builtConsole } from '../console/page.ts';
 import { swatch } from '../gms/wall/terminal.ts';
+import { replayCommand } from '../sim/runs.ts';
 
 /**
  * `kept`: no check was violated. `expected`: a check was violated, as the lesson says. `unshown`: this level breaks a
@@ -290,12 +292,15 @@ function workersText({ workers, divergence }: LabReport, { colours, width }: Les
   return `${table(workers, columns, { colours, width })}\n${lamp}`;
 }
 
-function verdictText({ recording: { level }, report, verdict, lesson }: LessonRun, colours: Colours): string {
+/** Names each failed check once, for example `accuracy (13 times), liveness`. */
+function failedChecksText(violations: readonly { readonly checker: string }[]): string {
   const counts = new Map<string, number>();
-  for (const { checker } of report.violations) counts.set(checker, (counts.get(checker) ?? 0) + 1);
-  const broken = [...counts]
-    .map(([checker, count]) => (count === 1 ? checker : `${checker} (${count} times)`))
-    .join(', ');
+  for (const { checker } of violations) counts.set(checker, (counts.get(checker) ?? 0) + 1);
+  return [...counts].map(([checker, count]) => (count === 1 ? checker : `${checker} (${count} times)`)).join(', ');
+}
+
+function verdictText({ recording: { level }, report, verdict, lesson }: LessonRun, colours: Colours): string {
+  const broken = failedChecksText(report.violations);
   switch (verdict) {
     case 'kept':
       return colours.green('No check was violated.');
@@ -327,6 +332,8 @@ interface SeedRun {
   readonly protocol: string;
   readonly scenario: string;
   readonly seed: number;
+  /** The `sim run` command that runs this seed. */
+  readonly command: string;
   readonly report: RunReport;
   readonly trace: LabTrace;
 }
@@ -405,7 +412,8 @@ function replaySeed(file: string, head: Recorded, replay: Replay): SeedRun {
   requireHash(report, head, replay);
   const title = `${what.protocol} ${what.scenario}, seed ${what.seed}`;
   const trace = traceOfWorld(title, report.trace.events, report.trace.omittedCount);
-  return { ...what, report, trace: { ...trace, operations: report.operations ?? [] } };
+  const command = replayCommand({ ...what, ...options, from: what.seed, to: what.seed, isTraced: true }, what.seed);
+  return { ...what, command, report, trace: { ...trace, operations: report.operations ?? [] } };
 }
 
 function isNumber(value: unknown): boolean {
@@ -465,6 +473,28 @@ export function seedDocument({ protocol, scenario, seed, report, trace }: SeedRu
     ...counted(trace),
     ...(events && { events: trace.events }),
   });
+}
+
+/** A seed of the simulator for people: its diagram, and then the first violation of each check that has failed. */
+export function seedText({ report, trace }: SeedRun, options: LessonTextOptions): string {
+  const { violations, traceHash } = report;
+  const { colours } = options;
+  const summary = `Trace hash ${traceHash.slice(0, 16)}; ${plural(violations.length, 'violation')}.`;
+  const diagram = traceText(trace, [summary], options);
+  if (violations.length === 0) return diagram;
+
+  const examples = [...groupBy(violations, ({ checker }) => checker).values()]
+    .flatMap((same) => same.slice(0, 1))
+    .map(({ checker, at, message }) => `${checker}, first at ${(at / 1_000).toFixed(3)} s: ${message}`);
+  const lines = [`${colours.red('Violated')}: ${failedChecksText(violations)}.`, ...examples];
+  const width = Math.min(options.width ?? pipeWidth, proseMax);
+  return `${diagram}\n\n${lines.map((line) => wrap(line, width)).join('\n')}`;
+}
+
+/** The error of a seed that has failed a check, or undefined if all checks have passed. */
+export function seedError({ report: { violations }, command }: SeedRun): Error | undefined {
+  if (violations.length === 0) return undefined;
+  return cliError('SIM_VIOLATED', { context: { count: violations.length, command } });
 }
 
 /** A trace for people: a summary and its diagram. */

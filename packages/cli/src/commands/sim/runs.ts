@@ -41,6 +41,10 @@ export interface SimResult {
   readonly figures: Readonly<Record<string, { readonly min: number; readonly mean: number; readonly max: number }>>;
   /** How often each event happened, over all seeds. Events that never happened are left out. */
   readonly counts: Readonly<Record<string, number>>;
+  /** The part of `counts` that stands for faults. */
+  readonly faults?: Readonly<Record<string, number>>;
+  /** The number of seeds in which no fault happened. They have tested only normal operation. */
+  readonly seedsWithoutFault?: number;
   /** Of a single seed, the same in both runs unless `deterministic` is false. */
   readonly traceHash?: string;
   readonly deterministic?: boolean;
@@ -78,6 +82,8 @@ export async function runSimSeeds(
   const violations: SimViolation[] = [];
   const totals = new Map<string, { min: number; max: number; sum: number; count: number }>();
   const counts: Record<string, number> = {};
+  const faults: Record<string, number> = {};
+  let seedsWithoutFault = 0;
   const violate = (seed: number, checker: string, at: number, message: string): void => {
     if (violations.length < violationsMax) {
       violations.push({ seed, checker, atMs: Math.round(at), message, replay: replayCommand(plan, seed) });
@@ -93,6 +99,9 @@ export async function runSimSeeds(
       totals.set(name, { min: Math.min(min, value), max: Math.max(max, value), sum: sum + value, count: count + 1 });
     }
     for (const [kind, count] of Object.entries(last.counts)) if (count > 0) counts[kind] = (counts[kind] ?? 0) + count;
+    const happened = Object.entries(last.faults ?? {});
+    for (const [kind, count] of happened) faults[kind] = (faults[kind] ?? 0) + count;
+    if (happened.length === 0) seedsWithoutFault++;
     onProgress(`seed ${seed} of ${from}..${to}: ${violations.length} violations`);
     await new Promise((resolve) => setImmediate(resolve)); // lets signals and the terminal be handled
   }
@@ -110,7 +119,8 @@ export async function runSimSeeds(
     ]),
   );
   const seeds = { from, to, run };
-  const result = { protocol, scenario, seeds, nodes, loss, durationMs, violations, figures, counts, ...once };
+  const found = { violations, figures, counts, faults, seedsWithoutFault };
+  const result = { protocol, scenario, seeds, nodes, loss, durationMs, ...found, ...once };
   return { result: { ...result, interrupted: signal.aborted }, trace: from === to ? last?.trace : undefined };
 }
 
@@ -231,7 +241,8 @@ export function simText(result: SimResult, options: TableOptions): string {
   return [
     traceHash === undefined ? head : `${head}\nTrace hash ${traceHash.slice(0, 16)}, ${same}.`,
     ...figuresText(result, options),
-    countsText(result, options),
+    ...countsText(result, options),
+    ...missingFaultsText(result, options),
     violationsText(violations, options),
   ].join('\n\n');
 }
@@ -250,14 +261,25 @@ function figuresText({ figures }: SimResult, options: TableOptions): readonly st
 
 const quiet = new Set(['timer', 'send', 'deliver', 'start', 'log', 'note', 'calm', 'heal', 'resume', 'network']);
 
-function countsText({ counts }: SimResult, options: TableOptions): string {
+function countsText({ counts }: SimResult, options: TableOptions): readonly string[] {
   const rows = Object.entries(counts).filter(([kind]) => !quiet.has(kind));
-  if (rows.length === 0) return 'No fault happened.';
+  if (rows.length === 0) return [];
   const columns = [
     { title: 'HAPPENED', text: ([kind]: [string, number]) => kind },
     { title: 'TIMES', text: ([, count]: [string, number]) => String(count), align: 'right' as const },
   ];
-  return table(rows, columns, options);
+  return [table(rows, columns, options)];
+}
+
+/** Says if faults were missing, because "No violation" then proves less than the reader expects. */
+function missingFaultsText(result: SimResult, { colours }: TableOptions): readonly string[] {
+  const { faults = {}, seedsWithoutFault = 0, seeds, loss } = result;
+  const kinds = Object.keys(faults);
+  if (kinds.length === 0) return [colours.yellow('No fault happened, so only normal operation was tested.')];
+  if (loss > 0 && kinds.every((kind) => kind === 'drop.loss')) {
+    return [colours.yellow('No fault happened other than the loss of datagrams.')];
+  }
+  return seedsWithoutFault === 0 ? [] : [`No fault happened in ${seedsWithoutFault} of the ${seeds.run} runs.`];
 }
 
 function violationsText(violations: readonly SimViolation[], { colours }: TableOptions): string {

@@ -27,7 +27,16 @@ import { readRunningState, requireState } from '../../client/cluster-state.ts';
 import type { NodeStatusDocument } from '../../client/node-status.ts';
 import { NodeClient } from '../../client/http-client.ts';
 import { observe } from '../cluster/control.ts';
-import { document, type Colours, table, type TableColumn, tableWidth, watchLive, wrap } from '../../frame/output.ts';
+import {
+  cutToHeight,
+  document,
+  type Colours,
+  table,
+  type TableColumn,
+  tableWidth,
+  watchLive,
+  wrap,
+} from '../../frame/output.ts';
 import { command, dirOf, GrpCommand, type GlobalFlags } from '../../frame/base.ts';
 import { duration, toggle } from '../../frame/flags.ts';
 
@@ -631,6 +640,20 @@ async function sampleSource(grp: GrpCommand, flags: GlobalFlags): Promise<() => 
   );
 }
 
+/**
+ * Cuts the text to the height of the terminal. A command stays on one line so that it can be copied, but it takes
+ * several rows if the terminal has to wrap it. If those rows were not counted, the first line would scroll away.
+ */
+export function cutToScreen(text: string, size: { readonly columns?: number; readonly rows?: number }): string {
+  const { columns: width = 0, rows = 24 } = size;
+  if (width === 0) return text;
+  const rowsOf = (line: string): number => Math.max(1, Math.ceil(stripVTControlCharacters(line).length / width));
+  const heightOf = (shown: string): number => shown.split('\n').reduce((sum, line) => sum + rowsOf(line), 0);
+  let room = rows;
+  while (room > 3 && heightOf(cutToHeight(text, room)) >= rows) room--;
+  return cutToHeight(text, room);
+}
+
 async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, intervalMs: number): Promise<void> {
   const { colours } = grp;
   const log: string[] = [];
@@ -664,7 +687,7 @@ async function watchSamples(grp: GrpCommand, fetch: () => Promise<TopSample>, in
         }
         const text = topText(sample, { colours, width: tableWidth(process.stdout), before, log });
         const hint = isHeld ? 'held: space continues · q quit' : 'space hold · q quit';
-        return hasKeys ? `${text}\n\n${colours.dim(hint)}` : text;
+        return cutToScreen(hasKeys ? `${text}\n\n${colours.dim(hint)}` : text, process.stdout);
       },
       drawError: (error) => colours.red(sanitizeText((error as Error).message)),
       write: () => {},
