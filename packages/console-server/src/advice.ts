@@ -32,6 +32,9 @@ function quoted(path: string): string {
   return /^[\w./-]+$/.test(path) ? path : `'${path.replaceAll("'", String.raw`'\''`)}'`;
 }
 
+/** Follows the advice to start a node if its start command is unknown, and introduces a check of its host. */
+export const hostCheckWords = ' To see whether the host responds:';
+
 /** How to start nodes again. `needed`: so many of them are enough. */
 export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advice {
   const names = namesOf(away);
@@ -41,7 +44,7 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
     const todo = `Start ${choice} with the usual command.`;
     const asked = namesOf(away.filter(({ address }) => address !== '')).slice(0, needed);
     if (asked.length === 0) return { todo };
-    return { ...networkAdvice(rows, asked), todo: `${todo} To see whether the host responds:` };
+    return { ...networkAdvice(rows, asked), todo: `${todo}${hostCheckWords}` };
   }
   if (!template.includes('{name}')) return { todo: `Start ${choice}; there, run:`, commands: [template] };
   const commands = names.slice(0, Math.min(needed, commandsMax)).map((name) => template.replaceAll('{name}', name));
@@ -49,6 +52,13 @@ export function startAdvice(rows: Rows, away: Rows, needed = away.length): Advic
 }
 
 const commandsMax = 3;
+
+/** Advises a restart after a step such as "Install 0.8.0 on n2". It has commands only if the start command is known. */
+export function restartAdvice(rows: Rows, nodes: Rows, step: string): Advice {
+  const { todo = '', commands } = startAdvice(rows, nodes);
+  if (commands === undefined || todo.endsWith(hostCheckWords)) return { todo: `${step}, and restart there.` };
+  return { todo: `${step}, and restart there:`, commands };
+}
 
 export function networkAdvice(rows: Rows, names: readonly string[]): Advice {
   const addresses = rows.filter((row) => names.includes(row.name) && row.address !== '').map(({ address }) => address);

@@ -70,6 +70,8 @@ interface GroupPart {
   readonly leader: string | undefined;
   readonly members: readonly string[];
   readonly founding?: string;
+  /** With `none`, the group continues down to one member. Releases up to 0.8.0 do not report it. */
+  readonly quorum?: string;
   readonly sequence: number;
   readonly orderHash: string;
 }
@@ -391,6 +393,14 @@ export function hasEnded(row: Pick<NodeRow, 'reach' | 'http'>): boolean {
   return row.reach === 'refused' && !isUnseen(row);
 }
 
+/**
+ * When a node went into its present state. The membership still lists a silent node as alive, so its time of change is
+ * the time at which the node joined.
+ */
+export function stateSince(row: NodeRow): number | undefined {
+  return localState(row) === 'silent' ? row.silentSince : (row.changedAt ?? row.silentSince);
+}
+
 /** The status of a node that is the same from both sides of a partition: only the smaller side is cut off. */
 export function shownState(row: NodeRow): ReturnType<typeof localState> | 'cut' {
   if (row.isCutOff) return 'cut';
@@ -477,6 +487,7 @@ function groupOf(node: Json): GroupPart | undefined {
     leader: text(members.find(({ id }) => id === inForce['leader'])?.['name']) || undefined,
     members: members.map((member) => text(member['name'], '?')),
     founding: text(view['founding']),
+    quorum: text(view['quorum']),
     sequence: number(delivered['sequence']),
     orderHash: text(delivered['orderHash']),
   };

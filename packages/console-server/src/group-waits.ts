@@ -11,7 +11,8 @@ export type GroupFact = { readonly at: number; readonly by: string } & (
 
 /** What is known about whether a node runs. */
 export interface MemberFact {
-  readonly kind: 'suspect' | 'down' | 'back' | 'lost';
+  /** `unlisted`: at this time, the node was seen in the list of the cluster's nodes for the last time. */
+  readonly kind: 'suspect' | 'down' | 'back' | 'lost' | 'unlisted';
   readonly at: number;
   readonly by: string;
   readonly node: string;

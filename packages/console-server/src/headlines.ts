@@ -1,10 +1,11 @@
 // One cause has one headline: the findings about unreachable nodes are put together, for people.
 import { listText } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
-import { completed, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
+import { completed, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
 import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from './blocked-group.ts';
 import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { byTime, does, earliest, is, plainFinding, type Headline, type Statement, type Traced } from './finding.ts';
+import { ownViewText } from './own-view.ts';
 import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];
@@ -55,7 +56,8 @@ export function headlinesOf(found: readonly Traced[], rows: Rows, model: Cluster
     return found.map(plainFinding);
   }
   const spare = spareText(model);
-  const effect = absent.some(({ isSelf }) => isSelf) ? spare?.replace('continue', 'continue on the other side') : spare;
+  const writes = absent.some(({ isSelf }) => isSelf) ? spare?.replace('continue', 'continue on the other side') : spare;
+  const effect = [writes, ownViewText(model)].filter(Boolean).join(' ');
   const shared: Headline = {
     level: first.level,
     ...(first.loses && { loses: first.loses }),
@@ -115,11 +117,12 @@ function adviceOn(absent: Rows, parts: readonly Traced[], model: ClusterModel): 
   const startable = having(absent, 'ended', 'stopped', 'away');
   const needsStart = startable.length > 0 && outages.length === 0;
   const needsCheck = blocks.length === 0 && having(absent, 'cut', 'away', 'silent').length > 0;
+  const start = needsStart ? [complete(startAdvice(rows, startable))] : outages;
+  const check = needsCheck ? [complete(networkAdvice(rows, peersToCheck(absent, rows)))] : [];
   return withoutRepeats([
     ...healAdvice(blocks, rows),
-    ...outages,
-    ...(needsStart ? [complete(startAdvice(rows, startable))] : []),
-    ...(needsCheck ? [complete(networkAdvice(rows, peersToCheck(absent, rows)))] : []),
+    // On the smaller side of a partition, the missing nodes probably run, so the network comes first.
+    ...(ownViewText(model) === undefined ? [...start, ...check] : [...check, ...start]),
     ...groupAdvice(parts, rows).map(complete),
     ...adviceOf('files'),
   ]);
@@ -183,6 +186,8 @@ function withoutRepeats(all: readonly Advice[]): readonly Advice[] {
       seen.add(command);
     }
     const isRepeat = given.size > 0 && commands.length === 0;
+    // The advice to start a node is still needed if only the check of its host has been given before.
+    if (isRepeat && todo.endsWith(hostCheckWords)) return { todo: todo.slice(0, -hostCheckWords.length), commands };
     return todo === '' || isRepeat ? [] : { todo, commands };
   });
 }

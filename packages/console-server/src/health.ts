@@ -9,6 +9,7 @@ import {
   namesOf,
   networkAdvice,
   reasonAdvice,
+  restartAdvice,
   startAdvice,
   type Advice,
 } from './advice.ts';
@@ -21,6 +22,7 @@ import {
   localState,
   respondingIn,
   shownState,
+  stateSince,
   type ClusterModel,
   type NodeRow,
   type RaftGroup,
@@ -32,6 +34,7 @@ import { logName } from './group-reports.ts';
 import { headlinesOf } from './headlines.ts';
 import { leaderPortFindings } from './leader-ports.ts';
 import { memberFindings } from './member-findings.ts';
+import { ownViewText } from './own-view.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, spareText, unreplicatedServices, type Service } from './services.ts';
 import { stuckMemberFindings } from './stuck-members.ts';
@@ -112,7 +115,7 @@ function summaryOf(row: NodeRow): NodeSummary {
     state: localState(row),
     shownState: shownState(row),
     hasEnded: hasEnded(row),
-    since: row.changedAt ?? row.silentSince,
+    since: stateSince(row),
     problems: [...notReady, ...warnings].map((one) => ({ ...one, words: withoutGroupAdvice(one.words) })),
     leads: raft.filter(({ role }) => role === 'leader').map(({ group }) => logName(group)),
   };
@@ -225,7 +228,9 @@ function leaderFindings(model: ClusterModel): readonly Traced[] {
     const common = { log, level: 'trouble', since } as const;
     if (leader === undefined || isStuck) {
       const able = voters.filter((id) => !missing.some((one) => one.id === id)).length;
-      const why = `${able} of ${plural(voters.length, 'server')} ${isStuck ? 'can store data' : 'running'}`;
+      const count = `${able} of ${plural(voters.length, 'server')}`;
+      const running = ownViewText(model) === undefined ? `${count} running` : `this side reaches ${count}`;
+      const why = isStuck ? `${count} can store data` : running;
       const effect = !isStuck && { effect: 'Reads fail, too, except local ones.' };
       const advice = majorityAdvice(rows, group, missing, -tolerance);
       return [{ ...common, loses: 'service', what: 'No writes to', why, ...effect, ...advice, topic: 'outage', about }];
@@ -296,7 +301,10 @@ function voterFindings(model: ClusterModel): readonly Traced[] {
     const what = `${node} runs without the role ${role}, but ${vote}`;
     return cause === 'absent' ? [{ ...common, what, todo, commands }] : [];
   });
-  const stopped = rows.filter(({ name, state }) => state === 'left' && missing.some(({ node }) => node === name));
+  // A node that was restarted with a wrong key is still listed as having left, and has a finding of its own.
+  const stopped = withUsualKey(rows).filter(
+    ({ name, state }) => state === 'left' && missing.some(({ node }) => node === name),
+  );
   const stops = byTime(stopped, ({ changedAt }) => changedAt).map(({ since, same }) => {
     const names = namesOf(same);
     const what = `${listText(names)} ${is(names)} stopped`;
@@ -362,6 +370,13 @@ export const reasonRules: Readonly<Record<NotReadyCode, Rule>> = {
   'no-store': ['trouble', () => 'unable to store files'],
 };
 
+function ruleOf({ name, sees }: NodeRow, code: string): Rule {
+  // Other nodes can join a node before one of its seeds responds. It is then in a cluster, and its key is right.
+  const hasCompany = [...sees].some(([other, state]) => other !== name && state === 'alive');
+  if (code === 'no-seed' && hasCompany) return waits;
+  return Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
+}
+
 /** The reasons of `/readyz` of all nodes. Nodes with the same reason share a sentence. */
 function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   const { raft, rows: all } = model;
@@ -375,7 +390,7 @@ function reasonFindings(rows: Rows, model: ClusterModel): readonly Traced[] {
   const sentences = alike.flatMap((some) => byTime(some, ({ since }) => since));
   return sentences.map(({ since, same }) => {
     const [{ row, role, code, words, command }] = same;
-    const [level, effect, todo] = Object.hasOwn(reasonRules, code) ? reasonRules[code as NotReadyCode] : unready;
+    const [level, effect, todo] = ruleOf(row, code);
     const names = same.map((one) => one.row.name);
     const why = command === undefined ? safeReason(words, respondingIn(all)) : words.replace(`: ${command}`, '');
     const what = `${listText(names)} ${is(names)} ${effect(role)}`;
@@ -411,13 +426,12 @@ function keyFindings(withOtherKey: Rows, others: Rows, model: ClusterModel): rea
   const own = names.length === 1 ? 'has' : 'have';
   const what = `${listText(names)} ${own} ${withOtherKey.every(({ key }) => key === 'none') ? 'no' : 'another'} cluster key`;
   const source = others.find(isThere)?.name ?? 'another node';
-  const { commands } = startAdvice(model.rows, withOtherKey);
-  const todo = `Copy the key file of ${source} to ${listText(names)}, and restart there:`;
+  const advice = restartAdvice(model.rows, withOtherKey, `Copy the key file of ${source} to ${listText(names)}`);
   const since = earliest(withOtherKey.map(({ startedAt }) => startedAt));
   const effect = [`The others refuse ${names.length === 1 ? 'its' : 'their'} messages.`, spareText(model)]
     .filter(Boolean)
     .join(' ');
-  return [{ level: 'trouble', what, nodes: names, since, effect, todo, ...(commands && { commands }) }];
+  return [{ level: 'trouble', what, nodes: names, since, effect, ...advice }];
 }
 
 function deliveryFindings(rows: Rows): readonly Finding[] {
@@ -576,14 +590,12 @@ function versionFindings(rows: Rows): readonly Finding[] {
     .filter(([version]) => version !== newest)
     .map(([version, old]) => {
       const names = namesOf(old);
-      const { commands } = startAdvice(rows, old);
       return {
         level: 'notice',
         what: `${listText(names)} ${names.length === 1 ? 'runs' : 'run'} the old version ${version}`,
         since: earliest(old.map(({ startedAt }) => startedAt)),
         why: `others run ${newest}`,
-        todo: `Install ${newest} on ${listText(names)}, and restart there:`,
-        ...(commands && { commands }),
+        ...restartAdvice(rows, old, `Install ${newest} on ${listText(names)}`),
       };
     });
 }

@@ -12,7 +12,7 @@ import {
   type MemberFact,
   type Wait,
 } from './group-waits.ts';
-import { togetherMs } from './finding.ts';
+import { is, togetherMs } from './finding.ts';
 import { logName } from './group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
 import { number, record, records, text, type Json } from './read.ts';
@@ -28,7 +28,7 @@ export interface Incident {
   readonly startedAt: number;
   /** When the last of its nodes was declared down. */
   readonly downAt: number;
-  /** When all of its nodes were back; undefined while one is away. */
+  /** When all of its nodes were back or removed from the cluster; undefined while one is away. */
   readonly backAt: number | undefined;
   /** What it meant, in sentences. */
   readonly effects: readonly string[];
@@ -56,6 +56,8 @@ interface Absence {
   readonly isStop: boolean;
   downAt: number | undefined;
   backAt: number | undefined;
+  /** When it was removed from the cluster, for example by `grp node forget`. */
+  removedAt?: number;
 }
 
 /** Members that failed together, the first one first. */
@@ -104,6 +106,8 @@ export class IncidentLog {
   readonly #heardAt = new Map<string, number>();
   /** The nodes that were unreachable at the last check. An ongoing failure is named as in the list of nodes. */
   #unreachable = new Map<string, Unreachable>();
+  /** The nodes of the cluster at the last check, and the time of that check. */
+  #listed: { readonly names: ReadonlySet<string>; readonly at: number } | undefined;
 
   constructor(factsMax = 5_000) {
     this.#factsMax = factsMax;
@@ -131,6 +135,7 @@ export class IncidentLog {
     if (groups.size > 0) this.#group = [...groups].join(' or ');
     this.#hasGroup = rows.some(({ roles }) => roles.includes('gms'));
     this.#unreachable = unreachableIn(rows);
+    this.#noteListed(new Set(rows.map(({ name }) => name)), by, now);
 
     const missed = [
       ...rows.flatMap((row) => [
@@ -141,6 +146,37 @@ export class IncidentLog {
       ...raft.map((group) => this.#missedLeader(group, now)),
     ];
     for (const fact of missed) if (fact !== undefined) this.#note(fact, now);
+  }
+
+  /** Notes the nodes that have disappeared from the cluster since the last check. */
+  #noteListed(names: ReadonlySet<string>, by: string, now: number): void {
+    const { names: before = [], at = now } = this.#listed ?? {};
+    for (const node of before) if (!names.has(node)) this.#note({ kind: 'unlisted', at, by, node }, now);
+    this.#listed = { names, at: now };
+  }
+
+  /** Whether a node no longer belongs to the cluster. Nobody waits for its return, so its failure is over. */
+  #isRemoved(node: string): boolean {
+    return this.#listed?.names.has(node) === false;
+  }
+
+  /**
+   * When an absence has ended, by the node's return or by its removal. If nothing tells the time of the removal, the
+   * absence ends when the node was last known to be missing.
+   */
+  #endOf({ node, downAt, backAt, removedAt }: Absence): number | undefined {
+    if (backAt !== undefined) return removedAt ?? backAt;
+    return this.#isRemoved(node) ? (removedAt ?? downAt) : undefined;
+  }
+
+  /** The times in which nodes were not ready. A removed node will never report that it is ready again. */
+  #problemsIn(facts: readonly Fact[]): readonly Incident[] {
+    return problemsIn(facts).map((problem) => {
+      const [node = ''] = problem.nodes;
+      if (problem.backAt !== undefined || !this.#isRemoved(node)) return problem;
+      const last = facts.findLast((fact) => 'node' in fact && fact.node === node);
+      return { ...problem, title: `${node} was not ready`, backAt: Math.max(problem.startedAt, last?.at ?? 0) };
+    });
   }
 
   /** Returns a fact if the node has just stopped responding. */
@@ -283,7 +319,9 @@ export class IncidentLog {
     const reported = [...sides].flatMap(([failure, { failed, others }]) =>
       failure
         .filter(({ node }) => failed.includes(node))
-        .map(({ node: name, isStop, startedAt: from, backAt: to }) => {
+        .map((absence) => {
+          const { node: name, isStop, startedAt: from } = absence;
+          const to = this.#endOf(absence);
           const present = to === undefined ? this.#stateOf([name]) : undefined;
           const kind: Span['kind'] = isStop ? 'stopped' : (present ?? (others.length > 0 ? 'cut' : 'away'));
           return { name, kind, from, to };
@@ -291,7 +329,7 @@ export class IncidentLog {
         // A node knows best when it did not run.
         .filter((span) => !own.some((one) => one.name === span.name && overlap(one, span))),
     );
-    const unready = problemsIn(facts).map(
+    const unready = this.#problemsIn(facts).map(
       ({ nodes: [name = ''], startedAt: from, backAt: to }) => ({ name, kind: 'unready', from, to }) as const,
     );
     const nodes = lanesOf('node', [...own, ...reported, ...unready]);
@@ -309,22 +347,33 @@ export class IncidentLog {
       const caused = [...outages.filter(({ cause }) => cause === members), ...waited, ...stopped];
       if (isStop && !caused.some(isLong)) return [];
       const { failed, others } = sides.get(members) ?? { failed: [], others: [] };
-      const backAt = Math.max(...members.map((member) => member.backAt ?? Infinity));
+      const backAt = Math.max(...members.map((member) => this.#endOf(member) ?? Infinity));
       const logs = [...roles].flatMap(([group, [first]]) => ((first?.at ?? 0) < downAtOf(members) ? group : []));
       const isOver = backAt < Infinity;
-      const present = isOver ? undefined : this.#stateOf(failed);
+      const removed = members
+        .filter((member) => member.backAt === undefined && member.removedAt !== undefined)
+        .flatMap(({ node }) => (failed.includes(node) && this.#isRemoved(node) ? node : []))
+        .toSorted(byName);
+      // While others are still away, the title names only them.
+      const named =
+        isOver || removed.length === failed.length ? failed : failed.filter((node) => !removed.includes(node));
+      const present = isOver ? undefined : this.#stateOf(named);
       const kind = isStop ? 'stopped' : (present ?? (others.length > 0 ? 'cut' : 'down'));
       return {
-        title: titleOf(failed.toSorted(byName), others.toSorted(byName), { isOver, kind }),
-        nodes: failed.toSorted(byName),
+        title: titleOf(named.toSorted(byName), others.toSorted(byName), { isOver, kind }),
+        nodes: named.toSorted(byName),
         startedAt,
         downAt: downAtOf(members),
         backAt: backAt === Infinity ? undefined : backAt,
-        effects: [...groupSentence(waited, stopped), ...logSentences(logs, outages, members)],
+        effects: [
+          ...groupSentence(waited, stopped),
+          ...logSentences(logs, outages, members),
+          ...removalSentence(removed),
+        ],
       };
     });
     const alone = outages.filter((outage) => outage.cause === undefined && isLong(outage)).map(outageIncident);
-    return [...incidents, ...alone, ...problemsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
+    return [...incidents, ...alone, ...this.#problemsIn(facts)].toSorted((a, b) => b.startedAt - a.startedAt);
   }
 }
 
@@ -447,20 +496,15 @@ function failuresIn(facts: readonly Fact[]): readonly Failure[] {
   const latest = new Map<string, Absence>();
   for (const fact of facts) {
     if (fact.kind === 'lost') lostAt.set(fact.node, fact.at);
-    if (fact.kind !== 'suspect' && fact.kind !== 'down' && fact.kind !== 'back') continue;
+    if (fact.kind !== 'suspect' && fact.kind !== 'down' && fact.kind !== 'back' && fact.kind !== 'unlisted') continue;
     const { kind, at, by, node } = fact;
     const member = latest.get(node);
-    const isAway = member !== undefined && member.backAt === undefined;
-    if (kind === 'back') {
-      if (isAway) member.backAt = at;
+    if (member !== undefined && member.backAt === undefined) {
+      updateAbsence(member, fact);
       continue;
     }
+    if (kind === 'back' || kind === 'unlisted') continue;
     const downAt = kind === 'down' ? at : undefined;
-    if (isAway) {
-      member.downAt ??= downAt;
-      if (kind === 'down') member.declaredBy.add(by);
-      continue;
-    }
     const lost = lostAt.get(node) ?? at;
     const startedAt = at - lost < lostMs ? lost : at;
     const declaredBy = new Set(kind === 'down' ? [by] : []);
@@ -472,6 +516,19 @@ function failuresIn(facts: readonly Fact[]): readonly Failure[] {
     } else failures.push([absence]);
   }
   return failures;
+}
+
+/** Applies a fact about a member that is away. */
+function updateAbsence(absence: Absence, { kind, at, by, isStop }: MemberFact): void {
+  if (kind === 'back') absence.backAt = at;
+  if (kind === 'unlisted') absence.removedAt = at;
+  if (kind !== 'down') return;
+
+  // When a member that was declared down is forgotten, the membership reports that it has left.
+  const wasDeclaredDown = !absence.isStop && [...absence.declaredBy].some((name) => name !== '');
+  if (isStop === true && wasDeclaredDown) absence.removedAt = at;
+  absence.downAt ??= at;
+  absence.declaredBy.add(by);
 }
 
 /** Whether a member that fails at this time belongs to the failure, however late the others notice it. */
@@ -517,6 +574,10 @@ function groupSentence(waits: readonly Wait[], [stop]: readonly Outage[]): reado
   if (waiting.length > 0) return [`Multicast messages still wait at ${listText(waiting.toSorted(byName))}.`];
   const longest = waits.reduce((most, { from, to = from }) => Math.max(most, to - from), 0);
   return longest < 50 ? [] : [`Multicast messages waited for ${spanText(longest)}.`];
+}
+
+function removalSentence(nodes: readonly string[]): readonly string[] {
+  return nodes.length === 0 ? [] : [`${namesText(nodes)} ${is(nodes)} no longer in the cluster.`];
 }
 
 /** What a failure meant for writes, in a sentence for all logs with the same fate. */

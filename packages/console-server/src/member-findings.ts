@@ -1,8 +1,9 @@
 // Nodes that are down, cut off, silent or slow.
 import { listText } from '@grp/core';
 import { namesOf, networkAdvice, startAdvice } from './advice.ts';
-import { hasEnded, isUnseen, shownState, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { hasEnded, isUnseen, shownState, stateSince, type ClusterModel, type NodeRow } from './cluster-state.ts';
 import { byTime, does, is, type Finding, type Traced } from './finding.ts';
+import { ownViewText } from './own-view.ts';
 import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];
@@ -17,17 +18,18 @@ export function memberFindings(rows: Rows, model: ClusterModel): readonly Traced
   const awaited = rows.filter(({ state, reach, version }) => state !== 'down' && reach === 'late' && version === '');
   const effect = spareText(model);
   const found: Traced[] = [];
-  const timeOf = ({ changedAt, silentSince }: NodeRow): number | undefined => changedAt ?? silentSince;
   const report = (level: Finding['level'], some: Rows, what: string, more: (same: Rows) => Partial<Finding>): void => {
-    for (const { since, same } of byTime(some, timeOf)) {
+    for (const { since, same } of byTime(some, stateSince)) {
       const names = namesOf(same);
       const who = `${listText(names)} ${what.startsWith('?') ? does(names) : is(names)}`;
       found.push({ level, what: `${who} ${what.replace('?', '')}`, since, ...absenceOf(same), ...more(same) });
     }
   };
   report('trouble', ended, 'down', (same) => ({ ...(effect && { effect }), ...startAdvice(model.rows, same) }));
+  const ifAway = [effect, ownViewText(model)].filter(Boolean).join(' ');
   for (const { since, same } of byTime(away, ({ changedAt }) => changedAt)) {
-    found.push({ ...awayFinding(rows, same, away.length), since, ...absenceOf(same), ...(effect && { effect }) });
+    const finding = awayFinding(rows, same, away.length);
+    found.push({ ...finding, since, ...absenceOf(same), ...(ifAway && { effect: ifAway }) });
   }
   const verdict = (same: Rows): Partial<Finding> => ({
     effect: `The other nodes decide within seconds whether ${same.length === 1 ? 'it is' : 'they are'} down.`,

@@ -76,10 +76,11 @@ export function laggardsIn({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>):
   );
 }
 
-/** Nodes that know that they are not ready have their own sentences. */
+/** Nodes that know that they are not ready have their own sentences. A node that has just started may still catch up. */
 export function progressFindings(model: ClusterModel): readonly Traced[] {
   const unreported = laggardsIn(model).filter(
-    ({ row, role }) => !row.notReady.some((one) => !one.isBrief && (one.role === role || one.code === 'disk')),
+    ({ row, role }) =>
+      row.isNew !== true && !row.notReady.some((one) => !one.isBrief && (one.role === role || one.code === 'disk')),
   );
   return [...groupBy(unreported, ({ service, leader }) => `${service} ${leader}`).values()].map((same) => {
     const [{ service, leader }] = same as [Laggard];

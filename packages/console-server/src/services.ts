@@ -10,7 +10,7 @@ import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];
 
-/** A part of the cluster that works while a majority of its servers runs. */
+/** A part of the cluster that works while enough of its servers run, which usually means a majority. */
 export interface Service {
   readonly name: string;
   readonly leader: string | undefined;
@@ -54,7 +54,9 @@ export function servicesOf(model: ClusterModel): readonly Service[] {
     const running = seats.filter(
       ({ node, state }) => state === 'works' || rows.some((row) => row.name === node && isThere(row)),
     ).length;
-    const spare = running - Math.floor(members.length / 2) - 1;
+    // All members have the same setting, so it is enough if one of them reports it.
+    const needed = same.some(({ quorum }) => quorum === 'none') ? 1 : Math.floor(members.length / 2) + 1;
+    const spare = running - needed;
     const note = `${plural(sequence, 'message')} so far`;
     services.push({
       name: `the group ${group}`,

@@ -612,3 +612,58 @@ test('multicast groups with different names are different services, whose messag
   expect(healthOf(model)).toMatchObject([{ level: 'well' }]);
   expect(servicesOf(model).map(({ name }) => name)).toEqual(names.map((name) => `the group of-${name}`));
 });
+
+test.each([
+  ['none', 3, 2],
+  ['none', 2, 1],
+  ['none', 1, 0],
+  ['majority', 3, 1],
+  ['majority', 2, 0],
+  [undefined, 2, 0],
+])('with the quorum %s, a group of %i members tolerates %i failures', (quorum, size, spare) => {
+  const inView = names.slice(0, size);
+  const view = { id: 1, leader: 'n1', members: inView.map((name) => ({ id: name, name })) };
+  const nodes = inView.map((name) => node(name, {}, { 'gms.view': { status: 'joined', quorum, view } }));
+  expect(servicesOf(clusterModel({ nodes }))).toMatchObject([{ spare }]);
+});
+
+test('a silent node does not respond since its last response, not since it joined', () => {
+  const joined = members().members.map((member) => ({ ...member, changedAt: '2026-01-02T01:00:00.000Z' }));
+  const silent = { name: 'n2', reach: 'silent', silentSince: now - 4_000 };
+  const model = clusterModel({ nodes: [node('n1', {}, { 'swim.members': { members: joined } }), node('n10'), silent] });
+  expect(texts(model)[0]).toMatch(/^n2 does not respond since 03:09:56/);
+  expect(summarize(model).nodes[0]).toMatchObject({ name: 'n2', since: now - 4_000 });
+});
+
+test('a node that others have joined before its seeds responded is not said to be outside the cluster', () => {
+  const status = { notReady: [{ role: 'swim', code: 'no-seed', reason: 'no seed has responded yet' }] };
+  const nodes = [node('n1', {}, { 'node.status': status }), node('n2'), node('n10')];
+  expect(texts(clusterModel({ nodes }))[0]).toMatch(/^n1 is not ready yet \(swim\)/);
+  const alone = node('n1', {}, { 'node.status': status, 'swim.members': { members: members().members.slice(0, 1) } });
+  expect(texts(clusterModel({ nodes: [alone] }))[0]).toMatch(/^n1 is outside the cluster/);
+});
+
+test('a voter that was restarted with a wrong key is not called stopped, and no check is offered as its restart', () => {
+  const [own, lost] = [{ roles: ['kv'], key: 'aa' }, [{ role: 'swim', code: 'no-seed', reason: 'no seed' }]];
+  const nodes = [
+    leading('kv', { 'node.status': own, 'swim.members': members({ n2: 'left' }) }),
+    node('n10', {}, { 'node.status': own }),
+    node('n2', {}, { 'node.status': { key: 'bb', notReady: lost } }),
+  ];
+  const found = texts(clusterModel({ nodes }));
+  expect(found[0]).toMatch(/^n2 has another cluster key.* and restart there\.$/);
+  expect(found.join()).not.toContain('is stopped');
+});
+
+test.each([
+  [10_000, false],
+  [20_000, true],
+])('a member that lacks messages %i ms after its start stays behind: %s', (uptimeMs, isReported) => {
+  const view = { id: 1, leader: 'n1', members: names.map((name) => ({ id: name, name })) };
+  const at = (sequence: number) => ({ status: 'joined', founding: 'f', view, delivered: { sequence } });
+  const nodes = [
+    node('n1', {}, { 'gms.view': at(9), 'node.status': { earlierPositions: { gms: { era: 'f', index: 9 } } } }),
+    node('n2', {}, { 'gms.view': at(1), 'node.status': { uptimeMs } }),
+  ];
+  expect(texts(clusterModel({ nodes })).join().includes('n2 stays behind')).toBe(isReported);
+});

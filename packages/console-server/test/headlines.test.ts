@@ -206,3 +206,34 @@ test.each([
   ];
   expect(statesOf(clusterModel({ nodes }, now))['n3']).toBe(state);
 });
+
+describe.each([true, false])('when other nodes give no response, with swim: %s', (hasSwim) => {
+  const caution = "This is n1's own view, and the other nodes may still be working.";
+  const [silent, refused] = [
+    ['silent', 60],
+    ['refused', 60],
+  ] as const;
+
+  test('the smaller side says that this is its own view, and advises to check the network first', () => {
+    const model = seenFrom('n1', { sides: [['n1']], gone: { n2: silent, n3: silent }, hasSwim });
+    const [lines = []] = headlinesOf(model);
+    expect(lines[0]).toContain(caution);
+    expect(lines[1]).toContain('this side reaches 1 of 3 servers');
+    expect(lines.find((line) => /^(?:Check|Start)/.test(line))).toMatch(/^Check the network/);
+    // These are the sentences that `grp doctor` prints.
+    expect(summarize(model).findings.map(({ effect }) => effect)).toContain(caution);
+  });
+
+  test.each([
+    ['it has the majority', { sides: [['n1', 'n2']], gone: { n3: silent } }],
+    ['the others have certainly ended', { sides: [['n1']], gone: { n2: refused, n3: refused } }],
+  ] as const)('a node has no such doubt if %s', (_, cluster) => {
+    expect(JSON.stringify(summarize(seenFrom('n1', { ...cluster, hasSwim })))).not.toContain('own view');
+  });
+});
+
+test('the smaller side still advises a start if it does not know the start command', () => {
+  const gone = { n2: ['silent', 60] } as const;
+  const [lines] = headlinesOf(seenFrom('n1', { sides: [['n1']], gone, status: { n1: { startCommand: undefined } } }));
+  expect(lines).toContain('Start n2 with the usual command.');
+});

@@ -1,4 +1,4 @@
-import { expect, test } from 'vitest';
+import { describe, expect, test } from 'vitest';
 import { clusterModel } from '../src/cluster-state.ts';
 import { eventLines, IncidentLog } from '../src/incidents.ts';
 import { JobIncidents } from '../src/job-incidents.ts';
@@ -477,4 +477,48 @@ test('without swim, the death of the leader is an outage while no other server f
   observe({ reach: 'ok' }, start + 10_000);
   observe({ reach: 'refused', silentSince: start + 10_000 }, start + 11_000);
   expect(log.lanes()[0]?.spans).toEqual([{ kind: 'outage', from: start + 10_300, to: undefined }]);
+});
+
+describe('a node that is forgotten', () => {
+  const listing = (...names: readonly string[]) =>
+    clusterModel({ nodes: names.map((name) => ({ name, isSelf: name === 'n1', reach: 'unseen' })) }, start);
+  const spansOf = (log: IncidentLog, node: string) => log.lanes().find(({ name }) => name === node)?.spans;
+  const crash: Event = [0, 'n1', swim('down', 'n3')];
+  const forgetting: Event = [60_000, 'n1', swim('leave', 'n3')];
+
+  test('ends its failure at that time, even if the page is opened much later', () => {
+    const log = logOf(crash, forgetting);
+    log.observe(listing('n1', 'n2'), start + 3_600_000);
+    expect(log.incidents()).toMatchObject([
+      { title: 'n3 was down', backAt: start + 60_000, effects: ['n3 is no longer in the cluster.'] },
+    ]);
+    expect(spansOf(log, 'n3')).toMatchObject([{ from: start, to: start + 60_000 }]);
+  });
+
+  test.each(['down', 'leave'])('is ongoing after %s for as long as it is listed, and no longer', (type) => {
+    const log = logOf([0, 'n1', swim(type, 'n3')]);
+    log.observe(listing('n1', 'n2', 'n3'), start + 9_000);
+    expect(spansOf(log, 'n3')).toMatchObject([{ to: undefined }]);
+    log.observe(listing('n1', 'n2'), start + 10_000);
+    expect(spansOf(log, 'n3')).toMatchObject([{ to: start + 9_000 }]);
+  });
+
+  test('does not extend its failure until a new node takes its name', () => {
+    const log = logOf(crash, forgetting, [3_600_000, 'n1', swim('join', 'n3')]);
+    log.observe(listing('n1', 'n2', 'n3'), start + 3_600_000);
+    expect(log.incidents()).toMatchObject([{ backAt: start + 60_000, effects: [] }]);
+  });
+
+  test('leaves the failure of another node ongoing', () => {
+    const log = logOf(crash, [100, 'n1', swim('down', 'n2')], forgetting);
+    log.observe(listing('n1', 'n2'), start + 70_000);
+    expect(log.incidents()).toMatchObject([{ title: 'n2 is down', nodes: ['n2'], backAt: undefined }]);
+  });
+
+  test('also ends the time in which it was not ready', () => {
+    const reasons = [{ role: 'disk', code: 'disk', reason: 'it is full' }];
+    const log = logOf([-20_000, 'n3', { noun: 'node', type: 'not-ready', reasons }], crash, forgetting);
+    log.observe(listing('n1', 'n2'), start + 70_000);
+    expect(log.incidents().map(({ backAt }) => backAt)).toEqual([start + 60_000, start + 60_000]);
+  });
 });

@@ -64,6 +64,11 @@ test('a lane sums up the outages of the time that is shown, without elections', 
     { kind: 'outage', from: 995_000, to: undefined },
   ] as const;
   expect(laneText({ of: 'service', name: 'the chat', spans }, stretch)).toBe('2 outages, 15 s');
+  const restart = [
+    { kind: 'stopped', from: stretch.from, to: stretch.from + 2_000 },
+    { kind: 'unready', from: stretch.from + 2_000, to: stretch.from + 5_000 },
+  ] as const;
+  expect(laneText({ of: 'node', name: 'n1', spans: restart }, stretch)).toBe('2 interruptions, 5.0 s');
   expect(ticksOf(stretch)).toEqual([600_000, 900_000]);
   expect(stretchOf(720, 1_000_000, [990_000])).toEqual({ from: 880_000, to: 1_000_000 });
 });

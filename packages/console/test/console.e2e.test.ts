@@ -118,7 +118,7 @@ describe.skipIf(noBrowser !== undefined)(`the page in a browser${why}`, () => {
     expect(await seriousFindings(page)).toEqual([]);
     await page.getByRole('button', { name: 'every guarantee is kept' }).click();
     await page.locator('[data-guess=wrong]').waitFor();
-    await page.getByText('No, not “every guarantee is kept”: the colours differ.').waitFor();
+    await page.getByText('Not “every guarantee is kept”: the colours differ.').waitFor();
     await page.getByText('Under gms2, n2 shows another colour').waitFor();
     await page.close();
   });

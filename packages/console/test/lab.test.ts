@@ -331,8 +331,8 @@ test('gms2-crash: the question stands at the crash, and a guess is answered', as
   const crash = diagram.points.find(({ kind }) => kind === 'crash');
   expect(askAt(diagram, result.toldAt)).toBe(crash?.at);
   const { options } = lessonOf(catalogue, 'gms2-crash').guess;
-  expect(sayTo(options, 1, result.answer)).toBe('Yes: the colours differ.');
-  expect(sayTo(options, 0, result.answer)).toBe('No, not “every guarantee is kept”: the colours differ.');
+  expect(sayTo(options, 1, result.answer)).toBe('Right: the colours differ.');
+  expect(sayTo(options, 0, result.answer)).toBe('Not “every guarantee is kept”: the colours differ.');
 });
 
 test('disk: who died had confirmed something else than those who live', async () => {

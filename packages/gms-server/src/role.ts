@@ -100,7 +100,7 @@ export async function openGmsRole(host: RoleContext, own: GmsRoleOptions): Promi
     lacksGroup,
     routes: (app) =>
       gmsRoutes(app, {
-        facts: { group, worker, name, delivery },
+        facts: { group, worker, name, delivery, quorum: own.quorum },
         tail,
         tailClientsMax: options.config.eventClientsMax,
         multicastTimeoutMs: gmsServerConfig.resolve(own.config).multicastTimeoutMs,

@@ -1,5 +1,5 @@
 import { GrpError } from '@grp/core';
-import type { Delivery, Group, GroupHandle, GroupMember, Receipt, View, Worker } from '@grp/gms';
+import type { Delivery, Group, GroupHandle, GroupMember, QuorumRule, Receipt, View, Worker } from '@grp/gms';
 import {
   asDocument,
   get,
@@ -18,12 +18,13 @@ import {
 export type ViewDocument = ReturnType<typeof viewDocument>;
 
 /** `/v1/gms/view`: the current view, its leader, and the messages that this member has delivered. */
-function viewDocument({ group, name, delivery }: GroupFacts) {
+function viewDocument({ group, name, delivery, quorum = 'majority' }: GroupFacts) {
   const { view, self, status, delivered, foundingId: founding, trouble: waitingFor } = group;
   return asDocument('gms.view', {
     group: name,
     ...(founding !== undefined && { founding }),
     delivery,
+    quorum,
     self: self.id,
     status,
     ...(waitingFor !== undefined && { waitingFor }),
@@ -85,6 +86,7 @@ interface GroupFacts {
   readonly group: GroupHandle;
   readonly name: string;
   readonly delivery: string;
+  readonly quorum?: QuorumRule | undefined;
   readonly worker: Worker;
 }
 

@@ -131,3 +131,12 @@ test('with swim, a blocked group is only a warning, and the node can be declared
   expect(await forget(ann, { name: 'bob', declareDead: true })).toMatchObject({ removed: ['gms'], left: [] });
   expect(await converse([ann])).toEqual([['from ann']]);
 });
+
+test.each([
+  [undefined, 'majority'],
+  ['none', 'none'],
+] as const)('with the quorum %s, the view reports %s', async (quorum, reported) => {
+  const node = await open({ roles: [gms({ quorum }), httpApi()], name: 'ann' });
+  const response = await fetch(`${node.status().http}/v1/gms/view`);
+  expect(await response.json()).toMatchObject({ quorum: reported });
+});

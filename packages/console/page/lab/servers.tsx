@@ -120,7 +120,7 @@ function Server({ state, at, isCutOff, act }: ServerProps): JSX.Element {
               {name}
             </button>
           ))}
-        {isCutOff && <b class="cut-off">cut off</b>}
+        {isCutOff && <b class="cut-mark">cut off</b>}
       </div>
       {!isStopped && (
         <>

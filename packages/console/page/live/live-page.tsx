@@ -95,6 +95,7 @@ function Cluster({ state, store, theme }: LiveProps & { readonly state: ClusterO
 
 function Gate({ store }: { readonly store: LiveStore }): JSX.Element {
   const typed = useSignal('');
+  const failover = store.failover.value;
   return (
     <form
       class="gate panel"
@@ -104,6 +105,11 @@ function Gate({ store }: { readonly store: LiveStore }): JSX.Element {
       }}
     >
       <h2>This node wants a token</h2>
+      {failover !== undefined && (
+        <p>
+          The page lost its connection to {failover.from} at {clockText(failover.since)}, so it has moved to this node.
+        </p>
+      )}
       <p>
         {store.hasToken.value ? 'The one that was given is not the right one. ' : ''}It is the line in the file that the
         node was started with; <code>grp console --token-file FILE</code> opens this page with it. It stays in this tab.
@@ -153,11 +159,15 @@ function CutOffNote({ store }: { readonly store: LiveStore }): JSX.Element | nul
 function FailoverNote({ store }: { readonly store: LiveStore }): JSX.Element | null {
   const failover = store.failover.value;
   if (failover === undefined) return null;
+  const isBack = store.state.value?.nodes.some(({ name, reach }) => name === failover.from && reach === 'ok') === true;
+  const since = clockText(failover.since);
   return (
     <section class="cut-off arrival" role="status">
       <p>
-        {failover.from} has not responded since {clockText(failover.since)}. This page now shows what{' '}
-        {store.self ?? 'this node'} sees.
+        {isBack
+          ? `The connection to ${failover.from} was lost at ${since}, but that node responds again.`
+          : `${failover.from} has not responded since ${since}.`}{' '}
+        This page now shows what {store.self ?? 'this node'} sees.
       </p>
       <button onClick={() => (store.failover.value = undefined)}>Close</button>
     </section>

@@ -38,8 +38,10 @@ function ServiceCard({ service, isStale }: { readonly service: Service } & Fresh
   const { name, leader, servers, running, note, seats = [] } = service;
   const [level, words] = isStale ? ['plain', 'unknown'] : spareOf(service);
   const kind = seats.some(({ part }) => part === 'member') ? 'member' : 'voter';
-  // Those that are cut off run, too.
-  const verbs = seats.some(({ state }) => state === 'cut') ? ['is connected', 'are connected'] : ['runs', 'run'];
+  // Servers that are cut off still run, and so may those that give no response.
+  const verbs = seats.some(({ state }) => state === 'cut' || state === 'away')
+    ? ['is connected', 'are connected']
+    : ['runs', 'run'];
   const count = servers > 1 && !isStale ? `${running} of ${servers} ${kind}s ${verbs[running === 1 ? 0 : 1]}` : '';
   return (
     <div class="panel service" data-service={name}>

@@ -313,5 +313,5 @@ export function askAt(diagram: Diagram, revealedAt: number): number {
 
 /** The answer to a guess. */
 export function sayTo(options: readonly string[], guessed: number, answer: number): string {
-  return guessed === answer ? `Yes: ${options[answer]}.` : `No, not “${options[guessed]}”: ${options[answer]}.`;
+  return guessed === answer ? `Right: ${options[answer]}.` : `Not “${options[guessed]}”: ${options[answer]}.`;
 }

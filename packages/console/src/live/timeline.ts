@@ -49,12 +49,13 @@ export function laneText(lane: Lane, stretch: Stretch): string {
     counted = Math.max(counted, to);
   }
   const kinds = new Set(spans.map(({ kind }) => spanWords[kind]));
+  // A node that was stopped on purpose has not failed.
   const what =
     lane.of === 'service'
       ? plural(spans.length, 'outage')
       : kinds.size === 1
         ? [...kinds].join()
-        : plural(spans.length, 'failure');
+        : plural(spans.length, kinds.has(spanWords.stopped) ? 'interruption' : 'failure');
   return `${what}, ${lengthText(totalMs)}`;
 }
 

@@ -1,0 +1,25 @@
+// A node on the smaller side of a partition cannot tell whether the others have failed or are working without it. Its
+// findings must not present an outage on its own side as an outage of the whole cluster.
+import { hasEnded, isRunning, nodeIn, shownState, type ClusterModel, type NodeRow } from './cluster-state.ts';
+
+/** Whether a node gives no sign of life here, although it is not known to have ended. */
+function isOutOfReach(row: NodeRow): boolean {
+  return row.reach !== 'ok' && !hasEnded(row) && ['down', 'silent', 'suspect'].includes(shownState(row));
+}
+
+/**
+ * Returns a sentence of caution if the node that was asked may be on the smaller side of a partition. That is so if at
+ * least as many nodes are out of its reach as within it, or if those out of reach are a majority of a log's voters.
+ */
+export function ownViewText({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): string | undefined {
+  const self = rows.find(({ isSelf }) => isSelf);
+  const far = rows.filter(isOutOfReach).map(({ name }) => name);
+  if (self === undefined || far.length === 0) return undefined;
+
+  const near = rows.filter((row) => isRunning(row) && !isOutOfReach(row));
+  const hasFarMajority = raft.some(
+    (group) => group.voters.filter((id) => far.includes(nodeIn(group, id))).length * 2 > group.voters.length,
+  );
+  if (far.length < near.length && !hasFarMajority) return undefined;
+  return `This is ${self.name}'s own view, and the other nodes may still be working.`;
+}
