@@ -75,16 +75,7 @@ test('a group of three can spare no member while its view changes', () => {
 });
 
 test('a group of three recovers if one member is excluded while the leave of another stays unconfirmed', () => {
-  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 }); // found by seed 184 of the scenario chaos
-  const { network } = run.world;
-  run.converge(20_000);
-  network.partition(['n3']);
-  run.until(() => run.world.node('n1').group.view?.members.length === 2, 10_000, 'the exclusion');
-  network.partition(['n1'], ['n2'], ['n3']);
-  run.traffic(4);
-  run.leave('n2');
-  run.world.runFor(7_000);
-  run.reap();
-  run.settle();
-  expect(run.finish()).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
+  // In this seed, n2 begins to leave, n3 is excluded, and then n1 loses its link to n2.
+  const report = runGmsScenario('chaos', { seed: 184, nodeCount: 3, durationMs: 20_000 });
+  expect(report).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
 });
