@@ -1,6 +1,7 @@
 import { assertSeeds, runSeeds } from '@grp/sim';
 import { scaled } from '@grp/testkit/long';
-import { expect, test } from 'vitest';
+import { expect, onTestFinished, test, vi } from 'vitest';
+import { GmsMember } from '../src/gms/cluster.ts';
 import { GmsRun } from '../src/gms/run.ts';
 import { gmsChaosRun, gmsScenarios, runGmsScenario } from '../src/runs.ts';
 
@@ -75,7 +76,29 @@ test('a group of three can spare no member while its view changes', () => {
 });
 
 test('a group of three recovers if one member is excluded while the leave of another stays unconfirmed', () => {
-  // In this seed, n2 begins to leave, n3 is excluded, and then n1 loses its link to n2.
+  // In this seed, n2 begins to leave, and n3 is excluded. Then n1 accepts a view that adds n3 again, and loses its link
+  // to n2 before that view is installed.
   const report = runGmsScenario('chaos', { seed: 184, nodeCount: 3, durationMs: 20_000 });
   expect(report).toMatchObject({ violations: [], counts: { 'declared-dead': 1 } });
+});
+
+test('a run fails if a pair that should recover by a restart of its leaver stays blocked', () => {
+  const run = new GmsRun({ seed: 1, nodeCount: 3, durationMs: 0 });
+  const { world } = run;
+  run.converge(20_000);
+  run.crash('n3');
+  run.until(() => world.node('n1').group.view?.members.length === 2, 10_000, 'the view of two');
+  world.runFor(500);
+  world.network.partition(['n1'], ['n2']);
+  run.leave('n2');
+  run.until(() => world.node('n2').group.status === 'left', 10_000, 'the end of the leave');
+
+  // The restarted members never ask to join, which stands in for a fault in the recovery of a pair.
+  const join = vi.spyOn(GmsMember.prototype, 'join').mockImplementation(() => {});
+  onTestFinished(() => join.mockRestore());
+  run.settle();
+  expect(world.node('n1').group.status).toBe('blocked');
+  const { counts, violations } = run.finish();
+  expect(counts).not.toHaveProperty('declared-dead');
+  expect(violations[0]).toMatchObject({ checker: 'convergence' });
 });

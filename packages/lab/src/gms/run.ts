@@ -215,13 +215,16 @@ export class GmsRun extends Run<GmsMember, GroupEvent> {
 
   /**
    * A leave takes time. If one of three members is excluded meanwhile, and the leave then ends unconfirmed, the last
-   * member has lost the majority of its view of two. That is a stated limit, so this does what the error
-   * GMS_LEAVE_UNCONFIRMED tells the operator to do: it declares the leaver dead.
+   * member has lost the majority of its view of two. Usually, the restart of the leaver repairs that, and the run
+   * checks that it does. The exception is a survivor that has already accepted a next view (see "After a majority has
+   * crashed" in the PROTOCOL.md of gms). It reports that a restart cannot help, so the run declares the leaver dead, as
+   * an operator would.
    */
   #releaseSurvivor(): void {
     for (const name of this.running()) {
       const { group } = this.world.node(name);
       if (group.status !== 'blocked' || group.view?.members.length !== 2) continue;
+      if (group.trouble?.includes('crashed ones can return only with the option expect') !== true) continue;
       for (const { id } of group.view.members) {
         if (!this.#unconfirmed.delete(id)) continue;
         this.count('declared-dead');
