@@ -15,4 +15,12 @@ export const meantDifferences: readonly MeantDifference[] = [
     title: 'on Node 20.19.0 every entry of every package can be imported, without a warning',
     why: "It reads the exports in the release's manifests, which this check removes. Today's test imports all entries.",
   },
+  ...[
+    'a new group reports GMS_TOO_FEW after ten seconds, and never sends those messages',
+    'a new group reports unblocked when it opens, not when it discards a full queue',
+  ].map((title) => ({
+    file: 'gms/test/founder-queue.test.ts',
+    title,
+    why: 'It expects a message to be discarded although `post` had accepted it.',
+  })),
 ];
