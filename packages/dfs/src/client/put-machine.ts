@@ -29,6 +29,8 @@ const restartsMax = 3;
 const joinTimeoutMs = 5_000;
 /** A commit that takes longer than this may have reached the log more than once, because the failover repeats it. */
 const promptMs = 1_000;
+const noRoomHint =
+  'Nothing was stored. Free some space, or add disks or nodes. A server keeps a reserve on its disk, and room for the puts that are running.';
 
 /**
  * One put: sends the bytes to as many servers as replicas are wanted, all at once, and commits the version when a
@@ -71,6 +73,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #lastProblem = 'no server responded';
   /** The last problem is a server without room. */
   #isLastFull = false;
+  /** At least one server has had no room for this put. */
+  #hasMetFull = false;
   #now: Millis = 0;
   #effects: PutEffect[] = [];
 
@@ -122,6 +126,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'stream-failed':
         this.#lastProblem = `a server was ${input.problem}`;
         this.#isLastFull = input.problem === 'full';
+        this.#hasMetFull ||= this.#isLastFull;
         return this.#streams.recordFailure(input.stream, input.problem);
       case 'source':
         this.#onSource();
@@ -214,7 +219,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const lagging = this.#streams.dropLagging(this.#source, this.#now);
     for (const stream of lagging) this.#effects.push({ type: 'close-stream', stream });
     const demand = this.#streams.readLimit();
-    if (demand > this.#demand) {
+    const needsRoom = this.#needsRoom();
+    if (demand > this.#demand && !needsRoom) {
       this.#demand = demand;
       this.#effects.push({ type: 'demand', bytes: demand });
     }
@@ -222,8 +228,19 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     if (missing === 0) return;
     const isUntouched = this.#source.bytes === 0 && !this.#source.ended;
-    if (this.#options.replayable || isUntouched) this.#ask();
+    if (this.#options.replayable || isUntouched || needsRoom) this.#ask();
     else if (this.#streams.liveCount < this.#quorum) this.#giveUp();
+  }
+
+  /**
+   * Whether full servers have left a stream without a quorum, at a time when it can still go to other servers. A
+   * placement does not know the room that concurrent puts have claimed, so a server may refuse at the start. The caller
+   * keeps the first window of a stream for this, until the machine demands more than that window.
+   */
+  #needsRoom(): boolean {
+    const { replayable, config } = this.#options;
+    const isInFirstWindow = this.#demand <= config.windowBytes;
+    return !replayable && isInFirstWindow && this.#hasMetFull && this.#streams.liveCount < this.#quorum;
   }
 
   /** Sends the request that this phase waits for. */
@@ -307,6 +324,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#streams.recordReplacement(this.#now);
     for (const to of fresh) this.#openStream(to, epoch);
     if (this.#streams.liveCount >= this.#quorum) return;
+    // A stream tries each server once, and fails when no server is left.
+    if (this.#needsRoom()) return fresh.length > 0 ? undefined : this.#tooFew(this.#streams.liveCount);
     // The leader also knows that the servers are full, so it does not help to wait.
     if (this.#isLastFull && targets.length < this.#quorum) return this.#tooFew(targets.length);
     // Only servers that failed are left. They may have recovered.
@@ -437,6 +456,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       return this.#failUnlessStored({
         code: 'DFS_NO_QUORUM',
         context: { acknowledged, needed: this.#quorum, problem },
+        ...(this.#isLastFull && { hint: noRoomHint }),
       });
     }
     this.#fail({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs: putTimeoutMs, problem } });

@@ -24,6 +24,7 @@ export interface Scene {
   readonly open: (options: Partial<DfsClientOptions>) => DfsClient;
   readonly service: MetaService;
   readonly clock: Clock;
+  /** In the order of the servers' names. */
   readonly stores: readonly BlobStore[];
   /** How many of these blobs can be read on all servers together. */
   readonly readable: (blobs: readonly string[]) => Promise<number>;
@@ -54,11 +55,11 @@ export async function inStore(
     });
   });
   await world.run(10);
-  for (const node of names) {
+  for (const [index, node] of names.entries()) {
     world.addNode(node, async (host) => {
       const store = await openSimulated(host);
       const answer: MetaService['answer'] = (request) => service.answer(request);
-      started.push(startFileServer(host, { meta, store, streams: host.streams(port), answer }));
+      started[index] = startFileServer(host, { meta, store, streams: host.streams(port), answer });
     });
   }
   await world.runUntil(

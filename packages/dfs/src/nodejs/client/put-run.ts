@@ -58,6 +58,11 @@ export class PutRun {
   readonly #streams = new Map<number, Stream>();
   readonly #taken = new Map<number, number>();
   readonly #onAbort = (): void => void this.#driver.push({ type: 'abort' });
+  /**
+   * Copies of the frames of a stream's first window, for servers that replace full ones. Undefined once the put has
+   * read on, and for a source that keeps its own frames.
+   */
+  #firstFrames: Omit<Frame, 'crc'>[] | undefined;
   #sourceCause: unknown;
   #attempts: ReturnType<MetaClient['beginWrite']> | undefined;
   #frameCount = 0;
@@ -72,6 +77,7 @@ export class PutRun {
   constructor(context: ClientContext, options: PutRunOptions) {
     this.#context = context;
     this.#options = options;
+    this.#firstFrames = options.put.replayable ? undefined : [];
     const onFatal = (cause: unknown): void => {
       this.#result.reject(cause);
       options.source.stop();
@@ -130,6 +136,7 @@ export class PutRun {
       case 'close-stream':
         return this.#close(effect.stream);
       case 'demand':
+        if (effect.bytes > this.#options.put.config.windowBytes) this.#freeFirstFrames();
         return this.#options.source.demand(effect.bytes);
       case 'late':
         return this.#options.onLate(effect.blob, effect.ack);
@@ -163,7 +170,7 @@ export class PutRun {
   #open({ stream, to, blob, epoch }: Extract<PutEffect, { type: 'open-stream' }>): void {
     const { peers, transfer, near, store, incarnation } = this.#context;
     const { source, put, onFailed } = this.#options;
-    const frames = source.frames ?? (this.#frameCount === 0 ? [] : undefined);
+    const frames = source.frames ?? this.#firstFrames;
     if (frames === undefined) {
       this.#driver.push({ type: 'stream-failed', stream, problem: 'not-replayable' });
       return;
@@ -233,8 +240,11 @@ export class PutRun {
   }
 
   #send(streams: readonly Stream[], index: number, frame: SourceFrame): void {
-    if (streams.length === 0 || this.#isChanged) return;
-    const copy = copyFor(streams.length, frame, index, this.#context.buffers);
+    const keepsFrame = this.#firstFrames?.length === index;
+    const users = streams.length + (keepsFrame ? 1 : 0);
+    if (users === 0 || this.#isChanged) return;
+    const copy = copyFor(users, frame, index, this.#context.buffers);
+    if (keepsFrame) this.#firstFrames?.push(copy);
     // Only streams that are left from before a restart of the put have another blob.
     let last = { blob: '', crc: 0 };
     for (const { put, blob } of streams) {
@@ -245,6 +255,11 @@ export class PutRun {
       if (this.#isChanged) copy.onFree?.();
       else put.write({ ...copy, crc: last.crc });
     }
+  }
+
+  #freeFirstFrames(): void {
+    for (const { onFree } of this.#firstFrames ?? []) onFree?.();
+    this.#firstFrames = undefined;
   }
 
   #failChanged(): void {
@@ -269,6 +284,7 @@ export class PutRun {
     source.stop();
     for (const { put } of this.#streams.values()) put.cancel();
     this.#streams.clear();
+    this.#freeFirstFrames();
   }
 }
 

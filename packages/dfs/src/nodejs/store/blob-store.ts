@@ -85,7 +85,6 @@ export interface StoreStatus {
 }
 
 const wipeMarker = 'wiping';
-const freeBytesAgeMsMax = 250;
 const openTriesMax = 5;
 const latelyMax = 256;
 /** Memory that a small blob needs besides its content. */
@@ -143,8 +142,6 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   readonly #kept = new KeptBlobs();
   /** The blobs of at least one frame that were written last, the oldest first: see `writing`. */
   readonly #lately = new Set<string>();
-  #free = { bytes: 0, at: -Infinity };
-  #measuring: Promise<void> | undefined;
   #wiping: Promise<void> | undefined;
   #damagedAtStart = 0;
   #lostFiles = 0;
@@ -165,6 +162,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#state = state;
     this.#unlock = unlock;
     this.#compaction = new Compaction(state, this.#kept);
+    state.space.borrower = this.#compaction;
     state.onSealed = () => this.#compaction.start();
     state.onFailed = (error) => {
       this.#onFailed(error);
@@ -201,19 +199,20 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       state.logger.log('warn', 'dfs.content-unnamed', { folder: this.folder, count: unnamed.length, files, hint });
     }
     this.#damagedAtStart = damagedCount;
-    await this.#measure();
+    state.space.refresh();
+    await state.space.idle();
     await this.#openLanes();
     await this.#compaction.disownAll(removals);
     this.#compaction.start();
   }
 
   status(): StoreStatus {
-    const { index, segments, failure } = this.#state;
-    void this.#refresh();
+    const { index, segments, failure, space } = this.#state;
+    space.refresh();
     return {
       blobs: index.count,
       bytes: index.bytes,
-      freeBytes: this.#free.bytes,
+      freeBytes: space.freeBytes,
       segments: segments.all().length,
       compactions: this.#compaction.doneCount,
       writing: this.#writers.size,
@@ -225,7 +224,10 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   /**
    * Starts to write a blob. An existing blob with this id stays until the new one is finished.
-   * @throws GrpError DFS_DISK_FULL if the disk has no room for `bytesHint` in addition to the reserve,
+   *
+   * The writer holds room for `bytesHint` bytes until it is finished or aborted, so that other writes cannot take it.
+   * It may write more than that, as long as the disk has room.
+   * @throws GrpError DFS_DISK_FULL if the disk has no room for `bytesHint` beside the reserve and the other writes,
    * DFS_STORE_FAILED, DFS_STORE_CLOSED
    */
   create(blob: string, epoch: number, bytesHint = 0): BlobWriter {
@@ -233,9 +235,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     checkValue('store.create', 'epoch', epoch, isEpoch);
     checkValue('store.create', 'bytesHint', bytesHint, isCount);
     this.#state.openLanes();
-    void this.#refresh();
-    if (this.#free.bytes <= bytesHint) throw dfsError('DFS_DISK_FULL', { context: { folder: this.folder } });
-    const writer = new BlobWriter(this.#state, blob, epoch, (done) => this.#onWritten(done));
+    const claim = this.#state.space.claim(bytesHint);
+    if (claim === undefined) throw dfsError('DFS_DISK_FULL', { context: { folder: this.folder } });
+    const writer = new BlobWriter(this.#state, { blob, epoch, claim }, (done) => this.#onWritten(done));
     this.#writers.add(writer);
     return writer;
   }
@@ -344,6 +346,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     const freeFile = async (): Promise<void> => {
       if (--users === 0 && located.file !== undefined) {
         await state.folder.remove(largeName(located.file)).catch(() => {});
+        await state.space.measure();
       }
     };
     if (reader !== undefined) {
@@ -367,7 +370,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       throw state.told(cause);
     }
     await freeFile();
-    void this.#refresh();
+    state.space.refresh();
     this.#compaction.start();
     return true;
   }
@@ -462,7 +465,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     await this.#checking;
     this.#state.lanes = undefined;
     if (this.#state.failure === undefined) await Promise.all([lanes.small.close(), lanes.bulk.close()]);
-    await this.#measuring;
+    await this.#state.space.idle();
     this.#state.segments.closeAll();
     await this.#unlock();
   }
@@ -528,22 +531,5 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     const lanes = { small: new Lane(this.#state, 'packed'), bulk: new Lane(this.#state, 'blocks') };
     await Promise.all([lanes.small.open(), lanes.bulk.open()]);
     this.#state.lanes = lanes;
-  }
-
-  /** Asks for the free space of the disk, if the last result is old. */
-  #refresh(): Promise<void> {
-    if (this.#state.folder.now() - this.#free.at > freeBytesAgeMsMax) this.#measuring ??= this.#measure();
-    return this.#measuring ?? Promise.resolve();
-  }
-
-  async #measure(): Promise<void> {
-    const { folder, config } = this.#state;
-    const { loan } = this.#compaction; // it can end during the measurement
-    const diskFreeBytes = await folder.freeBytes().catch(() => 0);
-    this.#state.diskFreeBytes = diskFreeBytes;
-    const freeBytes = this.#compaction.freeBytesWithout(this.#compaction.loan ?? loan, diskFreeBytes);
-    this.#free = { bytes: Math.max(0, freeBytes - config.reserveBytes), at: folder.now() };
-    this.#measuring = undefined;
-    this.#compaction.poll();
   }
 }

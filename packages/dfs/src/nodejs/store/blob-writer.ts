@@ -1,15 +1,24 @@
 import { crc32 } from 'node:zlib';
 import { withResolvers } from '@grp/core/compat';
+import { dfsError } from '../../errors.ts';
 import type { Location } from './blob-index.ts';
 import { frameBytes } from './config.ts';
 import { storeError } from './errors.ts';
 import type { StoreFile } from './files.ts';
 import type { Frame, FrameBuffer } from './frame-buffers.ts';
+import type { Claim } from './free-space.ts';
 import { encodeCrcs, largeFolder, largeName, recordKinds, type RecordHeader } from './record.ts';
 import type { StoreState } from './segments.ts';
 
 /** What the header of a record says about the content. */
 type RecordContent = Pick<RecordHeader, 'kind' | 'sha256' | 'table'> & { readonly of?: number };
+
+/** The blob that a writer stores, and the room that it has for it. */
+interface NewBlob {
+  readonly blob: string;
+  readonly epoch: number;
+  readonly claim: Claim;
+}
 
 /**
  * Writes a blob. Up to `logBlobBytesMax`, it stays in memory until it is finished. A larger one is written to its own
@@ -20,21 +29,25 @@ export class BlobWriter {
   readonly epoch: number;
   readonly #state: StoreState;
   readonly #generation: number;
+  readonly #claim: Claim;
   readonly #onDone: (writer: BlobWriter) => void;
   readonly #frames: Frame[] = [];
   #large: LargeFileWriter | undefined;
   /** The number of bytes so far. */
   bytes = 0;
   #phase: 'open' | 'finishing' | 'done' = 'open';
+  /** Set when a frame has found no room. It rejects as soon as the earlier frames are deleted. */
+  #refusal: Promise<never> | undefined;
   readonly #end = withResolvers<boolean>();
   /** Resolves with true when the blob is stored, and with false when it is given up. */
   readonly ended = this.#end.promise;
 
-  constructor(state: StoreState, blob: string, epoch: number, onDone: (writer: BlobWriter) => void) {
+  constructor(state: StoreState, { blob, epoch, claim }: NewBlob, onDone: (writer: BlobWriter) => void) {
     this.blob = blob;
     this.epoch = epoch;
     this.#state = state;
     this.#generation = state.generation;
+    this.#claim = claim;
     this.#onDone = onDone;
   }
 
@@ -43,10 +56,18 @@ export class BlobWriter {
     return this.#large !== undefined;
   }
 
-  /** Resolves when the next frame may be written. @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED, DFS_BLOB_ABORTED */
+  /**
+   * Resolves when the next frame may be written. If the frame would take the disk's reserve, the whole blob is deleted,
+   * and this call and all later ones fail with `DFS_DISK_FULL`.
+   * @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED, DFS_BLOB_ABORTED
+   */
   async write(frame: Frame): Promise<void> {
     try {
-      this.#check('open');
+      if (this.#refusal === undefined) {
+        this.#check('open');
+        if (!this.#claim.accept(frame.bytes)) this.#refusal = this.#refuse();
+      }
+      if (this.#refusal !== undefined) await this.#refusal;
     } catch (cause) {
       frame.onFree?.();
       throw cause;
@@ -70,6 +91,7 @@ export class BlobWriter {
     } catch (cause) {
       throw this.#state.told(cause);
     }
+    this.#claim.written(frames.reduce((sum, { bytes }) => sum + bytes, 0));
   }
 
   /**
@@ -77,6 +99,7 @@ export class BlobWriter {
    * @throws GrpError as `write`
    */
   async finish(sha256: string): Promise<void> {
+    if (this.#refusal !== undefined) await this.#refusal;
     this.#check('open');
     this.#phase = 'finishing';
     try {
@@ -89,6 +112,7 @@ export class BlobWriter {
       throw cause;
     } finally {
       this.#phase = 'done';
+      this.#claim.release();
       this.#freeFrames();
       this.#onDone(this);
       this.#end.resolve(false);
@@ -99,10 +123,17 @@ export class BlobWriter {
   async abort(): Promise<void> {
     if (this.#phase !== 'open') return;
     this.#phase = 'done';
+    this.#claim.release();
     this.#freeFrames();
     this.#onDone(this);
     this.#end.resolve(false);
     await this.#large?.abort();
+  }
+
+  /** Deletes the blob before it reports the error, so that the caller's next write finds the room again. */
+  async #refuse(): Promise<never> {
+    await this.abort();
+    throw dfsError('DFS_DISK_FULL', { context: { folder: this.#state.folder.path } });
   }
 
   #freeFrames(): void {
@@ -115,6 +146,7 @@ export class BlobWriter {
     const payload = this.#frames.flatMap(({ parts }) => parts);
     const whole = buffers.length === this.#frames.length ? buffers : undefined;
     await this.#state.inTurn(this.blob, () => this.#record(content, payload, whole));
+    this.#claim.written(this.bytes);
   }
 
   async #finishFile(large: LargeFileWriter, sha256: string): Promise<void> {
@@ -255,6 +287,7 @@ class LargeFileWriter {
     const file = await this.#opening.catch(() => undefined);
     file?.release();
     await this.#state.folder.remove(largeName(this.number)).catch(() => {});
+    await this.#state.space.measure();
   }
 
   async #create(): Promise<StoreFile> {

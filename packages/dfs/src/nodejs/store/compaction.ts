@@ -1,5 +1,6 @@
 import { unlessMissing } from '@grp/core';
 import { isFull } from './errors.ts';
+import type { Borrower, Loan } from './free-space.ts';
 import type { KeptBlobs } from './kept-blobs.ts';
 import { recordKinds } from './record.ts';
 import { readRecords, reportUnreadable, salvage, type FoundRecord } from './recovery.ts';
@@ -12,14 +13,6 @@ interface OutdatedCopy {
   readonly segment: number;
 }
 
-/** A rewrite in progress. Its copies take space until their segment is deleted. */
-export interface Loan {
-  /** The free space of the disk when it began. */
-  readonly freeBytes: number;
-  /** The bytes that it has copied so far. */
-  bytes: number;
-}
-
 /** The share of the reserve that a rewrite may borrow. The rest stays for the metadata's log. */
 const loanShare = 15 / 16;
 /** While space is short, this share of garbage is enough. Each byte that it frees then costs at most nine that are copied. */
@@ -28,7 +21,7 @@ const shortGarbagePercent = 10;
 const backoffMs = 60_000;
 
 /** Rewrites segments that are lost or mostly deleted, one at a time. */
-export class Compaction {
+export class Compaction implements Borrower {
   readonly #state: StoreState;
   readonly #kept: KeptBlobs;
   readonly #outdated = new Set<OutdatedCopy>();
@@ -108,7 +101,8 @@ export class Compaction {
    * the reserve.
    */
   #next(): Segment | undefined {
-    const { segments, config, failure, lanes, index, diskFreeBytes } = this.#state;
+    const { segments, config, failure, lanes, index, space } = this.#state;
+    const { diskFreeBytes } = space;
     if (failure !== undefined || lanes === undefined) return undefined;
     const all = segments.all();
     const lost = all.find(({ isSealed, isLost }) => isSealed && isLost);
@@ -118,7 +112,12 @@ export class Compaction {
     const { hasRemoved } = this.#kept;
     const isShort = !hasRemoved && diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
     const percent = isShort ? Math.min(shortGarbagePercent, config.garbagePercent) : config.garbagePercent;
-    const roomBytes = Math.max(0, diskFreeBytes - config.reserveBytes * (hasRemoved ? 1 : 1 - loanShare));
+    // Running writes will take the room that they have claimed, but none of the reserve.
+    const claimedBytes = Math.min(space.claimedBytes, Math.max(0, diskFreeBytes - config.reserveBytes));
+    const roomBytes = Math.max(
+      0,
+      diskFreeBytes - claimedBytes - config.reserveBytes * (hasRemoved ? 1 : 1 - loanShare),
+    );
     const oldest = Math.min(...all.map(({ name }) => name.number));
 
     const due = all.filter(({ name, isSealed, totalBytes, liveBytes, removalBytes }) => {
@@ -139,10 +138,10 @@ export class Compaction {
           await this.#seal(segment);
           continue;
         }
-        this.loan = { freeBytes: this.#state.diskFreeBytes, bytes: 0 };
+        this.loan = { freeBytes: this.#state.space.grossBytes, bytes: 0 };
         await this.#rewrite(segment).finally(() => (this.loan = undefined));
         this.doneCount++;
-        this.#state.diskFreeBytes = await this.#state.folder.freeBytes().catch(() => 0);
+        await this.#state.space.measure();
       } catch (cause) {
         const error = this.#state.told(cause); // if the disk is full, the next removal starts another attempt
         this.problem = error;

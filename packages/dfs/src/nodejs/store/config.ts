@@ -26,7 +26,10 @@ export const storeConfig = defineConfig(
     batchBytesMax: setting(8_388_608, 'bytes', [65_536, 67_108_864]),
     /** Bytes of large content between two syncs, so that the last sync is short. */
     syncBytes: setting(33_554_432, 'bytes', [1_048_576, 1_073_741_824]),
-    /** Free space that content cannot use, because the metadata's log and deletions need it. */
+    /**
+     * Free space that puts and repair copies cannot use, because the metadata's log and deletions need it. A compaction
+     * may borrow most of it while it rewrites a segment.
+     */
     reserveBytes: setting(268_435_456, 'bytes', [0, 1_099_511_627_776]),
     /** Memory for small files that were read last. Reading them again takes no time of the disk. */
     recentBytesMax: setting(8_388_608, 'bytes', [0, 1_099_511_627_776]),

@@ -6,6 +6,7 @@ import { frameBytes, type StoreConfig } from './config.ts';
 import { isFull, isTransient, storeError } from './errors.ts';
 import type { StoreFile, StoreFolder } from './files.ts';
 import { blockBytes, type FrameBuffer } from './frame-buffers.ts';
+import { FreeSpace } from './free-space.ts';
 import {
   align,
   emptyHeader,
@@ -37,6 +38,7 @@ export class StoreState {
   readonly logger: Logger;
   readonly index = new BlobIndex();
   readonly segments: Segments;
+  readonly space: FreeSpace;
   /** Replaced when the store is wiped. */
   lanes: Lanes | undefined;
   /** Counts wipes. A write that started before a wipe must not finish after it. */
@@ -45,8 +47,6 @@ export class StoreState {
   sequence = 0;
   /** The last number of a segment or a large file. */
   number = 0;
-  /** The free space of the disk with the reserve, as last measured. */
-  diskFreeBytes = 0;
   failure: Error | undefined;
   onFailed: (error: Error) => void = () => {};
   /** Called when nothing more is appended to a segment. */
@@ -59,6 +59,7 @@ export class StoreState {
     this.config = config;
     this.logger = logger;
     this.segments = new Segments(folder);
+    this.space = new FreeSpace(folder, config.reserveBytes);
   }
 
   /** @throws GrpError DFS_STORE_FAILED, DFS_STORE_CLOSED */
