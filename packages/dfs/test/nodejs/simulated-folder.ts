@@ -2,7 +2,7 @@
 import { GrpError, silentLogger } from '@grp/core';
 import type { Host } from '@grp/sim';
 import { BlobStore } from '../../src/nodejs/store/blob-store.ts';
-import { storeConfig } from '../../src/nodejs/store/config.ts';
+import { storeConfig, type StoreConfig } from '../../src/nodejs/store/config.ts';
 import type { StoreFile, StoreFolder } from '../../src/nodejs/store/files.ts';
 import { StoreState } from '../../src/nodejs/store/segments.ts';
 
@@ -17,14 +17,22 @@ const config = storeConfig.resolve({
   reserveBytes: 0,
 });
 
+/** The state of a store on the disk of a simulated host, for a test that looks inside. */
+export function simulatedState(
+  host: Host,
+  changed: Partial<StoreConfig>,
+  through = (folder: StoreFolder) => folder,
+): StoreState {
+  return new StoreState(through(simulatedFolder(host)), { ...config, ...changed }, silentLogger);
+}
+
 /** Opens the real store on the disk of a simulated host. */
 export async function openSimulated(
   host: Host,
   through = (folder: StoreFolder) => folder,
   reserveBytes = 0,
 ): Promise<BlobStore> {
-  const state = new StoreState(through(simulatedFolder(host)), { ...config, reserveBytes }, silentLogger);
-  const store = new BlobStore(state, async () => {});
+  const store = new BlobStore(simulatedState(host, { reserveBytes }, through), async () => {});
   await store.recover();
   return store;
 }

@@ -371,7 +371,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     }
     await freeFile();
     state.space.refresh();
-    this.#compaction.start();
+    this.#compaction.onRemoved(located.segment);
     return true;
   }
 

@@ -27,6 +27,8 @@ export class Compaction implements Borrower {
   readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
   #failedAt = -Infinity;
+  /** The number of the oldest segment, as of the last search. Only a rewrite deletes segments, and a search follows it. */
+  #oldest = 0;
   isStopped = false;
   /** Why the last attempt has failed. */
   problem: Error | undefined;
@@ -46,6 +48,17 @@ export class Compaction implements Borrower {
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
+  }
+
+  /**
+   * Call it after a blob was removed from this segment. A removal makes no other segment due, so this checks only that
+   * one, and its cost does not depend on the size of the store. It also repeats an attempt that has failed.
+   */
+  onRemoved(number: number): void {
+    const segment = this.#state.segments.get(number);
+    const hasFailed = this.#failedAt !== -Infinity;
+    this.#failedAt = -Infinity;
+    if (hasFailed || (segment !== undefined && this.#isDue(segment))) this.start();
   }
 
   /** Call it when the free space was measured. */
@@ -92,21 +105,32 @@ export class Compaction implements Borrower {
     this.isStopped = false;
   }
 
+  /** Searches all segments for a lost one, or else for the one with the least to copy among those that are due. */
+  #next(): Segment | undefined {
+    const { segments, failure, lanes } = this.#state;
+    if (failure !== undefined || lanes === undefined) return undefined;
+    const all = segments.all();
+    const lost = all.find(({ isSealed, isLost }) => isSealed && isLost);
+    if (lost !== undefined) return lost;
+
+    this.#oldest = all.reduce((oldest, { name }) => Math.min(oldest, name.number), Infinity);
+    return all.filter((segment) => this.#isDue(segment)).toSorted((a, b) => a.liveBytes - b.liveBytes)[0];
+  }
+
   /**
-   * A lost segment, or the one with the least to copy among those with enough garbage.
+   * Whether a segment has enough garbage to be rewritten now.
    *
    * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
    * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
    * While a backup keeps removed blobs, a rewrite may free nothing. It then waits for `garbagePercent`, and does not use
    * the reserve.
    */
-  #next(): Segment | undefined {
-    const { segments, config, failure, lanes, index, space } = this.#state;
+  #isDue({ name, isSealed, totalBytes, liveBytes, removalBytes }: Segment): boolean {
+    const { config, lanes, index, space } = this.#state;
     const { diskFreeBytes } = space;
-    if (failure !== undefined || lanes === undefined) return undefined;
-    const all = segments.all();
-    const lost = all.find(({ isSealed, isLost }) => isSealed && isLost);
-    if (lost !== undefined) return lost;
+    // Records that remove blobs of other segments are needed as long as older segments exist.
+    const garbage = totalBytes - liveBytes - (name.number === this.#oldest ? 0 : removalBytes);
+    if (garbage <= 0 || lanes === undefined) return false;
 
     // Space is short a little before the master takes this server for full.
     const { hasRemoved } = this.#kept;
@@ -118,17 +142,11 @@ export class Compaction implements Borrower {
       0,
       diskFreeBytes - claimedBytes - config.reserveBytes * (hasRemoved ? 1 : 1 - loanShare),
     );
-    const oldest = Math.min(...all.map(({ name }) => name.number));
+    if (garbage * 100 < totalBytes * percent || liveBytes > roomBytes) return false;
 
-    const due = all.filter(({ name, isSealed, totalBytes, liveBytes, removalBytes }) => {
-      // Records that remove blobs of other segments are needed as long as older segments exist.
-      const garbage = totalBytes - liveBytes - (name.number === oldest ? 0 : removalBytes);
-      if (garbage <= 0 || garbage * 100 < totalBytes * percent || liveBytes > roomBytes) return false;
-      // A new segment costs fsyncs, and its zeros take space.
-      const isCurrent = lanes.small.isCurrent(name.number) || lanes.bulk.isCurrent(name.number);
-      return isSealed || (isShort && isCurrent && garbage >= config.aheadBytes);
-    });
-    return due.toSorted((a, b) => a.liveBytes - b.liveBytes)[0];
+    // A new segment costs fsyncs, and its zeros take space.
+    const isCurrent = lanes.small.isCurrent(name.number) || lanes.bulk.isCurrent(name.number);
+    return isSealed || (isShort && isCurrent && garbage >= config.aheadBytes);
   }
 
   async #run(): Promise<void> {
