@@ -59,7 +59,10 @@ export const masterConfig = defineConfig(
     settleMs: setting(1_000, 'ms', [0, 3_600_000]),
     /** Timeout for copying an empty blob. Larger blobs have more time: see copyBytesPerSecondMin. */
     copyTimeoutMs: setting(5_000, 'ms', [10, 3_600_000]),
-    /** Lowest speed of a copy. A slower copy is cancelled and made from or to another server. */
+    /**
+     * Lowest expected speed of a copy. If a copy is slower, the master orders it again, from or to another server if it
+     * can. The slow copy continues, so a slow link may carry the same replica twice. Lower this setting for such links.
+     */
     copyBytesPerSecondMin: setting(4_194_304, 'bytes', [1, 1_099_511_627_776]),
     /** Copies made at the same time in the whole store. */
     copiesMax: setting(32, 'count', [1, 10_000]),

@@ -389,7 +389,11 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
   }
 
-  /** The newest version of a file, and the running servers that have it. @throws GrpError DFS_NOT_FOUND */
+  /**
+   * Returns the newest version of a file, and the running servers that have it. If the file does not exist or was
+   * removed, the call throws instead of returning `undefined`.
+   * @throws GrpError DFS_NOT_FOUND if there is no such file
+   */
   stat(name: string, options?: WaitOptions | AbortSignal): Promise<FoundReply> {
     return traced('dfs.stat', options, async () => {
       this.#assertName(name);

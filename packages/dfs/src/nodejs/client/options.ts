@@ -63,7 +63,7 @@ export interface PutFileOptions
   readonly requestId?: string | undefined;
   /**
    * The length of a stream, if it is known; not an upper limit. Small files then need fewer round trips. The put can
-   * fail at once if the quota or the disks have no room for this length.
+   * fail at once if the quota or the disks have no room for this length. The servers hold that room until the put ends.
    */
   readonly bytesHint?: number | undefined;
   /**

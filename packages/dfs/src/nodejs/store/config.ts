@@ -33,7 +33,10 @@ export const storeConfig = defineConfig(
     reserveBytes: setting(268_435_456, 'bytes', [0, 1_099_511_627_776]),
     /** Memory for small files that were read last. Reading them again takes no time of the disk. */
     recentBytesMax: setting(8_388_608, 'bytes', [0, 1_099_511_627_776]),
-    /** Share of deleted content at which a segment is rewritten. On a nearly full disk, 10 % are enough. */
+    /**
+     * Share of deleted content at which a segment is rewritten. On a nearly full disk, 10 % are enough. The two segments
+     * that are still being filled keep their deleted content until they are full, or until the disk is nearly full.
+     */
     garbagePercent: setting(45, 'percent', [5, 95]),
   },
   [['smallBlobBytesMax must be at most logBlobBytesMax', (c) => c.smallBlobBytesMax <= c.logBlobBytesMax]],

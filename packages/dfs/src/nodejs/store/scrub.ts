@@ -53,7 +53,10 @@ const bytesPerSecondDefault = 20_971_520;
 const pageBlobs = 1_000;
 const pauseMsMax = 60_000;
 
-/** Reads every blob of a store once, slowly, and compares it with its CRCs and its SHA-256. Resolves early when aborted. */
+/**
+ * Reads every blob of a store once, slowly, and compares it with its CRCs and its SHA-256. Resolves early when aborted.
+ * Each call begins with the first blob, so a pass that is always interrupted never reaches the last ones.
+ */
 export async function scrub(store: BlobStore, given: ScrubOptions): Promise<ScrubReport> {
   checkValue('scrub', 'store', store, isStore);
   const options = checkOptions('scrub', given, scrubChecks);
