@@ -13,7 +13,7 @@ async function withStore<Result>(story: (opened: BlobStore, state: StoreState) =
   let isDone = false;
   world.addNode('n', (host) => {
     // In segments of this size, the removal records cause no seal, which would search all segments once.
-    const state = simulatedState(host, { smallSegmentBytes: 1_048_576, logBlobBytesMax: 4_096 });
+    const state = simulatedState(host, { smallSegmentBytes: 1_048_576, logBlobBytesMax: 8_192 });
     const opened = new BlobStore(state, async () => {});
     told = opened.recover().then(() => story(opened, state));
     void told.catch(() => {}).finally(() => (isDone = true));
@@ -39,7 +39,10 @@ function countLooks(segmentCount: number, bytes: number): Promise<number> {
         looks++;
         return liveBytes;
       };
-      Object.defineProperty(segment, 'liveBytes', { get, set: (value: number) => (liveBytes = value) });
+      const set = (value: number): void => {
+        liveBytes = value;
+      };
+      Object.defineProperty(segment, 'liveBytes', { get, set });
     }
     await Promise.all(blobs.map((blob) => opened.remove(blob)));
     expect(opened.status().blobs).toBe(100);
@@ -49,7 +52,7 @@ function countLooks(segmentCount: number, bytes: number): Promise<number> {
 
 test.each([
   { what: 'small blobs', bytes: 10 },
-  { what: 'blobs with files of their own', bytes: 4_097 },
+  { what: 'blobs with files of their own', bytes: 8_193 },
 ])('deleting 1,000 $what costs at most twice as much among 8,000 segments as among 400', async ({ bytes }) => {
   const few = await countLooks(400, bytes);
   expect(few).toBeGreaterThan(1_000);
@@ -59,12 +62,12 @@ test.each([
 test('the deletion that makes a segment due starts its rewrite without waiting for a measurement', () =>
   withStore(async (opened, { space }) => {
     const blobs: string[] = [];
-    while (blobs.length < 20) blobs.push(await store(opened, 60_000, { isBuffered: false }));
+    while (blobs.length < 160) blobs.push(await store(opened, 8_192, { isBuffered: false }));
     space.refresh = () => {};
-    // A segment has 16 of them, and is rewritten when 45 % of it is garbage.
-    for (const [index, blob] of blobs.slice(0, 8).entries()) {
+    // A segment has 85 of them, and is rewritten when 45 % of it is garbage.
+    for (const [index, blob] of blobs.slice(0, 39).entries()) {
       await opened.remove(blob);
       await opened.settled();
-      expect(opened.status().compactions).toBe(index < 7 ? 0 : 1);
+      expect(opened.status().compactions).toBe(index < 38 ? 0 : 1);
     }
   }));

@@ -108,6 +108,7 @@ describe('a blob store', () => {
       await opened.create(newBlobId(), 1, 10 * mebibyte).abort();
       await fill(opened.create(newBlobId(), 1, 10 * mebibyte), 100);
       for (let round = 0; round < 3; round++) await opened.remove(await store(opened, 10 * mebibyte));
+      expect(opened.status()).toMatchObject({ blobs: 1, writing: 0 });
     }));
 
   test('counts small blobs between two measurements, and still deletes when it is full', () =>
