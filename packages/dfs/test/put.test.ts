@@ -336,3 +336,26 @@ describe('a put', () => {
     expect(stuck.wait(config.putTimeoutMs)[0]).toMatchObject({ failure: { code: 'DFS_NO_QUORUM' } });
   });
 });
+
+describe('a put that two of its three servers refuse for lack of room', () => {
+  const targets = view.servers.slice(0, 3);
+  const lastCall = (put: Put): number => request(put.effects.toReversed()).call;
+
+  /** The first server has taken the whole first window. */
+  function refused(replayable: boolean): Put {
+    const put = new Put({ replayable, view: { epoch: 5, servers: targets } });
+    put.give({ type: 'source', bytes: config.windowBytes });
+    put.give(...[2, 3].map((stream) => ({ type: 'stream-failed', stream, problem: 'full' }) as const));
+    put.give({ type: 'moved', stream: 1, bytes: config.windowBytes });
+    return put;
+  }
+
+  test('gives up if no node names other servers', () => {
+    const put = refused(false);
+    while (put.now <= config.putTimeoutMs) {
+      put.give({ type: 'unanswered', call: lastCall(put) });
+      put.wait(config.retryMaxMs);
+    }
+    expect(put.effects.find(({ type }) => type === 'failed')).toMatchObject({ failure: { code: 'DFS_NO_QUORUM' } });
+  });
+});

@@ -431,7 +431,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   /** Undefined while the put waits only for its source, or has ended. */
   #giveUpAt(): Millis | undefined {
     if (!this.#isOpen()) return undefined;
-    const isIdle = this.#phase === 'streaming' && this.#streams.isCaughtUp(this.#source);
+    // A put that needs room holds its source back, so a server that has caught up does not show that the source is slow.
+    const isHeldBack = this.#source.bytes > 0 && this.#needsRoom();
+    const isIdle = this.#phase === 'streaming' && !isHeldBack && this.#streams.isCaughtUp(this.#source);
     return isIdle ? undefined : this.#progressAt + this.#options.config.putTimeoutMs;
   }
 
