@@ -350,6 +350,27 @@ describe('a put that two of its three servers refuse for lack of room', () => {
     return put;
   }
 
+  test.each([
+    { what: 'fails', replayable: false, failures: [{ failure: { code: 'DFS_NO_SERVERS' } }] },
+    { what: 'keeps waiting if it can read its source again', replayable: true, failures: [] },
+  ])('gives back its room five times, and then $what', ({ replayable, failures }) => {
+    const put = refused(replayable);
+    const reply = { kind: 'placement', blob: blobId(1), epoch: 5, targets, writeQuorum: 2 } as const;
+    const place = (): readonly PutEffect[] => put.give({ type: 'reply', call: lastCall(put), reply });
+    for (let attempt = 0; attempt < 5; attempt++) {
+      expect(typesOf(place())).toEqual(['close-stream']);
+      put.wait(config.retryMaxMs);
+      // The first server admits the put again, and the two others refuse it in turn.
+      for (let refusal = 0; refusal < 2; refusal++) {
+        place();
+        put.give({ type: 'stream-failed', stream: put.opened().length, problem: 'full' });
+      }
+    }
+    const effects = place();
+    expect(effects.filter(({ type }) => type === 'failed')).toMatchObject(failures);
+    expect(typesOf(effects).includes('close-stream')).toBe(!replayable);
+  });
+
   test('gives up if no node names other servers', () => {
     const put = refused(false);
     while (put.now <= config.putTimeoutMs) {

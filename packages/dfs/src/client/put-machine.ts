@@ -25,6 +25,8 @@ type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settl
 
 /** How often a put starts again after the master has taken it for abandoned. */
 const restartsMax = 3;
+/** How often a put gives back its room and tries again, because too few of its servers have admitted it. */
+const yieldsMax = 5;
 /** How long a put waits for the first file server of a new store. */
 const joinTimeoutMs = 5_000;
 /** A commit that takes longer than this may have reached the log more than once, because the failover repeats it. */
@@ -41,6 +43,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   readonly #options: PutOptions;
   readonly #quorum: number;
   readonly #backoff: FailoverBackoff;
+  /** Its pauses are random, so that competing puts return one after the other. */
+  readonly #yieldBackoff: FailoverBackoff;
   #phase: Phase = 'idle';
   #blob: BlobId = '';
   /**
@@ -69,6 +73,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   /** After this time, only whole frames keep the last replicas going. */
   #graceUntil: Millis = 0;
   #restarts = 0;
+  #yields = 0;
   #hasAsked = false;
   #lastProblem = 'no server responded';
   /** The last problem is a server without room. */
@@ -83,6 +88,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#quorum = writeQuorumOf(options.replicas);
     const { retryMs: firstMs, retryMaxMs: maxMs } = options.config;
     this.#backoff = new FailoverBackoff({ firstMs, maxMs });
+    this.#yieldBackoff = new FailoverBackoff({ firstMs, maxMs, random: options.random });
     this.#streams = new PutStreams(options, this.#quorum);
   }
 
@@ -233,14 +239,27 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   /**
-   * Whether full servers have left a stream without a quorum, at a time when it can still go to other servers. A
+   * Whether full servers have left the put without a quorum, at a time when it can still go to other servers. A
    * placement does not know the room that concurrent puts have claimed, so a server may refuse at the start. The caller
    * keeps the first window of a stream for this, until the machine demands more than that window.
    */
   #needsRoom(): boolean {
     const { replayable, config } = this.#options;
     const isInFirstWindow = this.#demand <= config.windowBytes;
-    return !replayable && isInFirstWindow && this.#hasMetFull && this.#streams.liveCount < this.#quorum;
+    // After its last attempt, a put that can read its source again waits as it does for any other failed server.
+    if (replayable && this.#yields === yieldsMax) return false;
+    return isInFirstWindow && this.#hasMetFull && this.#streams.liveCount < this.#quorum;
+  }
+
+  /**
+   * Gives back the room that this put holds, and tries again after a random pause. Each server admits puts in the order
+   * of their arrival, so three puts may each hold the last room of one server, and none of them would get a quorum.
+   */
+  #yieldRoom(): void {
+    this.#yields++;
+    for (const stream of this.#streams.dropUnfinished()) this.#effects.push({ type: 'close-stream', stream });
+    this.#streams.forgetFailed();
+    this.#askAgainAt = this.#now + this.#yieldBackoff.next();
   }
 
   /** Sends the request that this phase waits for. */
@@ -324,8 +343,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#streams.recordReplacement(this.#now);
     for (const to of fresh) this.#openStream(to, epoch);
     if (this.#streams.liveCount >= this.#quorum) return;
-    // A stream tries each server once, and fails when no server is left.
-    if (this.#needsRoom()) return fresh.length > 0 ? undefined : this.#tooFew(this.#streams.liveCount);
+    if (this.#needsRoom()) {
+      if (fresh.length > 0) return;
+      const mayCompete = this.#streams.liveCount > 0 && targets.length >= this.#quorum;
+      if (mayCompete && this.#yields < yieldsMax) return this.#yieldRoom();
+      if (!this.#options.replayable) return this.#tooFew(this.#streams.liveCount);
+    }
     // The leader also knows that the servers are full, so it does not help to wait.
     if (this.#isLastFull && targets.length < this.#quorum) return this.#tooFew(targets.length);
     // Only servers that failed are left. They may have recovered.

@@ -166,6 +166,13 @@ export class PutStreams {
     return lagging.map(({ stream }) => stream);
   }
 
+  /** Gives up all streams that have not stored their replica. Returns them, and the caller closes them. */
+  dropUnfinished(): readonly number[] {
+    const unfinished = this.unfinished();
+    for (const stream of unfinished) this.#streams.delete(stream);
+    return unfinished;
+  }
+
   /** The offset up to which the source may be read. */
   readLimit(): number {
     const { windowBytes, lagBytesMax } = this.#config;

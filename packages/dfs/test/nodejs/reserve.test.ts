@@ -212,6 +212,21 @@ describe('a put of a stream', () => {
     }),
   );
 
+  test.each([1, 2, 5])('succeeds for one of five concurrent puts if only one fits (seed %i)', (seed) => {
+    const bytesHint = 2 * frameBytes;
+    const story = async ({ client, stores, clock }: Scene): Promise<void> => {
+      for (const one of stores) leaveRoom(one, 3 * frameBytes);
+      const put = (name: string) => client.put(name, streamOf(Buffer.alloc(bytesHint)), { replicas: 3, bytesHint });
+      const outcomes = await Promise.allSettled(['a', 'b', 'c', 'd', 'e'].map(put));
+      expect(outcomes.filter(({ status }) => status === 'fulfilled')).toHaveLength(1);
+
+      // Each server ends up with a replica of that put, and the only writer left is that of `leaveRoom`.
+      await sleep(clock, 20_000);
+      for (const one of stores) expect(one.status()).toMatchObject({ blobs: 1, writing: 1 });
+    };
+    return inCluster(3, story, seed);
+  });
+
   test('succeeds if only one of three servers runs out of room', () =>
     inCluster(3, async ({ client, stores }) => {
       leaveRoom(stores[2] as BlobStore, 6 * frameBytes);
