@@ -1,5 +1,6 @@
 import { defined, invariant } from '@grp/core';
 import type { BlobId, Details, ServerId } from '../model.ts';
+import { canonicalOrder, decodeOrder, encodeOrder, orderedMax } from './holder-order.ts';
 import type { BlobRecord, PlainFile } from './records.ts';
 import {
   Chunks,
@@ -22,11 +23,8 @@ const recordWords = idWords + sha256Words + 6;
 /** Where the doubles of a record begin, counted in doubles. */
 const numbersAt = (idWords + sha256Words) / 2;
 const field = { version: 0, bytes: 1, at: 2 } as const;
-/**
- * The most groups that can be found by their holders. Beyond this, equal groups may exist several times, which only
- * costs memory.
- */
-const groupKeysMax = 4_096;
+/** Three holders have six orders. Their lists are shared, because the table of requests keeps one for each recent put. */
+const sharedOrders = 6;
 
 /** The holders of a blob. Creating this takes a fifth of the time of the whole record. */
 export type BlobCopies = Pick<BlobRecord, 'blob' | 'bytes' | 'holders' | 'replicas' | 'version' | 'changedAt'>;
@@ -60,21 +58,26 @@ function copyOf(chunk: Chunk | undefined): Chunk {
  */
 interface Holding {
   readonly groups: Uint32Array;
+  /** The order of each blob's holders: see `holder-order.ts`. */
+  readonly orders: Float64Array;
   readonly changedAt: Float64Array;
 }
 
 function copyOfHolding(holding: Holding | undefined): Holding {
   return {
     groups: holding?.groups.slice() ?? new Uint32Array(chunkSlots),
+    orders: holding?.orders.slice() ?? new Float64Array(chunkSlots),
     changedAt: holding?.changedAt.slice() ?? new Float64Array(chunkSlots),
   };
 }
 
 /**
- * Blobs with the same holders and the same replication factor. There are few groups, so a lost server changes the
- * holders of a million blobs at once.
+ * Blobs with the same set of holders and the same replication factor. There are few groups, so a lost server changes
+ * the holders of a million blobs at once. Its groups are not merged with those that already have the remaining holders,
+ * because that would touch every blob. They disappear as the repair empties them.
  */
 export interface BlobGroup {
+  /** The order of this list means nothing. Each blob has its own order. */
   readonly holders: readonly ServerId[];
   readonly replicas: number;
   /** When the holders of the whole group last changed. Those of a single blob may have changed later. */
@@ -82,6 +85,13 @@ export interface BlobGroup {
   /** One of its blobs. The others follow in a ring. */
   first: Slot | undefined;
   count: number;
+}
+
+interface StoredGroup extends BlobGroup {
+  /** The holders when the group was created. The orders of its blobs refer to this list, so they survive a lost server. */
+  readonly originalHolders: readonly ServerId[];
+  /** The holders in each of the first `sharedOrders` orders, once a blob has needed them. */
+  lists: (readonly ServerId[])[] | undefined;
 }
 
 /**
@@ -95,7 +105,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   readonly #free: Slot[] = [];
   #slotCount = 0;
   readonly #index = new SlotIndex();
-  readonly #groups: BlobGroup[] = [];
+  readonly #groups: StoredGroup[] = [];
   readonly #freeGroups: number[] = [];
   readonly #groupKeys = new Map<string, number>();
   readonly #rings = new Rings();
@@ -245,7 +255,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
       if (group.count === 0 || !group.holders.includes(server)) continue;
       this.#forgetKey(number);
       this.#tally(group, -group.count);
-      const changed = { ...group, holders: group.holders.filter((holder) => holder !== server), changedAt };
+      const changed = withoutServer(group, server, changedAt);
       this.#groups[number] = changed;
       this.#tally(changed, changed.count);
       if (!this.#groupKeys.has(keyOf(changed))) this.#addKey(number);
@@ -333,22 +343,25 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     slot: Slot,
     { holders, replicas, changedAt }: Pick<BlobRecord, 'holders' | 'replicas' | 'changedAt'>,
   ): readonly ServerId[] {
-    let number = this.#groupWith(holders, replicas);
+    const canonical = canonicalOrder(holders);
+    let number = this.#groupWith(canonical, replicas);
     // A group with a later `changedAt` cannot be used, because the blob would inherit that position.
     if (number === undefined || (this.#groups[number] as BlobGroup).changedAt > changedAt) {
       number = this.#freeGroups.pop() ?? this.#groups.length;
-      this.#groups[number] = { holders, replicas, changedAt: 0, first: undefined, count: 0 };
+      this.#groups[number] = emptyGroup(canonical, replicas);
       this.#addKey(number);
     }
-    const group = this.#groups[number] as BlobGroup;
+    const group = this.#groups[number] as StoredGroup;
     this.#lastGroup = number;
     const holding = this.#holdings.changeable(slot);
     holding.groups[slot % chunkSlots] = number;
+    const order = encodeOrder(group.originalHolders, holders);
+    holding.orders[slot % chunkSlots] = order;
     holding.changedAt[slot % chunkSlots] = changedAt;
     group.first = this.#rings.add(slot, group.first);
     group.count++;
     this.#tally(group, 1);
-    return group.holders;
+    return holdersInOrder(group, order);
   }
 
   #groupWith(holders: readonly ServerId[], replicas: number): number | undefined {
@@ -380,7 +393,6 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   #addKey(number: number): void {
-    if (this.#groupKeys.size >= groupKeysMax) this.#groupKeys.clear();
     this.#groupKeys.set(keyOf(this.#groups[number] as BlobGroup), number);
   }
 
@@ -391,15 +403,16 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
 
   #copiesAt(slot: Slot, known?: BlobId): BlobCopies {
     const { words, numbers } = this.#chunks.of(slot);
-    const { holders, replicas, changedAt } = this.#groups[this.#groupAt(slot)] as BlobGroup;
+    const holding = this.#holdings.of(slot);
+    const group = this.#groups[this.#groupAt(slot)] as StoredGroup;
     const from = numbersOf(slot);
     return {
       blob: known ?? hexAt(words, (slot % chunkSlots) * recordWords, idWords),
       version: numbers[from + field.version] as number,
       bytes: numbers[from + field.bytes] as number,
-      holders,
-      replicas,
-      changedAt: Math.max(this.#holdings.of(slot).changedAt[slot % chunkSlots] as number, changedAt),
+      holders: holdersInOrder(group, holding.orders[slot % chunkSlots] as number),
+      replicas: group.replicas,
+      changedAt: Math.max(holding.changedAt[slot % chunkSlots] as number, group.changedAt),
     };
   }
 
@@ -422,6 +435,29 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
 
 function attributeBytes({ attributes }: Chunk, slot: Slot): number {
   return attributes?.lengthOf(slot) ?? 0;
+}
+
+function emptyGroup(holders: readonly ServerId[], replicas: number): StoredGroup {
+  return { holders, originalHolders: holders, lists: undefined, replicas, changedAt: 0, first: undefined, count: 0 };
+}
+
+function withoutServer(group: StoredGroup, server: ServerId, changedAt: number): StoredGroup {
+  const holders = group.holders.filter((holder) => holder !== server);
+  // All blobs of such a large group have the order 0, and no other order of its original list could be stored exactly.
+  const originalHolders = group.originalHolders.length > orderedMax ? holders : group.originalHolders;
+  return { ...group, holders, originalHolders, lists: undefined, changedAt };
+}
+
+function holdersInOrder(group: StoredGroup, order: number): readonly ServerId[] {
+  if (order === 0) return group.holders;
+  if (order >= sharedOrders) return decodeHolders(group, order);
+  group.lists ??= [];
+  return (group.lists[order] ??= decodeHolders(group, order));
+}
+
+function decodeHolders({ holders, originalHolders }: StoredGroup, order: number): readonly ServerId[] {
+  const ordered = decodeOrder(originalHolders, order);
+  return holders === originalHolders ? ordered : ordered.filter((holder) => holders.includes(holder));
 }
 
 function keyOf({ holders, replicas }: Pick<BlobGroup, 'holders' | 'replicas'>): string {
@@ -457,14 +493,14 @@ function recordAt(
   { words, numbers, names, attributes, details }: Chunk,
   holding: Holding,
   slot: Slot,
-  all: { readonly groups: readonly BlobGroup[]; readonly name: (slot: Slot) => string },
+  all: { readonly groups: readonly StoredGroup[]; readonly name: (slot: Slot) => string },
 ): BlobRecord {
   const index = slot % chunkSlots;
   const name = names[index] as number;
   invariant(name > 0, 'a slot in use has a blob');
   const from = index * recordWords;
   const number = numbersOf(slot);
-  const { holders, replicas, changedAt } = all.groups[holding.groups[index] as number] as BlobGroup;
+  const group = all.groups[holding.groups[index] as number] as StoredGroup;
   const text = attributes?.get(slot);
   return {
     blob: hexAt(words, from, idWords),
@@ -472,10 +508,10 @@ function recordAt(
     version: numbers[number + field.version] as number,
     bytes: numbers[number + field.bytes] as number,
     sha256: hexAt(words, from + idWords, sha256Words),
-    replicas,
+    replicas: group.replicas,
     at: numbers[number + field.at] as number,
-    holders,
-    changedAt: Math.max(holding.changedAt[index] as number, changedAt),
+    holders: holdersInOrder(group, holding.orders[index] as number),
+    changedAt: Math.max(holding.changedAt[index] as number, group.changedAt),
     ...(text !== undefined && { attributes: text }),
     ...details[index],
   };
