@@ -223,6 +223,11 @@ function idleText({ servers }: RepairDocument): string {
   return `Idle: each version has its replicas, as far as ${running} can hold them.`;
 }
 
+function movingLines({ movesRemaining }: RepairDocument): readonly string[] {
+  if (!movesRemaining) return [];
+  return [`Moving: about ${plural(movesRemaining, 'more replica')}, to spread the files evenly over the servers.`];
+}
+
 function lossLine(word: string, { name, version }: GoneVersion): string {
   const part = name.startsWith('/') ? ' (a part of an S3 object, or a record of the store)' : '';
   return `${word} ${sanitizeText(name, { lengthMax: 1_100 })}, version ${version}${part}`;
@@ -245,9 +250,12 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
     ...named.filter(({ isCorrupt }) => isCorrupt),
     ...checked.flatMap(({ unrepairable = [] }) => unrepairable),
   ];
-  const work = idle ? idleText(status) : 'At work.';
+  const moving = movingLines(status);
   if (gone.length + corrupt.length === 0) {
-    return [blocked > 0 && copying === 0 ? 'Blocked.' : work, ...pendingLines(status)];
+    // While replicas move, all copies belong to the balancer.
+    if (blocked > 0 && (copying === 0 || moving.length > 0)) return ['Blocked.', ...moving, ...pendingLines(status)];
+    if (!idle) return ['At work.', ...moving, ...pendingLines(status)];
+    return [...(moving.length > 0 ? moving : [idleText(status)]), ...pendingLines(status)];
   }
 
   const goneLines = [
@@ -267,6 +275,7 @@ function stateLines(status: RepairDocument & Partial<CheckReach>): readonly stri
     goneHint,
     'After a new put, the bad version stays in this list. With --keep 1, the put deletes all older versions, as do later puts.',
     '"grp dfs export DIR" saves the newest version of each file and S3 object, and names those that it cannot read.',
+    ...moving,
     ...pendingLines(status),
   ];
 }

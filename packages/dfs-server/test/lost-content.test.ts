@@ -79,3 +79,13 @@ test('the status says what is blocked, and names a corrupt version once', () => 
   );
   expect(text.match(/CORRUPT a|GONE|more version/g)).toEqual(['CORRUPT a']);
 });
+
+test('the status says "Moving" instead of "Idle" while the balancer works, and beside any other work', () => {
+  const state = { idle: true, servers: [], copyBytesDone: 0, copying: 8, movesRemaining: 300 };
+  const textOf = (change: object): string => repairText({ ...state, ...change } as never, { table: () => '' } as never);
+  expect(textOf({})).toMatch(/^Moving: about 300 more replicas/);
+  expect(textOf({})).not.toContain('Idle');
+  expect(textOf({ idle: false })).toMatch(/^At work\.\nMoving/);
+  expect(textOf({ idle: false, blocked: 1 })).toMatch(/^Blocked\.\nMoving/);
+  expect(textOf({ copying: 0, movesRemaining: undefined })).toMatch(/^Idle/);
+});

@@ -332,6 +332,7 @@ const statusShape = message<RepairStatus>({
   misplaced: optional(uint(15)),
   blocked: optional(uint(16)),
   unrepairable: optional(nested(17, blobIds)),
+  movesRemaining: optional(uint(18)),
 });
 
 const departureShape = message<Departure>({

@@ -84,14 +84,14 @@ export interface ServerView {
 
 /** How many replicas the store still has to make or delete. */
 export interface RepairStatus {
-  /** No blob lacks a replica, and no copy or deletion is in progress. */
+  /** No blob lacks a replica, and no copy or deletion is in progress, except for moves: see `movesRemaining`. */
   readonly idle: boolean;
   readonly files: number;
   readonly versions: number;
   readonly blobs: number;
   /** Blobs with fewer good replicas than wanted and possible. */
   readonly underReplicated: number;
-  /** Blobs with surplus replicas. Missing if there are none, and from servers before 0.4.0. */
+  /** Blobs with surplus replicas, other than those of moves. Missing if there are none, and from servers before 0.4.0. */
   readonly overReplicated?: number | undefined;
   /** Blobs without a good replica. They cannot be read until a holder returns, or a backup is restored. */
   readonly lost: number;
@@ -103,6 +103,11 @@ export interface RepairStatus {
   readonly blocked?: number | undefined;
   /** Up to 20 of the lost blobs that have corrupt replicas. */
   readonly unrepairable?: { readonly blobs: readonly BlobId[] } | undefined;
+  /**
+   * About how many replicas still have to move until the servers are level. Missing if there are none, while the balancer
+   * waits for a repair, and from servers up to 0.8.0. The next four counts include the moves.
+   */
+  readonly movesRemaining?: number | undefined;
   readonly copying: number;
   readonly copiesDone: number;
   readonly copyBytesDone: number;

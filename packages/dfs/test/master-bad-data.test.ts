@@ -211,6 +211,18 @@ describe('the balancer', () => {
     expect(Math.max(...held)).toBeLessThanOrEqual(2_500);
   });
 
+  test('lets full servers take turns if the copies are too slow to relieve any of them between two heartbeats', () => {
+    const master = new Master(4, { rebalanceIntervalMs: 100, repairBytesPerSecond: 1_000, repairBurstBytes: 100 });
+    putMany(master, 60, ['n1', 'n2', 'n3'], { replicas: 3 });
+    for (let beat = 0; beat < 30; beat++) {
+      for (const [at, freeBytes] of [0, 10, 20].entries()) master.beat(at + 1, { freeBytes });
+      master.serve(100);
+    }
+
+    const held = ['n1', 'n2', 'n3'].map((id) => master.log.meta.state.servers.get(id)?.heldBytes ?? 0);
+    expect(Math.max(...held)).toBeLessThanOrEqual(5_500);
+  });
+
   test('relieves a small full server although it holds the least, and does not fill it again', () => {
     const master = new Master(2, { rebalanceIntervalMs: 100 });
     putMany(master, 40, ['n1'], { replicas: 1 });

@@ -120,6 +120,7 @@ const status = {
   copyBytesDone: 8,
   deletionsPending: 9,
   rotReported: 10,
+  movesRemaining: 11,
   servers: [server],
 };
 

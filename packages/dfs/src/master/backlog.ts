@@ -1,13 +1,15 @@
 // The work queues of the master. A periodic survey makes a queue for each cohort (see `survey.ts`) that needs a copy or a drop,
-// and the balancer adds queues for its moves. Each step starts work until `Repair` and `Drops` are at their limits: the most
-// urgent queue first, and queues of the same rank in round robin. A queue holds one page of blobs, until the next survey.
+// and each round of the balancer has queues of its own. Each step starts work until `Repair` and `Drops` are at their limits:
+// the most urgent queue first, and queues of the same rank in round robin. A queue holds one page of blobs, until the next
+// survey or the end of its round.
 //
 // Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
 // lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
 import type { Millis } from '@grp/core';
 import type { BlobGroup } from '../meta/blob-table.ts';
 import type { BlobId } from '../model.ts';
-import { decideMove, isComplete, isUseful, planMove, type Move } from './balance.ts';
+import { decideMove, isComplete, isUseful, type Round } from './balance.ts';
+import type { Balancer } from './balancer.ts';
 import type { MasterContext } from './context.ts';
 import type { Drops } from './drops.ts';
 import type { Outcome, Repair } from './repair.ts';
@@ -19,16 +21,26 @@ import {
   type RunningServers,
   type Verdict,
 } from './rule.ts';
-import { cohortsOf, sampleOf, type Cohort } from './survey.ts';
+import { cohortOf, cohortsOf, sampleOf, type Cohort } from './survey.ts';
 
 interface Queue {
   readonly cohort: Cohort;
   readonly verdict: CopyVerdict | DropVerdict;
   /** The lowest comes first: the number of good replicas. Moves to another zone follow, and then those that balance. */
   readonly rank: number;
-  readonly move?: Move;
+  readonly round?: Round;
   /** Taken from the cohort when its servers are first free. */
   page?: BlobId[];
+  /** It has found a copy that can be made, or a replica to drop that does not belong to a move. */
+  hasWork?: boolean;
+}
+
+/** What came of one blob of a queue. */
+interface Attempt {
+  readonly blob: BlobId;
+  readonly bytes: number;
+  readonly verdict: Verdict;
+  readonly outcome: Outcome;
 }
 
 const surveyMs = 50;
@@ -44,22 +56,36 @@ export class Backlog {
   #healthy: WeakSet<BlobGroup> | undefined;
   /** The next page begins after the last blob that was lost, blocked or not worth a move, and later if the page had only such blobs. */
   readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
-  #balanceAt: Millis = 0;
-  #balanceTurn = 0;
-  #lastMove: Move | undefined;
+  readonly #balancer: Balancer;
+  /** The queues of the balancer's round. Unlike the others, they outlast a survey. */
+  #moves: { readonly round: Round; readonly queues: Queue[] } | undefined;
+
+  constructor(balancer: Balancer) {
+    this.#balancer = balancer;
+  }
 
   step(context: MasterContext, repair: Repair, drops: Drops): void {
-    if (context.healthy !== this.#healthy) [this.#healthy, this.#surveyAt] = [context.healthy, 0];
+    if (context.healthy !== this.#healthy) {
+      [this.#healthy, this.#surveyAt] = [context.healthy, 0];
+      this.#balancer.onServersChanged(context);
+    }
     const isDue = context.now >= this.#surveyAt;
     if (isDue) this.#survey(context);
     if (!isDue || this.#queues.length > 0) context.wakeAt(this.#surveyAt);
-    if (context.now >= this.#balanceAt) this.#queueMoves(context, repair);
-    context.wakeAt(this.#balanceAt);
 
-    const queues = this.#queues;
-    for (let at = 0; at < queues.length; at++) {
-      while (this.#startOne(context, queues[at] as Queue, repair, drops)) moveBehindSameRank(queues, at);
-    }
+    this.#balancer.step(context, repair);
+    this.#startAll(context, this.#queues, repair, drops);
+    if (!this.isRepairing(context, repair) && this.#queues.every(isFinished)) this.#startMoves(context, repair, drops);
+  }
+
+  /**
+   * Whether copies, drops or reports other than those of moves are in progress. The balancer waits for them, because they
+   * are more urgent, and because they are about to change the sizes of the servers.
+   */
+  isRepairing(context: MasterContext, repair: Repair): boolean {
+    if (repair.copying > this.#balancer.copying(repair) || context.reporting.size > 0) return true;
+    // Between its last page and the next survey, a queue has nothing in progress although its group needs more work.
+    return this.#queues.some(({ hasWork, cohort }) => hasWork === true && cohort.group.count > 0);
   }
 
   #survey(context: MasterContext): void {
@@ -78,34 +104,33 @@ export class Backlog {
     this.#surveyAt = now + Math.max(pauseMs, this.#queues.length > 0 ? surveyMs : 0);
   }
 
-  /** The queues last until the next survey. The sizes of the servers are only right while no copy or drop is pending. */
-  #queueMoves(context: MasterContext, repair: Repair): void {
-    this.#balanceAt = context.now + context.config.rebalanceIntervalMs;
-    const isPending = this.#queues.some(({ verdict, move }) => verdict.kind === 'drop' || move !== undefined);
-    if (isPending || repair.copying + context.proofs.size + context.reporting.size > 0) return;
+  #startMoves(context: MasterContext, repair: Repair, drops: Drops): void {
+    const round = this.#balancer.currentRound(context, repair);
+    if (round !== this.#moves?.round) this.#moves = round && { round, queues: queuesOf(context, round) };
+    if (this.#moves === undefined) return;
 
-    const last = this.#lastMove;
-    if (last !== undefined && !(last.keepsTurn && last.movedBytes > 0)) this.#balanceTurn++;
-    const move = (this.#lastMove = planMove(context, this.#balanceTurn));
-    if (move === undefined) return;
+    const { queues } = this.#moves;
+    this.#startAll(context, queues, repair, drops);
+    if (queues.every(isFinished)) this.#balancer.endRound(context, this.#moves.round);
+  }
 
-    for (const cohort of cohortsOf(context)) {
-      const verdict = decideMove(context, move, cohort);
-      if (verdict !== undefined) this.#queues.push({ cohort, verdict, rank: Infinity, move });
+  #startAll(context: MasterContext, queues: Queue[], repair: Repair, drops: Drops): void {
+    for (let at = 0; at < queues.length; at++) {
+      while (this.#startOne(context, queues[at] as Queue, repair, drops)) moveBehindSameRank(queues, at);
     }
   }
 
   /** Starts the next copy or drop of the queue. Returns false if none can start now. */
   #startOne(context: MasterContext, queue: Queue, repair: Repair, drops: Drops): boolean {
     const { now, config } = context;
-    const { move } = queue;
+    const { round } = queue;
     if (isFinished(queue)) return false;
     if (queue.verdict.kind === 'copy') repair.wakeWhenRefilled(context);
     if (!canStart(context, queue.verdict, repair, drops)) return false;
 
     const servers = repair.usableServers(context);
     // If a new page has only versions that cannot be repaired, the next one begins behind them, after a pause.
-    let isStuck = queue.page === undefined && move === undefined;
+    let isStuck = queue.page === undefined && round === undefined;
     let after: BlobId | undefined;
     let outcome: Outcome = 'skipped';
     const page = (queue.page ??= this.#pageOf(context, queue));
@@ -117,13 +142,13 @@ export class Backlog {
         isStuck = false; // the version was deleted meanwhile
         continue;
       }
-      const verdict = move ? verdictForMove(context, move, replicas, servers) : decide(replicas, servers);
+      const verdict = round ? verdictForMove(context, round, replicas, servers) : decide(replicas, servers);
       // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
       if (verdict.kind === 'blocked' || verdict.kind === 'lost') after = blob;
       else isStuck = false;
 
       outcome = start(context, blob, verdict, repair, drops);
-      if (outcome === 'started' && move !== undefined) move.movedBytes += replicas.bytes;
+      this.#recordOutcome(context, queue, { blob, bytes: replicas.bytes, verdict, outcome });
       if (outcome === 'busy') page.unshift(blob);
       if (outcome === 'again') page.push(blob);
     }
@@ -131,11 +156,18 @@ export class Backlog {
     return outcome === 'started' || outcome === 'again';
   }
 
-  #pageOf({ state, now, settled }: MasterContext, { cohort, verdict, move }: Queue): BlobId[] {
+  #recordOutcome(context: MasterContext, queue: Queue, { blob, bytes, verdict, outcome }: Attempt): void {
+    if (queue.round === undefined) {
+      queue.hasWork ||= verdict.kind === 'drop' ? !this.#balancer.isMoving(blob) : outcome !== 'skipped';
+    } else if (outcome === 'started') this.#balancer.onMoveStarted(context, queue.round, blob, bytes);
+  }
+
+  #pageOf({ state, now, settled }: MasterContext, { cohort, verdict, round }: Queue): BlobId[] {
     const { after, at = now } = this.#cursors.get(cohort.group) ?? {};
-    const size = Math.min(pageMax, Math.max(pageMin, queuedMax / this.#queues.length));
+    const queues = round === undefined ? this.#queues : (this.#moves?.queues ?? []);
+    const size = Math.min(pageMax, Math.max(pageMin, queuedMax / queues.length));
     if (cohort.blobs !== undefined) return cohort.blobs.map(({ blob }) => blob);
-    if (move !== undefined) return sampleOf(state, cohort, size, after).map(({ blob }) => blob);
+    if (round !== undefined) return sampleOf(state, cohort, size, after).map(({ blob }) => blob);
 
     // The writer of a new version may still be sending its last replica.
     return (at > now ? [] : sampleOf(state, cohort, size, after))
@@ -143,6 +175,18 @@ export class Backlog {
       .toSorted((a, b) => a.version - b.version)
       .map(({ blob }) => blob);
   }
+}
+
+/** A queue for each group whose replicas may move in this round. Corrupt versions are left out later, one by one. */
+function queuesOf(context: MasterContext, round: Round): Queue[] {
+  const queues: Queue[] = [];
+  for (const group of context.state.blobs.groups()) {
+    if (!group.holders.includes(round.from.id)) continue;
+    const cohort = cohortOf(group);
+    const verdict = decideMove(context, round, cohort);
+    if (verdict !== undefined) queues.push({ cohort, verdict, rank: Infinity, round });
+  }
+  return queues;
 }
 
 /** Round robin, so that the work spreads over the servers. */
@@ -153,8 +197,8 @@ function moveBehindSameRank(queues: Queue[], at: number): void {
   queues[last] = queue;
 }
 
-function isFinished({ page, move }: Queue): boolean {
-  return page?.length === 0 || (move !== undefined && isComplete(move));
+function isFinished({ page, round }: Queue): boolean {
+  return page?.length === 0 || (round !== undefined && isComplete(round));
 }
 
 function canStart(context: MasterContext, verdict: Queue['verdict'], repair: Repair, drops: Drops): boolean {
@@ -168,7 +212,7 @@ function start(context: MasterContext, blob: BlobId, verdict: Verdict, repair: R
 }
 
 /** A version that is not worth a move counts as blocked, so that the next page begins behind it. */
-function verdictForMove(context: MasterContext, move: Move, replicas: Replicas, usable: RunningServers): Verdict {
-  const fits = isUseful(move, replicas.bytes) && replicas.bytes <= (usable.get(move.to.id)?.roomBytes ?? -1);
-  return (fits ? decideMove(context, move, replicas) : undefined) ?? { kind: 'blocked', reason: 'no-room' };
+function verdictForMove(context: MasterContext, round: Round, replicas: Replicas, usable: RunningServers): Verdict {
+  const fits = isUseful(round, replicas.bytes) && replicas.bytes <= (usable.get(round.to.id)?.roomBytes ?? -1);
+  return (fits ? decideMove(context, round, replicas) : undefined) ?? { kind: 'blocked', reason: 'no-room' };
 }

@@ -5,6 +5,7 @@
 // | -------------- | ------------------------------------------------------------------------------------- |
 // | `reports.ts`   | takes inventories and corruption reports; the table of the latter is `corruption.ts`  |
 // | `backlog.ts`   | queues the versions for which `rule.ts` or `balance.ts` wants a copy or a drop        |
+// | `balancer.ts`  | plans the moves between uneven servers, and follows them to their end                 |
 // | `repair.ts`    | copies replicas, throttled by `pace.ts`                                               |
 // | `drops.ts`     | verifies replicas, and removes surplus and corrupt ones from the log                  |
 // | `deletions.ts` | orders servers to delete the replicas that the log has removed                        |
@@ -17,6 +18,7 @@ import type { BlobId, Departure, RepairStatus, ServerId } from '../model.ts';
 import type { MasterRequest } from '../service/requests.ts';
 import { Ages } from './ages.ts';
 import { Backlog } from './backlog.ts';
+import { Balancer } from './balancer.ts';
 import { logBusy, MasterContext, type MasterEffect, type MasterInput, type MasterOptions } from './context.ts';
 import { Deletions, purgeRemoved } from './deletions.ts';
 import { departureOf, intents } from './departure.ts';
@@ -49,7 +51,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   #deletions = new Deletions();
   #holdReports = new HoldReports();
   #drops = new Drops();
-  #backlog = new Backlog();
+  #balancer = new Balancer();
+  #backlog = new Backlog(this.#balancer);
   #purgeAt: Millis = 0;
 
   constructor(options: MasterOptions) {
@@ -92,13 +95,20 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   status(): RepairStatus {
     const { state, corruption, rotReported } = this.#context;
     const { copying } = this.#repair;
-    const { idle, ...health } = healthOf(this.#context);
+    const moves = this.#balancer.work(this.#context, this.#repair);
+    const { idle: isHealthy, ...health } = healthOf(this.#context, moves.blobs);
+    const inProgress = copying - moves.copying + state.deletionCount - moves.deletions;
+    const idle = isHealthy && inProgress + corruption.unverified.size + this.#absentSince.size === 0;
+    // A server that the repair is refilling looks as if it needed moves.
+    const isBalancerWaiting = !idle && this.#backlog.isRepairing(this.#context, this.#repair);
+    const movesRemaining = isBalancerWaiting ? 0 : this.#balancer.remainingMoves(this.#context);
     return {
-      idle: idle && copying + state.deletionCount + corruption.unverified.size + this.#absentSince.size === 0,
+      idle,
       files: state.files.size - state.removed.size,
       versions: state.versionCount,
       blobs: state.blobs.size,
       ...health,
+      ...(movesRemaining > 0 && { movesRemaining }),
       copying,
       copiesDone: this.#repair.copiesDone,
       copyBytesDone: this.#repair.copyBytesDone,
@@ -150,7 +160,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#deletions = new Deletions();
     this.#holdReports = new HoldReports();
     this.#drops = new Drops();
-    this.#backlog = new Backlog();
+    this.#balancer = new Balancer();
+    this.#backlog = new Backlog(this.#balancer);
   }
 
   #onRequest(ticket: number, request: MasterRequest): void {
@@ -206,6 +217,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     free.set(node, isRetiring ? 0 : freeBytes);
     if (isRetiring) retiring.add(node);
     else retiring.delete(node);
+    this.#balancer.onHeartbeat(this.#context, node);
     if (isRetiring && flags.isClosed === true) this.#closed.set(node, incarnation);
     else this.#closed.delete(node);
     if (flags.storesInline === true) this.#storingInline.add(node);

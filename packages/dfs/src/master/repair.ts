@@ -109,7 +109,7 @@ export class Repair {
   usableServers(context: MasterContext): RunningServers {
     const { running } = context;
     const avoided = [...this.#avoidedUntil.keys()].flatMap(
-      (id) => (this.#isAvoided(context, id) && running.get(id)) || [],
+      (id) => (this.isAvoided(context, id) && running.get(id)) || [],
     );
     if (avoided.length === 0) return running;
     return new Map([...running, ...avoided.map((server) => [server.id, { ...server, roomBytes: -1 }] as const)]);
@@ -125,7 +125,7 @@ export class Repair {
     if (this.#isAtCopiesMax(context) || this.#tokens <= 0) return false;
     if (need !== 'replica' && this.#urgentCount > 0) return false;
     const hasTarget = targets.some((id) => !this.#isLoaded(context, id) && !context.reporting.has(id));
-    return hasTarget && sources.some((id) => !this.#isLoaded(context, id) && !this.#isAvoided(context, id));
+    return hasTarget && sources.some((id) => !this.#isLoaded(context, id) && !this.isAvoided(context, id));
   }
 
   start(context: MasterContext, blob: BlobId, verdict: CopyVerdict): Outcome {
@@ -238,7 +238,7 @@ export class Repair {
   #sourceOf(context: MasterContext, blob: BlobId, holders: readonly ServerId[]): FileServer | undefined {
     const { inline } = context.state;
     const stored = holders.filter((id) => inline.isStoredBy(blob, id));
-    const live = stored.filter((id) => !this.#isAvoided(context, id) && !this.#isLoaded(context, id));
+    const live = stored.filter((id) => !this.isAvoided(context, id) && !this.#isLoaded(context, id));
     return live.toSorted((a, b) => this.#loadOf(a) - this.#loadOf(b)).flatMap((id) => context.server(id) ?? [])[0];
   }
 
@@ -325,7 +325,8 @@ export class Repair {
     return this.#totalLoad >= config.copiesMax * config.smallCopiesAsOne;
   }
 
-  #isAvoided(context: MasterContext, id: ServerId): boolean {
+  /** Whether a copy from or to this server has just failed. */
+  isAvoided(context: MasterContext, id: ServerId): boolean {
     return (this.#avoidedUntil.get(id) ?? 0) > context.now;
   }
 }

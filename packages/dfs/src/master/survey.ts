@@ -15,13 +15,18 @@ export interface Cohort extends Omit<Replicas, 'bytes'> {
 
 const unrepairableMax = 20;
 
+/** The versions of a group, as if none of them had a corrupt replica. */
+export function cohortOf(group: BlobGroup): Cohort {
+  return { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count };
+}
+
 /** All versions, those with the fewest good replicas first. @param skipped groups of which only corrupt versions matter */
 export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>): readonly Cohort[] {
   const { blobs } = context.state;
   const intact = new Map<BlobGroup, Cohort>();
   for (const group of blobs.groups()) {
     if (skipped?.has(group) === true) continue;
-    intact.set(group, { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count });
+    intact.set(group, cohortOf(group));
   }
 
   const corrupt = new Map<string, Cohort>();
@@ -57,14 +62,33 @@ function countOnlyInLog(context: MasterContext): number {
   return count;
 }
 
-/** Counts the versions by their verdicts, for the status of the repair. */
-export function healthOf(context: MasterContext): Health {
+/** Leaves out those of the moving blobs that have exactly one surplus replica and no corrupt one, as in the middle of a move. */
+function withoutMoves(
+  context: MasterContext,
+  cohorts: readonly Cohort[],
+  moving: readonly BlobId[],
+): readonly Cohort[] {
+  const intact = new Map(cohorts.filter(({ corrupt }) => corrupt.length === 0).map((one) => [one.group, one]));
+  for (const blob of moving) {
+    const replicas = context.replicasOf(blob);
+    if (replicas === undefined || replicas.good.length !== replicas.factor + 1 || replicas.corrupt.length > 0) continue;
+    const cohort = intact.get(context.state.blobs.groupOf(blob) as BlobGroup);
+    if (cohort !== undefined) cohort.count--;
+  }
+  return cohorts.filter(({ count }) => count > 0);
+}
+
+/**
+ * Counts the versions by their verdicts, for the status of the repair.
+ * @param moving the blobs that the balancer is moving, whose surplus replicas are left out
+ */
+export function healthOf(context: MasterContext, moving: readonly BlobId[]): Health {
   const { state, running } = context;
   const counts = { underReplicated: 0, overReplicated: 0, lost: 0, corrupt: 0, misplaced: 0, blocked: 0 };
   const unrepairable: BlobId[] = [];
   let hasWork = false;
 
-  for (const cohort of cohortsOf(context, context.healthy)) {
+  for (const cohort of withoutMoves(context, cohortsOf(context, context.healthy), moving)) {
     const { factor, good, corrupt, count, blobs = [] } = cohort;
     // The blobs that fit on a server leave the cohort, so in the end the first one stands for all.
     const verdict = decide({ factor, good, corrupt, bytes: sampleOf(state, cohort, 1)[0]?.bytes ?? 0 }, running);

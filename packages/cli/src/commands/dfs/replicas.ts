@@ -86,10 +86,12 @@ abstract class ReplicasCommand extends DfsCommand {
     for (let [before, stillCount] = ['', 0]; ; await pause(checkPollMs)) {
       const status = await this.request(dfsApi.repair, {}, flags);
       const { idle, copying, copiesDone, underReplicated, overReplicated, rotReported, lost, corrupt = 0 } = status;
-      const now = [idle, copiesDone, underReplicated, overReplicated, corrupt].join(' ');
+      // The master reports moves only while all its copies belong to them, and nobody has to wait for those.
+      const isMoving = status.movesRemaining !== undefined;
+      const now = [idle, isMoving ? 'moving' : copiesDone, underReplicated, overReplicated, corrupt].join(' ');
       if (now !== before) reportCounts.clear();
       reportCounts.add(rotReported);
-      stillCount = copying === 0 && now === before ? stillCount + 1 : 0;
+      stillCount = (copying === 0 || isMoving) && now === before ? stillCount + 1 : 0;
       before = now;
 
       if ((idle && !isDamaged) || stillCount >= stillMax || reportCounts.size > futileReportsMax) {
@@ -203,7 +205,7 @@ export const DfsRepair = command(ReplicasCommand, {
   summary: 'Check all stored files, or show the state of the repair',
   description: `The nodes read every replica and replace corrupt and missing ones. They also do this by themselves, when a node fails and in regular checks.
 The command waits for the end. It shows what each node has found, and names those that it could not ask. If the content of a file is gone, or its last replica is corrupt, the exit code is 1. While a file server is down, it can be 0 even then.
-With --status, the command only shows the state. Idle means that there is nothing to copy or delete. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
+With --status, the command only shows the state. Idle means that there is nothing to copy or delete. Moving means that replicas are being spread evenly over the servers, for example after you have added one. The command does not wait for that, and the JSON field "idle" ignores it; "movesRemaining" estimates what is left. If too few file servers run, a version can still lack replicas: "grp dfs stat" shows them.`,
   examples: {
     'Show the state': 'grp dfs repair --status',
     'Watch the state': 'grp dfs repair --status --watch --json',
