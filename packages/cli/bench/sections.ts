@@ -42,6 +42,7 @@ export const sections: readonly Section[] = [
   { name: 'thread', of: 'kv-server', isLong: true },
   { name: 'restart', of: 'cli', isLong: true },
   { name: 'refill', of: 'dfs', isLong: true },
+  { name: 'new-server', of: 'dfs', isLong: true },
   { name: 'backup', of: 'cli', isLong: true },
   { name: 'network', of: 'cli', isLong: true },
   { name: 'slow-line', of: 'cli', isLong: true },

@@ -29,6 +29,8 @@ export interface Cluster {
   readonly s3Ports: readonly number[];
   /** Stops the node n3, and starts it again with an empty directory. */
   readonly empty: () => Promise<void>;
+  /** Starts a fourth node, n4. Call it at most once. */
+  readonly add: () => void;
   readonly stop: () => Promise<unknown>;
   /** Resolves when all servers are up, every file has its replicas, and nothing waits to be deleted. */
   readonly idle: () => Promise<void>;
@@ -59,7 +61,8 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     const keyFile = join(dir, 'cluster.key');
     mkdirSync(dir);
     writeFileSync(keyFile, key.toString('base64'), { mode: 0o600 });
-    const bases = await freePorts(3, portsPerNode);
+    const allBases = await freePorts(4, portsPerNode);
+    const bases = allBases.slice(0, 3);
     const joins = bases.flatMap((port) => ['--join', `127.0.0.1:${port}`]);
     const common = [
       '--role',
@@ -73,8 +76,8 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     const start = (index: number) => {
       const name = `n${index + 1}`;
       mkdirSync(join(dir, name));
-      const own = ['--name', name, '--bind', `127.0.0.1:${bases[index]}`, '--data-dir', join(dir, name, 'data')];
-      const at = (above: number): string => `127.0.0.1:${(bases[index] ?? 0) + above}`;
+      const own = ['--name', name, '--bind', `127.0.0.1:${allBases[index]}`, '--data-dir', join(dir, name, 'data')];
+      const at = (above: number): string => `127.0.0.1:${(allBases[index] ?? 0) + above}`;
       const fronts = ['--http', at(httpAboveBase), '--s3', at(s3AboveBase)];
       return startNodes(join(dir, name), [[...common, ...own, ...fronts]]);
     };
@@ -86,6 +89,7 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
       rmSync(join(dir, 'n3'), { recursive: true });
       nodes[2] = start(2);
     };
+    const add = (): void => void nodes.push(start(3));
     const servers = bases.map((port) => `127.0.0.1:${port + dfsAboveBase}`);
     const keyring = new Keyring({ aead: nodeAead(), random: systemRandom(), keys: [key] });
     const client = new DfsClient({
@@ -104,7 +108,7 @@ export async function withBench(measure: (bench: Bench) => Promise<void>): Promi
     await idle();
     const url = `http://127.0.0.1:${(bases[0] ?? 0) + httpAboveBase}`;
     const s3Ports = bases.map((port) => port + s3AboveBase);
-    return { pids: nodes.flatMap(({ pids }) => pids), client, url, s3Ports, idle, empty, stop };
+    return { pids: nodes.flatMap(({ pids }) => pids), client, url, s3Ports, idle, empty, add, stop };
   };
 
   try {
