@@ -215,7 +215,7 @@ describe('the balancer', () => {
     const master = new Master(4, { rebalanceIntervalMs: 100, repairBytesPerSecond: 1_000, repairBurstBytes: 100 });
     putMany(master, 60, ['n1', 'n2', 'n3'], { replicas: 3 });
     for (let beat = 0; beat < 30; beat++) {
-      for (const [at, freeBytes] of [0, 10, 20].entries()) master.beat(at + 1, { freeBytes });
+      for (const [at, freeBytes] of [0, 100, 200].entries()) master.beat(at + 1, { freeBytes });
       master.serve(100);
     }
 

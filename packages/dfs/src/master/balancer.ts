@@ -43,7 +43,8 @@ export class Balancer {
   #planAt: Millis | undefined;
   /** The last plan found nothing to do, and the servers have not changed since. */
   #isSettled = false;
-  #turn = 0;
+  /** The servers that have given up a replica, the most recent one last. */
+  #sources: ServerId[] = [];
 
   onHeartbeat({ running }: MasterContext, node: ServerId): void {
     const server = running.get(node);
@@ -55,6 +56,7 @@ export class Balancer {
     this.#round = undefined;
     this.#isSettled = false;
     this.#stuck.clear();
+    this.#sources = this.#sources.filter((id) => state.servers.has(id));
     for (const id of this.#capacities.keys()) if (!state.servers.has(id)) this.#capacities.delete(id);
   }
 
@@ -91,6 +93,7 @@ export class Balancer {
 
   onMoveStarted(context: MasterContext, round: Round, blob: BlobId, bytes: number): void {
     round.movedBytes += bytes;
+    this.#sources = [...this.#sources.filter((id) => id !== round.from.id), round.from.id];
     this.#moves.set(blob, { blob, from: round.from.id, to: round.to.id });
     this.#stuck.delete(keyOf(round));
     this.#isSettled = false;
@@ -134,7 +137,7 @@ export class Balancer {
   }
 
   /**
-   * Invariant: while a server is full, the pairs take turns. Example: three full servers hold the same files, and a new one can
+   * Invariant: full servers go first, and they take turns. Example: three full servers hold the same files, and a new one can
    * take each file once. The first frees its space only after a compaction, and must not use up all moves meanwhile.
    */
   #choosePair(context: MasterContext, repair: Repair): Pair | undefined {
@@ -144,8 +147,9 @@ export class Balancer {
     this.#isSettled = open.length === 0;
 
     const ready = open.filter((pair) => !repair.isAvoided(context, pair.to.id));
-    const takesTurns = ready.some(({ lack }) => lack > 0);
-    if (ready.length > 0) return ready[takesTurns ? this.#turn++ % ready.length : 0];
+    const lastTurnOf = ({ from }: Pair): number => this.#sources.indexOf(from.id);
+    const full = ready.filter(({ lack }) => lack > 0).toSorted((a, b) => lastTurnOf(a) - lastTurnOf(b));
+    if (ready.length > 0) return full[0] ?? ready[0];
 
     // Nothing else is to do until the next check. New files may have freed a stuck pair, so the oldest gets another try.
     this.#planAt = undefined;
