@@ -21,7 +21,7 @@ import { tmpdir } from 'node:os';
 import { join, resolve } from 'node:path';
 import { inspect } from 'node:util';
 import { createVitest } from 'vitest/node';
-import { readMistakes, type Mistake } from './support/mistakes.ts';
+import { applyPatch, readMistakes, type Mistake } from './support/mistakes.ts';
 
 /** CPU time in which the tests must notice a mistake. */
 const secondsMax = 60;
@@ -31,6 +31,8 @@ const noticedMin = 0.95;
 interface Outcome {
   /** The first test that failed, or an error outside of the tests. */
   readonly failure: string | undefined;
+  /** Set if the code did not load, or used an undefined name. Such a failure says nothing about the tests. */
+  readonly brokenBy?: string | undefined;
   readonly seconds: number;
 }
 
@@ -68,11 +70,13 @@ async function plantAll(copy: string, mistakes: readonly Mistake[]): Promise<boo
   for (const mistake of mistakes) {
     const { name, test } = mistake;
     process.stdout.write(`${name.padEnd(width)} `);
-    const { failure, seconds } = test === undefined ? notTested : await plant(copy, mistake, test);
-    if (failure === undefined) missed.push(mistake);
-    isExpected &&= (failure === undefined) === (test === undefined);
+    const { failure, brokenBy, seconds } = test === undefined ? notTested : await plant(copy, mistake, test);
+    const isNoticed = failure !== undefined && brokenBy === undefined;
+    if (!isNoticed) missed.push(mistake);
+    isExpected &&= isNoticed === (test !== undefined);
     sum += seconds;
-    const result = failure === undefined ? 'NOT NOTICED' : `noticed by "${failure}"`;
+    const why = brokenBy === undefined ? '' : `, because the patch is broken: ${brokenBy}`;
+    const result = isNoticed ? `noticed by "${failure}"` : `NOT NOTICED${why}`;
     process.stdout.write(`${seconds.toFixed(1).padStart(5)} s  ${result}\n`);
   }
   const noticed = mistakes.length - missed.length;
@@ -86,17 +90,14 @@ async function plantAll(copy: string, mistakes: readonly Mistake[]): Promise<boo
 const notTested: Outcome = { failure: undefined, seconds: 0 };
 
 async function plant(copy: string, { file }: Mistake, test: string): Promise<Outcome> {
-  const patch = resolve(file);
-  const changed = [...readFileSync(patch, 'utf8').matchAll(/^--- a\/(.+)$/gm)].map(([, name = '']) =>
-    resolve(copy, name),
-  );
-  const originals = changed.map((path) => [path, readFileSync(path)] as const);
-  execFileSync('git', ['apply', '-C1', patch], { cwd: copy });
+  const read = (path: string): string => readFileSync(join(copy, path), 'utf8');
+  const changed = applyPatch(readFileSync(join(copy, file), 'utf8'), read);
+  const originals = [...changed.keys()].map((path) => [path, read(path)] as const);
+  for (const [path, text] of changed) writeFileSync(join(copy, path), text);
   try {
     return await runTests(copy, [test], secondsMax);
   } finally {
-    // With so little context, the reversed patch could match another place.
-    for (const [path, content] of originals) writeFileSync(path, content);
+    for (const [path, text] of originals) writeFileSync(join(copy, path), text);
   }
 }
 
@@ -126,8 +127,14 @@ async function runTests(root: string, files: readonly string[], limit: number): 
   clearInterval(timer);
   const tests = testModules.flatMap((module) => [...module.children.allTests()]);
   const failed = tests.find((test) => test.result().state === 'failed');
-  const [error] = [...unhandledErrors, ...testModules.flatMap((module) => module.errors())];
-  return { failure: failed?.fullName ?? (error === undefined ? undefined : inspect(error)), seconds: seconds() };
+  const loadErrors = testModules.flatMap((module) => module.errors());
+  const errors = [...unhandledErrors, ...loadErrors, ...(failed?.result().errors ?? [])];
+  const referenceError = /ReferenceError.*/.exec(inspect(errors, { depth: 8 }))?.[0];
+  return {
+    failure: failed?.fullName ?? (errors.length === 0 ? undefined : inspect(errors[0])),
+    brokenBy: loadErrors[0]?.message ?? referenceError,
+    seconds: seconds(),
+  };
 }
 
 /** Copies the files that git knows or would add, and links the same dependencies. */
