@@ -4,7 +4,11 @@
 //
 // Without a subject, it runs all of `subjects` below. For each, it prints one JSON document with the greatest of each
 // figure, the sum of each count, and a command for each violation. Exit code 8: there is a violation.
+//
+// The document also has a `digest` of all runs: of their trace hashes, or else of their counts, figures and violations. A
+// refactoring that leaves behaviour unchanged gives the same digest for the same seeds.
 import { fork } from 'node:child_process';
+import { hash } from 'node:crypto';
 import { setImmediate } from 'node:timers/promises';
 import { parseArgs } from 'node:util';
 import { chainRun } from '../../../packages/dfs/test/nodejs/simulated-chain.ts';
@@ -122,10 +126,13 @@ interface Outcome {
   readonly figures: Record<string, number>;
   readonly counts: Record<string, number>;
   readonly violations: string[];
+  /** Depends on the order in which outcomes are added, which is the same in every run. */
+  digest: string;
 }
 
-function add(sum: Outcome, { runs, figures, counts, violations }: Outcome): void {
+function add(sum: Outcome, { runs, figures, counts, violations, digest }: Outcome): void {
   sum.runs += runs;
+  sum.digest = hash('sha256', sum.digest + digest).slice(0, 16);
   for (const [figure, value] of Object.entries(figures)) {
     sum.figures[figure] = Math.max(sum.figures[figure] ?? 0, value);
   }
@@ -151,11 +158,12 @@ async function runSeed(name: string, seed: number): Promise<Outcome> {
     figures: { ...figures },
     counts: { ...counts },
     violations: lines.map((line) => `${replay}: ${line}`),
+    digest: traceHash ?? JSON.stringify([counts, figures, lines]),
   };
 }
 
 async function work(name: string, shard: number): Promise<Outcome> {
-  const sum: Outcome = { runs: 0, figures: {}, counts: {}, violations: [] };
+  const sum: Outcome = { runs: 0, figures: {}, counts: {}, violations: [], digest: '' };
   let reportedAt = performance.now();
   for (
     let seed = first + shard;
