@@ -46,6 +46,10 @@ const tasks = {
     ['oxfmt', '.'],
   ],
 };
+// Each generator reads what the earlier ones write. The chat's reflection schema is built from the output of `proto`, and
+// the reference of routes from the record that `surface` writes.
+const chatSchema = ['vitest', 'run', 'packages/chat/test/schema.test.ts', '--update'];
+tasks.generate = [...tasks.proto, chatSchema, ...tasks.surface, ...tasks.reference];
 // Their earlier names.
 Object.assign(tasks, { docs: tasks['build:manual'], site: tasks['build:lab'] });
 

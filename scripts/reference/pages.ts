@@ -5,7 +5,7 @@ import type { ObservedNode } from './node.ts';
 import { routesPage } from './routes.ts';
 import { settingsPage } from './settings.ts';
 
-const notice = '<!-- Generated from the code. Do not edit: run `npm run reference`. -->';
+const notice = '<!-- Generated from the code. Do not edit: run `npm run generate`. -->';
 
 /** The text of each page of the reference, by its path in the repository. */
 export async function referencePages(node: ObservedNode): Promise<ReadonlyMap<string, string>> {

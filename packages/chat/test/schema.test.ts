@@ -1,17 +1,14 @@
-// What the server reports about its service is what chat.proto says. GRP_GOLDEN=write makes the file anew.
+// The schema that the server reports through gRPC reflection must match chat.proto. `npm run generate` updates it.
 import { toBinary } from '@bufbuild/protobuf';
 import { FileDescriptorProtoSchema } from '@bufbuild/protobuf/wkt';
-import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
-import { schema } from '../src/gen/schema.ts';
 import { file_grp_chat_v1_chat } from './gen/grp/chat/v1/chat_pb.ts';
 
-test('the schema for reflection is up to date', () => {
-  const wanted = Buffer.from(toBinary(FileDescriptorProtoSchema, file_grp_chat_v1_chat.proto));
-  if (process.env['GRP_GOLDEN'] === 'write') {
-    const file = new URL('../src/gen/schema.ts', import.meta.url);
-    const text = readFileSync(file, 'utf8');
-    writeFileSync(file, text.replace(/'[^']+', 'base64'/, `'${wanted.toString('base64')}', 'base64'`));
-  }
-  expect(schema.equals(wanted)).toBe(true);
+test('the schema for reflection is up to date', async () => {
+  const schema = Buffer.from(toBinary(FileDescriptorProtoSchema, file_grp_chat_v1_chat.proto));
+  const source = `// @generated from chat.proto by \`npm run generate\`
+/** The schema of the service, for clients that ask for it: a \`FileDescriptorProto\`. */
+export const schema = Buffer.from('${schema.toString('base64')}', 'base64');
+`;
+  await expect(source).toMatchFileSnapshot('../src/gen/schema.ts');
 });
