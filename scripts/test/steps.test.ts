@@ -51,8 +51,8 @@ test('pages, tests and the workflow name only soaks that exist', () => {
 test.each([
   ['large-state', 'packages/core/src/driver.ts', true],
   ['large-state', 'packages/raft/test/support/servers.ts', true],
-  ['large-state', 'packages/swim/src/machine.ts', false],
-  ['histories', 'packages/swim/src/machine.ts', true],
+  ['large-state', 'packages/swim/src/protocol/machine.ts', false],
+  ['histories', 'packages/swim/src/protocol/machine.ts', true],
   ['histories', 'docs/operations.md', false],
   ['hosts', 'docs/operations.md', true],
   ['seeds', 'packages/lab/src/protocols.ts', true],

@@ -59,7 +59,11 @@ test.each(readdirSync(join(root, 'packages')))('packages/%s/turbo.json names all
 });
 
 test.each([
-  ['packages/swim/src/machine.ts', ['@grp/swim#test', '@grp/cli#test', '//#lint', '//#types'], ['@grp/raft#test']],
+  [
+    'packages/swim/src/protocol/machine.ts',
+    ['@grp/swim#test', '@grp/cli#test', '//#lint', '//#types'],
+    ['@grp/raft#test'],
+  ],
   ['packages/http-server/src/role.ts', ['@grp/swim-server#test'], ['@grp/swim#test']],
   ['packages/swim/test/joiner.test.ts', ['@grp/swim#test'], ['@grp/swim-server#test']],
   ['packages/testkit/lib/long.ts', ['@grp/core#test', '@grp/cli#test'], []],

@@ -60,18 +60,18 @@ import {
   seedsCheck,
   tagsCheck,
   textCheck,
-} from './checks.ts';
+} from './driver/checks.ts';
 import { swimConfig, type SwimConfig, type SwimOptions, type SwimPorts, swimPresets } from './config.ts';
-import type { Effect, Input } from './effects.ts';
+import type { Effect, Input } from './protocol/effects.ts';
 import { swimError } from './errors.ts';
-import { isBackgroundJoin, joinStall, LastingJoins } from './joiner.ts';
-import { SwimMachine } from './machine.ts';
-import { checkJoined, Requests, resolveLiteral } from './requests.ts';
+import { isBackgroundJoin, joinStall, LastingJoins } from './driver/joiner.ts';
+import { SwimMachine } from './protocol/machine.ts';
+import { checkJoined, Requests, resolveLiteral } from './driver/requests.ts';
 import { userEventBytes } from './serf/events.ts';
 import { filterProblem } from './serf/filters.ts';
 import { eventBytesMax, passOnBytesMax, queryBytesMax, responseBytes, responseBytesMax } from './serf/limits.ts';
-import { StreamEdge } from './streams.ts';
-import { isLive, metaBytesMax, startTag, writeMeta } from './members.ts';
+import { StreamEdge } from './driver/streams.ts';
+import { isLive, metaBytesMax, startTag, writeMeta } from './membership/members.ts';
 
 /**
  * Makes one member of a swim cluster. Nothing starts before `start()`.

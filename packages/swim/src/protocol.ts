@@ -3,6 +3,6 @@
  *
  * @module
  */
-export type { Effect, Input } from './effects.ts';
-export { SwimMachine } from './machine.ts';
-export type { MachineOptions } from './state.ts';
+export type { Effect, Input } from './protocol/effects.ts';
+export { SwimMachine } from './protocol/machine.ts';
+export type { MachineOptions } from './protocol/state.ts';

@@ -2,7 +2,7 @@ import type { Address, Clock, Transport } from '@grp/core';
 import { seededRandom, type Host } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import { createSwim, type Swim, type SwimPorts } from '../src/index.ts';
-import { MemberList } from '../src/members.ts';
+import { MemberList } from '../src/membership/members.ts';
 import { Cluster, port, type ClusterOptions } from './support/cluster.ts';
 
 const dayMs = 86_400_000;

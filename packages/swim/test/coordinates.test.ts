@@ -3,7 +3,7 @@ import type { Random } from '@grp/core';
 import type { Coordinate } from '@grp/memberlist-wire';
 import { seededRandom } from '@grp/sim';
 import * as fc from 'fast-check';
-import { CoordinateClient } from '../src/coordinates.ts';
+import { CoordinateClient } from '../src/detection/coordinates.ts';
 
 function clients(count: number, seed = 1): CoordinateClient[] {
   return Array.from({ length: count }, (_, index) => new CoordinateClient(seededRandom(seed).fork(String(index))));

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { GossipQueue } from '../src/gossip-queue.ts';
+import { GossipQueue } from '../src/dissemination/gossip-queue.ts';
 
 const part = (value: number, size = 10): Uint8Array => new Uint8Array(size).fill(value);
 const values = (parts: readonly Uint8Array[]): (number | undefined)[] => parts.map(([value]) => value);

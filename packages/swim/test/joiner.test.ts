@@ -2,7 +2,7 @@ import { GrpError, type Address, type Random } from '@grp/core';
 import { expect, test } from 'vitest';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { Joiner, type JoinerOptions } from '../src/joiner.ts';
+import { Joiner, type JoinerOptions } from '../src/driver/joiner.ts';
 import { FakeSwim, member } from '@grp/testkit/fake-swim';
 
 // Always the longest pause, so that the times below are exact but for one part in 2³².

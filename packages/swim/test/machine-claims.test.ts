@@ -1,8 +1,8 @@
 import type { Address } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
-import { incarnationMax } from '../src/claims.ts';
-import { writeMeta } from '../src/members.ts';
+import { incarnationMax } from '../src/membership/claims.ts';
+import { writeMeta } from '../src/membership/members.ts';
 import { accuse, addressOf, alive, epochMs, node, pushPull, Solo, versions, type SoloOptions } from './support/solo.ts';
 
 /** Suspicion lasts 1 s when fully confirmed and 6 s when not at all (four confirmations possible, three wanted). */

@@ -2,7 +2,7 @@ import { describe, expect, test } from 'vitest';
 import type { Address } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
 import type { Effect } from '../src/index.ts';
-import { encodeAckPayload } from '../src/ack-payload.ts';
+import { encodeAckPayload } from '../src/detection/ack-payload.ts';
 import { accuse, addressOf, alive, node, ownDigest, Solo, type SoloOptions } from './support/solo.ts';
 
 /** a knows b, c, d and e, all is quiet, and b is about to be probed. */

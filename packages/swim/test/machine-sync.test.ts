@@ -1,7 +1,7 @@
 import type { Address } from '@grp/core';
 import { decodeSerf, isMalformed, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
-import { encodeAckPayload } from '../src/ack-payload.ts';
+import { encodeAckPayload } from '../src/detection/ack-payload.ts';
 import { accuse, addressOf, alive, node, ownDigest, pushPull, sentIn, Solo, type SoloOptions } from './support/solo.ts';
 
 function five(options: SoloOptions = {}): Solo {

@@ -2,7 +2,7 @@ import { below, chance, sample, type Address } from '@grp/core';
 import type { NodeState } from '@grp/memberlist-wire';
 import { isLong } from '@grp/testkit/long';
 import { describe, expect, test } from 'vitest';
-import type { PushPull } from '../src/exchange.ts';
+import type { PushPull } from '../src/dissemination/exchange.ts';
 import { Pool } from './support/pool.ts';
 import { addressOf, node, sentIn, Solo } from './support/solo.ts';
 

@@ -1,6 +1,6 @@
 import type { Address, Random } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-import { MemberList } from '../src/members.ts';
+import { MemberList } from '../src/membership/members.ts';
 import {
   confirmationsNeeded,
   memberHash,
@@ -9,7 +9,7 @@ import {
   RoundTrip,
   scaledByMembers,
   suspicionMs,
-} from '../src/rules.ts';
+} from '../src/protocol/rules.ts';
 
 describe('how long a suspect may refute (Lifeguard §IV-B)', () => {
   test.each([

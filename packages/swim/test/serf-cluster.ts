@@ -3,11 +3,11 @@ import { encodeTags, isMalformed, openDatagram } from '@grp/memberlist-wire';
 import { seededRandom } from '@grp/sim';
 import type { MemberStatus, Tags } from '../src/api.ts';
 import { swimConfig } from '../src/config.ts';
-import type { Effect, SerfOutput } from '../src/effects.ts';
-import type { MemberRecord } from '../src/members.ts';
+import type { Effect, SerfOutput } from '../src/protocol/effects.ts';
+import type { MemberRecord } from '../src/membership/members.ts';
 import { localSerfState, mergeSerfState, receiveSerf } from '../src/serf/layer.ts';
 import { expireQueries, respond } from '../src/serf/queries.ts';
-import { SwimState } from '../src/state.ts';
+import { SwimState } from '../src/protocol/state.ts';
 
 export interface ClusterOptions {
   readonly count?: number;

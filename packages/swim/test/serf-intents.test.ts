@@ -2,7 +2,7 @@ import type { Address } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
 import * as fc from 'fast-check';
 import { describe, expect, test } from 'vitest';
-import { afterDeparture, forgetMember } from '../src/departure.ts';
+import { afterDeparture, forgetMember } from '../src/membership/departure.ts';
 import { applyEarlyIntent, sendJoinIntent, sendLeaveIntent, sendPruneIntent } from '../src/serf/intents.ts';
 import { localSerfState, receiveSerf } from '../src/serf/layer.ts';
 import { dropsOf, recordOf, SerfCluster, setStatus, type TestNode } from './serf-cluster.ts';

@@ -1,6 +1,6 @@
 import { decodeSerf, encodeSerf, encodeTags, isMalformed, type Message } from '@grp/memberlist-wire';
 import { describe, expect, test } from 'vitest';
-import { afterDeparture } from '../src/departure.ts';
+import { afterDeparture } from '../src/membership/departure.ts';
 import { applyEarlyIntent } from '../src/serf/intents.ts';
 import { localSerfState, receiveSerf } from '../src/serf/layer.ts';
 import { recordOf, SerfCluster, setStatus } from './serf-cluster.ts';

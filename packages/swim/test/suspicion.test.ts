@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { LocalHealth } from '../src/rules.ts';
-import { Suspicion } from '../src/suspicion.ts';
+import { LocalHealth } from '../src/protocol/rules.ts';
+import { Suspicion } from '../src/detection/suspicion.ts';
 
 const bounds = { minMs: 1_000, refusedMinMs: 400, maxFactor: 6, needed: 3 };
 

@@ -2,7 +2,7 @@ import { guardedLogger } from '@grp/core/edge';
 import { openNetwork, resolveSeeds, type NetworkOptions } from '@grp/transport-udp';
 import { checkOpenOptions, keyringOf, keysCheck } from '@grp/transport-udp/internal';
 import type { OpenedSwim } from '../api.ts';
-import { memberChecks } from '../checks.ts';
+import { memberChecks } from '../driver/checks.ts';
 import { SwimNode } from '../create-swim.ts';
 import type { SwimOptions } from '../config.ts';
 

@@ -1,6 +1,6 @@
 import { equalBytes } from '@grp/core/wire';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
-import type { SwimState } from '../state.ts';
+import type { SwimState } from '../protocol/state.ts';
 import { isLamportTime } from './lamport.ts';
 import { eventAcceptBytesMax, eventBytesMax, eventMemoryBytesMax, eventsPerTimeMax, passOnBytesMax } from './limits.ts';
 import { broadcast, output, refuse } from './send.ts';

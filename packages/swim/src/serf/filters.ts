@@ -1,7 +1,7 @@
 import { decodeFilter, encodeFilter, isMalformed } from '@grp/memberlist-wire';
 import { RE2JS } from 're2js';
 import type { QueryOptions, Tags } from '../api.ts';
-import type { MemberRecord } from '../members.ts';
+import type { MemberRecord } from '../membership/members.ts';
 import { filtersMax, filterStepsMax } from './limits.ts';
 
 // The filters by which a query selects members: by name, and by patterns for tags.

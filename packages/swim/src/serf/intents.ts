@@ -1,7 +1,7 @@
 import { encodeSerf, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
-import { isListed, listedMembers, noteLeaveIntent } from '../departure.ts';
-import { isLive, type MemberRecord } from '../members.ts';
-import type { SwimState } from '../state.ts';
+import { isListed, listedMembers, noteLeaveIntent } from '../membership/departure.ts';
+import { isLive, type MemberRecord } from '../membership/members.ts';
+import type { SwimState } from '../protocol/state.ts';
 import { isLamportTime } from './lamport.ts';
 import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax } from './limits.ts';
 import { broadcast, refuse } from './send.ts';

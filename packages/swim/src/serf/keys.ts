@@ -1,7 +1,7 @@
 import { GrpError, type Keyring } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
 import type { KeyReport, QueryResult } from '../api.ts';
-import type { SwimState } from '../state.ts';
+import type { SwimState } from '../protocol/state.ts';
 import { responseBytes, responseBytesMax } from './limits.ts';
 import { refuse } from './send.ts';
 

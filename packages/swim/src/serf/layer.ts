@@ -1,6 +1,6 @@
 import type { Address } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
-import type { SwimState } from '../state.ts';
+import type { SwimState } from '../protocol/state.ts';
 import { eventState, mergeEvents, receiveEvent } from './events.ts';
 import { intentState, mergeIntents, mergePrunes, receiveIntent } from './intents.ts';
 import { keyQueries, type KeyAction } from './keys.ts';

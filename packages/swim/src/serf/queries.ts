@@ -1,8 +1,8 @@
 import { invariant, sample, type Address, type Millis } from '@grp/core';
 import { encodeSerf, type Endpoint, type SerfMessage } from '@grp/memberlist-wire';
 import type { QueryOptions } from '../api.ts';
-import { listedMembers } from '../departure.ts';
-import type { SwimState } from '../state.ts';
+import { listedMembers } from '../membership/departure.ts';
+import type { SwimState } from '../protocol/state.ts';
 import { encodeFilters, readFilters } from './filters.ts';
 import { respondToInternal, reportKeys } from './keys.ts';
 import { isLamportTime } from './lamport.ts';

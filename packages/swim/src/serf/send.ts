@@ -1,8 +1,8 @@
 import type { Address } from '@grp/core';
 import { encodeMessage } from '@grp/memberlist-wire';
-import type { SerfOutput } from '../effects.ts';
-import { sendDatagram, spread } from '../gossip.ts';
-import { drop, emit, type SwimState } from '../state.ts';
+import type { SerfOutput } from '../protocol/effects.ts';
+import { sendDatagram, spread } from '../dissemination/gossip.ts';
+import { drop, emit, type SwimState } from '../protocol/state.ts';
 
 // Serf's messages travel as user messages of memberlist.
 

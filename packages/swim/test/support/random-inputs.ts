@@ -10,9 +10,9 @@ import {
   type StreamMessage,
 } from '@grp/memberlist-wire';
 import { seededRandom } from '@grp/sim';
-import { encodeAckPayload } from '../../src/ack-payload.ts';
+import { encodeAckPayload } from '../../src/detection/ack-payload.ts';
 import { swimConfig } from '../../src/config.ts';
-import { writeMeta } from '../../src/members.ts';
+import { writeMeta } from '../../src/membership/members.ts';
 import type { Effect, Input, MachineOptions } from '../../src/protocol.ts';
 
 const names = ['a', 'b', 'c', 'd', 'e', 'f:1'];

@@ -2,8 +2,8 @@ import { seededRandom } from '@grp/sim';
 import { wake, type Address, type Keyring, type Wake } from '@grp/core';
 import { openDatagram, type Message, type NodeState, type StreamMessage } from '@grp/memberlist-wire';
 import { swimConfig, SwimMachine, type Effect, type Input, type Member, type SwimConfig } from '../../src/index.ts';
-import { decodeAckPayload } from '../../src/ack-payload.ts';
-import { writeMeta } from '../../src/members.ts';
+import { decodeAckPayload } from '../../src/detection/ack-payload.ts';
+import { writeMeta } from '../../src/membership/members.ts';
 
 /** Members are single letters: `a` is this machine, at 10.0.0.1, `b` is at 10.0.0.2, and so on. */
 export function addressOf(name: string): Address {

@@ -1,13 +1,13 @@
 import { Deadlines, type Address, type Keyring, type Millis, type Random } from '@grp/core';
 import type { NodeState } from '@grp/memberlist-wire';
-import type { SwimConfig } from './config.ts';
-import { CoordinateClient } from './coordinates.ts';
+import type { SwimConfig } from '../config.ts';
+import { CoordinateClient } from '../detection/coordinates.ts';
 import type { Effect, MemberEventKind } from './effects.ts';
-import { GossipQueue } from './gossip-queue.ts';
-import { MemberList, type MemberFacts, type MemberRecord } from './members.ts';
+import { GossipQueue } from '../dissemination/gossip-queue.ts';
+import { MemberList, type MemberFacts, type MemberRecord } from '../membership/members.ts';
 import { LocalHealth, type RoundTrip } from './rules.ts';
-import { EventState, IntentState, QueryState } from './serf/state.ts';
-import type { Suspicion } from './suspicion.ts';
+import { EventState, IntentState, QueryState } from '../serf/state.ts';
+import type { Suspicion } from '../detection/suspicion.ts';
 
 // What a member knows. The rules are functions in the other files: each takes this state first.
 

@@ -1,8 +1,8 @@
 // What a program may pass to a member.
 import type { WaitOptions } from '@grp/core';
 import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
-import type { JoinOptions, QueryOptions, SwimEvent } from './api.ts';
-import type { SwimOptions, SwimPorts } from './config.ts';
+import type { JoinOptions, QueryOptions, SwimEvent } from '../api.ts';
+import type { SwimOptions, SwimPorts } from '../config.ts';
 
 /** Numbers and booleans arrive as their text. */
 export const textCheck: Check = is.such(

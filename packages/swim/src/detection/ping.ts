@@ -1,8 +1,8 @@
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type StreamMessage } from '@grp/memberlist-wire';
-import { sendDatagram } from './gossip.ts';
-import { isLive, type MemberRecord } from './members.ts';
-import { emit, nextTicket, type Probe, type SwimState } from './state.ts';
+import { sendDatagram } from '../dissemination/gossip.ts';
+import { isLive, type MemberRecord } from '../membership/members.ts';
+import { emit, nextTicket, type Probe, type SwimState } from '../protocol/state.ts';
 
 // How a probe begins: with a ping over UDP, and perhaps one over TCP. `probe.ts` has its further steps and its result.
 

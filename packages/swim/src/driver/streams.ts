@@ -1,7 +1,7 @@
 import type { ByteStream, Cancel, StreamEnd, StreamHandlers } from '@grp/core';
 import { encodeStream, isMalformed, StreamReader, type StreamMessage, type Wrapping } from '@grp/memberlist-wire';
-import type { SwimConfig, SwimPorts } from './config.ts';
-import type { Effect, Input } from './effects.ts';
+import type { SwimConfig, SwimPorts } from '../config.ts';
+import type { Effect, Input } from '../protocol/effects.ts';
 
 type Exchange = Extract<Effect, { type: 'exchange' }>;
 type EdgePorts = Required<Pick<SwimPorts, 'streams' | 'clock' | 'meter'>>;

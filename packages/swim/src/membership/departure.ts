@@ -1,7 +1,7 @@
 import { invariant } from '@grp/core';
 import { isLive, type MemberRecord } from './members.ts';
-import { reportUnreachedJoiner } from './reachability.ts';
-import { emitMember, type SwimState } from './state.ts';
+import { reportUnreachedJoiner } from '../detection/reachability.ts';
+import { emitMember, type SwimState } from '../protocol/state.ts';
 
 // What happens to a member after it has failed or left, until it is forgotten.
 

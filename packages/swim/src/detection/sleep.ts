@@ -1,8 +1,8 @@
 import type { Millis } from '@grp/core';
-import { pushPullRound } from './exchange.ts';
-import type { MemberRecord } from './members.ts';
+import { pushPullRound } from '../dissemination/exchange.ts';
+import type { MemberRecord } from '../membership/members.ts';
 import { startProbe } from './ping.ts';
-import type { SwimState } from './state.ts';
+import type { SwimState } from '../protocol/state.ts';
 
 // After a long pause, the list of this node is outdated. Example: a laptop sleeps for an hour. Meanwhile bob leaves, and
 // all others forget him. The laptop's list would make him join again.

@@ -1,6 +1,6 @@
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
-import type { Member } from './api.ts';
+import type { Member } from '../api.ts';
 import {
   expireSuspicion,
   factsOf,
@@ -11,12 +11,12 @@ import {
   onSuspect,
   postponeSuspicions,
   releaseEarlierStart,
-} from './claims.ts';
-import { forgetMember, isListed } from './departure.ts';
+} from '../membership/claims.ts';
+import { forgetMember, isListed } from '../membership/departure.ts';
 import type { Effect, Input } from './effects.ts';
-import { compareLists, onPushPullDue, startPushPull } from './exchange.ts';
-import { gossipRound, repeatUrgent, sendUrgent } from './gossip.ts';
-import { agePayload, announceAgain, onRivalReply } from './name-guard.ts';
+import { compareLists, onPushPullDue, startPushPull } from '../dissemination/exchange.ts';
+import { gossipRound, repeatUrgent, sendUrgent } from '../dissemination/gossip.ts';
+import { agePayload, announceAgain, onRivalReply } from '../membership/name-guard.ts';
 import {
   abandonProbes,
   askAgain,
@@ -30,18 +30,18 @@ import {
   onProbeTimeout,
   probeRound,
   scheduleRound,
-} from './probe.ts';
-import { noteReached } from './reachability.ts';
-import { heal, onHeardAck } from './reconnect.ts';
-import { endRelay, expireRelay, onIndirectPing } from './relay.ts';
-import { announceSelf, leaveRound, setMeta, startLeave } from './self.ts';
-import { sendEvent } from './serf/events.ts';
-import { sendPruneIntent } from './serf/intents.ts';
-import { manageKeys, receiveSerf } from './serf/layer.ts';
-import { askQuery, cancelQuery, expireQueries, respond, takeEarlyQueries } from './serf/queries.ts';
-import { checkSleep, wakeUp } from './sleep.ts';
+} from '../detection/probe.ts';
+import { noteReached } from '../detection/reachability.ts';
+import { heal, onHeardAck } from '../dissemination/reconnect.ts';
+import { endRelay, expireRelay, onIndirectPing } from '../detection/relay.ts';
+import { announceSelf, leaveRound, setMeta, startLeave } from '../membership/self.ts';
+import { sendEvent } from '../serf/events.ts';
+import { sendPruneIntent } from '../serf/intents.ts';
+import { manageKeys, receiveSerf } from '../serf/layer.ts';
+import { askQuery, cancelQuery, expireQueries, respond, takeEarlyQueries } from '../serf/queries.ts';
+import { checkSleep, wakeUp } from '../detection/sleep.ts';
 import { canSweep, drop, emit, SwimState, type DeadlineKey, type MachineOptions } from './state.ts';
-import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from './sync.ts';
+import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from '../dissemination/sync.ts';
 
 /** The inputs that do not come from this node's application. */
 const fromOthers: ReadonlySet<string> = new Set(['wake', 'datagram', 'request', 'reply', 'no-reply']);

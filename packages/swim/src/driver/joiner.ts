@@ -14,8 +14,8 @@ import {
 } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { resolveEarly, within, type EarlySeeds, type Stall, type Stalls } from '@grp/core/edge';
-import type { JoinResult, Member, Swim } from './api.ts';
-import { swimError } from './errors.ts';
+import type { JoinResult, Member, Swim } from '../api.ts';
+import { swimError } from '../errors.ts';
 import { checkJoined } from './requests.ts';
 
 /** What a `Joiner` needs. */

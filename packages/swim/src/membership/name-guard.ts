@@ -1,9 +1,9 @@
 import type { Address, Millis } from '@grp/core';
 import type { StreamMessage } from '@grp/memberlist-wire';
-import { exchangeLists, pushPullRound } from './exchange.ts';
+import { exchangeLists, pushPullRound } from '../dissemination/exchange.ts';
 import { readMeta, type MemberFacts } from './members.ts';
 import { refute } from './self.ts';
-import { emit, nextTicket, type Rival, type SwimState } from './state.ts';
+import { emit, nextTicket, type Rival, type SwimState } from '../protocol/state.ts';
 
 // Ensures that only one running node has this name. Of two, the one that has been running for longer stays. Ages are
 // compared instead of start times, because a host may restart with a wrong clock. The node asks the rival over TCP. If

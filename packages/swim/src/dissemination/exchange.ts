@@ -1,9 +1,9 @@
 import { fraction, type Address, type Millis } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
-import { isLive, type MemberRecord } from './members.ts';
-import { pushPullIntervalMs, scaledByMembers } from './rules.ts';
-import { localSerfState } from './serf/layer.ts';
-import { emit, nextTicket, type Exchange, type SwimState } from './state.ts';
+import { isLive, type MemberRecord } from '../membership/members.ts';
+import { pushPullIntervalMs, scaledByMembers } from '../protocol/rules.ts';
+import { localSerfState } from '../serf/layer.ts';
+import { emit, nextTicket, type Exchange, type SwimState } from '../protocol/state.ts';
 
 // When this member exchanges whole lists (push-pull): from time to time with a random member, and with members whose
 // digest differs. So an incomplete list is complete again within one probe cycle. `sync.ts` merges the lists.

@@ -1,6 +1,6 @@
 import type { Address, Millis, StreamEnd } from '@grp/core';
 import type { Message, StreamMessage } from '@grp/memberlist-wire';
-import type { KeyReport, Member, QueryOptions, QueryResult } from './api.ts';
+import type { KeyReport, Member, QueryOptions, QueryResult } from '../api.ts';
 
 /** An input of the machine. `ticket` identifies an exchange or request; the side that starts it chooses the number. */
 export type Input =

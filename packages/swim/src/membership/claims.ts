@@ -1,7 +1,7 @@
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
 import { afterDeparture, makeRoomInList, noteLeaveIntent } from './departure.ts';
-import { encodeAlive, encodeDead, sendDatagram, spread, spreadAlive, spreadJoin } from './gossip.ts';
+import { encodeAlive, encodeDead, sendDatagram, spread, spreadAlive, spreadJoin } from '../dissemination/gossip.ts';
 import {
   isLive,
   isOversized,
@@ -12,14 +12,14 @@ import {
   type MemberRecord,
 } from './members.ts';
 import { onOwnName } from './name-guard.ts';
-import { currentOutage } from './outage.ts';
-import { startProbe } from './ping.ts';
-import { confirmationsNeeded, scaledByMembers, understands } from './rules.ts';
+import { currentOutage } from '../detection/outage.ts';
+import { startProbe } from '../detection/ping.ts';
+import { confirmationsNeeded, scaledByMembers, understands } from '../protocol/rules.ts';
 import { refute } from './self.ts';
-import { applyEarlyIntent } from './serf/intents.ts';
-import { noteCurrent } from './sleep.ts';
-import { canSweep, drop, emitMember, isOverloaded, noteFalseAlarm, type SwimState } from './state.ts';
-import { Suspicion } from './suspicion.ts';
+import { applyEarlyIntent } from '../serf/intents.ts';
+import { noteCurrent } from '../detection/sleep.ts';
+import { canSweep, drop, emitMember, isOverloaded, noteFalseAlarm, type SwimState } from '../protocol/state.ts';
+import { Suspicion } from '../detection/suspicion.ts';
 
 // Decides which messages about members are valid: alive, suspect, dead or left. SWIM §4.2, Lifeguard §IV-B.
 

@@ -1,10 +1,10 @@
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
-import type { JoinResult, KeyReport, QueryOptions, QueryResult } from './api.ts';
-import type { Effect, Input } from './effects.ts';
-import { swimError } from './errors.ts';
-import type { ResolvedSeeds, SeedResolver } from './config.ts';
+import type { JoinResult, KeyReport, QueryOptions, QueryResult } from '../api.ts';
+import type { Effect, Input } from '../protocol/effects.ts';
+import { swimError } from '../errors.ts';
+import type { ResolvedSeeds, SeedResolver } from '../config.ts';
 
 const requestsMax = 1_024;
 /** The default port of memberlist, for seeds without one. */

@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { suspicionMs } from './rules.ts';
+import { suspicionMs } from '../protocol/rules.ts';
 
 /** The result of this node's own probe of a suspect. `refused`: the host has refused the TCP connection. */
 type Evidence = 'none' | 'silent' | 'refused';

@@ -1,8 +1,8 @@
 import { invariant, type Address } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
-import { sendDatagram } from './gossip.ts';
+import { sendDatagram } from '../dissemination/gossip.ts';
 import { encodePing, newSequence, probeTimeoutMs } from './ping.ts';
-import { drop, type SwimState } from './state.ts';
+import { drop, type SwimState } from '../protocol/state.ts';
 
 // Probes on behalf of other members: this node pings their target, and sends them its ack or a nack. SWIM §4.1,
 // Lifeguard §IV-A.

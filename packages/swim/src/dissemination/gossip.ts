@@ -1,8 +1,8 @@
 import { fraction, pick, type Address, type Millis } from '@grp/core';
 import { crcOverheadBytes, encodeMessage, partOverheadBytes } from '@grp/memberlist-wire';
-import type { MemberFacts, MemberRecord } from './members.ts';
-import { retransmitLimit } from './rules.ts';
-import { emit, type SwimState } from './state.ts';
+import type { MemberFacts, MemberRecord } from '../membership/members.ts';
+import { retransmitLimit } from '../protocol/rules.ts';
+import { emit, type SwimState } from '../protocol/state.ts';
 
 // How news reaches the other members: in gossip rounds, piggybacked on probes, or at once. SWIM §4.1.
 

@@ -1,16 +1,16 @@
 // Merges the lists of other members into this one, and joins a cluster by an exchange with each seed.
 import type { Address } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
-import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from './claims.ts';
+import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from '../membership/claims.ts';
 import { differences, exchangeLists, failuresIn, localList, type PushPull } from './exchange.ts';
-import { isLive, readMeta } from './members.ts';
-import { isRightlyAccused, noteJoiner } from './reachability.ts';
+import { isLive, readMeta } from '../membership/members.ts';
+import { isRightlyAccused, noteJoiner } from '../detection/reachability.ts';
 import { noteHeardFailures } from './reconnect.ts';
-import { protocolSpoken, understands } from './rules.ts';
-import { repeatPrune } from './serf/intents.ts';
-import { mergeSerfState } from './serf/layer.ts';
-import { noteCurrent } from './sleep.ts';
-import { drop, emit, type Exchange, type Join, type SwimState } from './state.ts';
+import { protocolSpoken, understands } from '../protocol/rules.ts';
+import { repeatPrune } from '../serf/intents.ts';
+import { mergeSerfState } from '../serf/layer.ts';
+import { noteCurrent } from '../detection/sleep.ts';
+import { drop, emit, type Exchange, type Join, type SwimState } from '../protocol/state.ts';
 
 /** Exchanges lists with all seeds at the same time. */
 export function startJoin(swim: SwimState, ticket: number, addresses: readonly Address[], isBackground = false): void {

@@ -1,8 +1,8 @@
 import { equalBytes } from '@grp/core/wire';
 import { below, invariant, shuffle, type Address, type Millis, type NodeId, type Random } from '@grp/core';
 import { decodeTags, encodeTags, type NodeState } from '@grp/memberlist-wire';
-import type { Member, MemberStatus, Tags } from './api.ts';
-import { memberHash, type RoundTrip } from './rules.ts';
+import type { Member, MemberStatus, Tags } from '../api.ts';
+import { memberHash, type RoundTrip } from '../protocol/rules.ts';
 
 /** The tag that contains `startedAt` (ms, base 36). Only grp members have it, not Serf agents. */
 export const startTag = 'grp';

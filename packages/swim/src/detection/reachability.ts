@@ -1,6 +1,6 @@
 import { parseAddress, type Address } from '@grp/core';
-import type { MemberRecord } from './members.ts';
-import { emit, type SwimState } from './state.ts';
+import type { MemberRecord } from '../membership/members.ts';
+import { emit, type SwimState } from '../protocol/state.ts';
 
 // Detects that others cannot reach a member at its advertised address: this node, or members that joined through it. In
 // a partition, others do not respond to this node either, so this does not count as a wrong address.

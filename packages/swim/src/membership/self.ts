@@ -1,7 +1,7 @@
 import { invariant } from '@grp/core';
-import { encodeAlive, encodeDead, sendDatagram, spread } from './gossip.ts';
-import { sendJoinIntent, sendLeaveIntent } from './serf/intents.ts';
-import { emit, emitMember, type SwimState } from './state.ts';
+import { encodeAlive, encodeDead, sendDatagram, spread } from '../dissemination/gossip.ts';
+import { sendJoinIntent, sendLeaveIntent } from '../serf/intents.ts';
+import { emit, emitMember, type SwimState } from '../protocol/state.ts';
 
 // What this node announces about itself: a refutation, new tags, its join and its leave.
 

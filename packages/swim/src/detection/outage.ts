@@ -1,5 +1,5 @@
 import type { Millis } from '@grp/core';
-import { canSweep, type SwimState } from './state.ts';
+import { canSweep, type SwimState } from '../protocol/state.ts';
 import type { Outage } from './suspicion.ts';
 
 // Rules for members that fall silent together. SWIM and Lifeguard expect that most members are healthy: the others

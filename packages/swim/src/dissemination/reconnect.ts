@@ -1,12 +1,12 @@
 import { pick } from '@grp/core';
 import { encodeMessage, type NodeState } from '@grp/memberlist-wire';
-import { scheduleHeal } from './departure.ts';
+import { scheduleHeal } from '../membership/departure.ts';
 import { exchangeLists, type Failure } from './exchange.ts';
 import { sendDatagram } from './gossip.ts';
-import { isOversized } from './members.ts';
-import { newSequence, startProbe } from './ping.ts';
-import { understands } from './rules.ts';
-import type { SwimState } from './state.ts';
+import { isOversized } from '../membership/members.ts';
+import { newSequence, startProbe } from '../detection/ping.ts';
+import { understands } from '../protocol/rules.ts';
+import type { SwimState } from '../protocol/state.ts';
 
 // Which failed members this one tries to reach again, so that the cluster is complete after a partition: those that are
 // down in its list, and those that had failed before it knew them. `joiner.ts` contacts missing seeds.

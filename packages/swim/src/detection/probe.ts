@@ -7,18 +7,18 @@ import {
   type StreamMessage,
 } from '@grp/memberlist-wire';
 import { decodeAckPayload, encodeAckPayload } from './ack-payload.ts';
-import { accuse, dismissClaimant } from './claims.ts';
-import type { SwimConfig } from './config.ts';
-import { exchangeLists, onDifference, onDigest } from './exchange.ts';
-import { sendDatagram } from './gossip.ts';
-import { isLive, memberId, type MemberRecord } from './members.ts';
-import { readAge } from './name-guard.ts';
+import { accuse, dismissClaimant } from '../membership/claims.ts';
+import type { SwimConfig } from '../config.ts';
+import { exchangeLists, onDifference, onDigest } from '../dissemination/exchange.ts';
+import { sendDatagram } from '../dissemination/gossip.ts';
+import { isLive, memberId, type MemberRecord } from '../membership/members.ts';
+import { readAge } from '../membership/name-guard.ts';
 import { encodePing, openStream, startProbe } from './ping.ts';
 import { noteResponse } from './reachability.ts';
 import { onRelayedAck } from './relay.ts';
-import { memberHash, observed } from './rules.ts';
+import { memberHash, observed } from '../protocol/rules.ts';
 import { noteCurrent } from './sleep.ts';
-import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from './state.ts';
+import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from '../protocol/state.ts';
 
 // Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
 // ends as soon as all of them have responded, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
