@@ -50,7 +50,7 @@ import type {
   TypedGroupOptions,
   View,
 } from './api.ts';
-import { Captures, incompleteState, isRestoreAtomic, Restores } from './application-state.ts';
+import { Captures, incompleteState, isRestoreAtomic, Restores } from './driver/application-state.ts';
 import {
   addressesCheck,
   checkMembership,
@@ -59,25 +59,25 @@ import {
   optionChecks,
   payloadOf,
   portChecks,
-} from './checks.ts';
-import { Comparisons } from './comparisons.ts';
+} from './driver/checks.ts';
+import { Comparisons } from './driver/comparisons.ts';
 import { gmsConfig, type GmsConfig } from './config.ts';
-import { copyOf, deliveredBatch, eachDelivery } from './deliveries.ts';
-import type { Effect, Input, JoinFailure } from './state.ts';
-import type { JoinDelay } from './status.ts';
+import { copyOf, deliveredBatch, eachDelivery } from './driver/deliveries.ts';
+import type { Effect, Input, JoinFailure } from './protocol/state.ts';
+import type { JoinDelay } from './protocol/status.ts';
 import { gmsError } from './errors.ts';
-import { LinkMonitor } from './link-monitor.ts';
-import { Listeners } from './listeners.ts';
-import { GroupMachine } from './machine.ts';
-import { findMembers } from './membership.ts';
-import { decode, encode } from './messages.ts';
-import { frameBytesMin } from './frames.ts';
-import { Outbox } from './outbox.ts';
-import { failureOf, Joining, type SeedLookup } from './joining.ts';
-import { Receipts } from './receipts.ts';
-import type { Batch } from './log.ts';
-import { OrderHash } from './order-hash.ts';
-import { mustHold, type Welcome } from './welcome.ts';
+import { LinkMonitor } from './driver/link-monitor.ts';
+import { Listeners } from './driver/listeners.ts';
+import { GroupMachine } from './protocol/machine.ts';
+import { findMembers } from './views/membership.ts';
+import { decode, encode } from './protocol/messages.ts';
+import { frameBytesMin } from './protocol/frames.ts';
+import { Outbox } from './driver/outbox.ts';
+import { failureOf, Joining, type SeedLookup } from './driver/joining.ts';
+import { Receipts } from './driver/receipts.ts';
+import type { Batch } from './multicast/log.ts';
+import { OrderHash } from './multicast/order-hash.ts';
+import { mustHold, type Welcome } from './driver/welcome.ts';
 
 /**
  * Creates a member of a group. It does nothing before `join()`.

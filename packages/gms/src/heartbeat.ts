@@ -16,9 +16,9 @@ import {
 } from '@grp/core';
 import { checkOptions, checkValue, is, required, warn } from '@grp/core/edge';
 import type { GroupMember, FailureDetector, Links } from './api.ts';
-import { clockCheck, idCheck, idLengthMax } from './checks.ts';
+import { clockCheck, idCheck, idLengthMax } from './driver/checks.ts';
 import { gmsError } from './errors.ts';
-import { Advances } from './link-monitor.ts';
+import { Advances } from './driver/link-monitor.ts';
 
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(

@@ -5,4 +5,4 @@
  * @module
  */
 export { nextColour, Worker, type Colour } from './demo-worker.ts';
-export { describeMessage, type MessageDescription } from './describe-message.ts';
+export { describeMessage, type MessageDescription } from './protocol/describe-message.ts';

@@ -1,6 +1,6 @@
 import type { Address } from '@grp/core';
 import { describe, expect, test } from 'vitest';
-import { idCheck, newMemberId } from '../src/checks.ts';
+import { idCheck, newMemberId } from '../src/driver/checks.ts';
 import { Service } from './support/service.ts';
 
 const tea = Uint8Array.of(1, 2, 3);

@@ -2,11 +2,11 @@ import type { Address, NodeId } from '@grp/core';
 import { seededRandom } from '@grp/sim';
 import { assert as check, constantFrom, property, uint8Array } from 'fast-check';
 import { expect, test } from 'vitest';
-import { decode, encode, type ControlBody } from '../src/messages.ts';
-import { eachPayload, segmentsOf, writeLength, type OrderedMessage } from '../src/frames.ts';
-import { ViewTable } from '../src/view-table.ts';
-import { requestMessage, SendQueue } from '../src/send-queue.ts';
-import { Pace, Sequencer } from '../src/sequencer.ts';
+import { decode, encode, type ControlBody } from '../src/protocol/messages.ts';
+import { eachPayload, segmentsOf, writeLength, type OrderedMessage } from '../src/protocol/frames.ts';
+import { ViewTable } from '../src/views/view-table.ts';
+import { requestMessage, SendQueue } from '../src/multicast/send-queue.ts';
+import { Pace, Sequencer } from '../src/multicast/sequencer.ts';
 
 const member = { id: 'ann#1' as NodeId, name: 'ann', address: '10.0.0.1:7947' as Address };
 const proposal = { epoch: 4, cut: 2 ** 40, members: [{ ...member, nextRequest: 7, isJoiner: true }] };

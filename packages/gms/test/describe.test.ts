@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { encode, type GroupMessage } from '../src/messages.ts';
+import { encode, type GroupMessage } from '../src/protocol/messages.ts';
 import { describeMessage } from '../src/index.ts';
 
 const stamp = { lineage: 1, epoch: 2 };

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
 import type { GroupMember } from '../src/api.ts';
-import type { ControlBody, GroupMessage } from '../src/messages.ts';
+import type { ControlBody, GroupMessage } from '../src/protocol/messages.ts';
 import { crashNoticed, judge, wholeRing } from './support/small.ts';
 
 test('a view change takes a few message delays after the suspicion', () => {

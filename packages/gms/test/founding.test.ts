@@ -2,8 +2,8 @@ import { GrpError, type Address } from '@grp/core';
 import type { World } from '@grp/sim';
 import { describe, expect, test } from 'vitest';
 import type { GroupHandle, JoinOptions } from '../src/index.ts';
-import { membersNeeded } from '../src/founding.ts';
-import { compareGroups, type GroupStrength } from '../src/history.ts';
+import { membersNeeded } from '../src/views/founding.ts';
+import { compareGroups, type GroupStrength } from '../src/views/history.ts';
 import { Ring } from './support/ring.ts';
 import { addressOf, groupWorld } from './support/world.ts';
 

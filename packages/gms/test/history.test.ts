@@ -1,5 +1,5 @@
 import { describe, expect, test } from 'vitest';
-import { chooseFounder } from '../src/history.ts';
+import { chooseFounder } from '../src/views/history.ts';
 import { Lists } from './support/lists.ts';
 
 describe('an excluded member whose group crashes', () => {

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { GroupMessage } from '../src/messages.ts';
+import type { GroupMessage } from '../src/protocol/messages.ts';
 import { judge, wholeRing } from './support/small.ts';
 import { addressOf, groupWorld, joinAll } from './support/world.ts';
 

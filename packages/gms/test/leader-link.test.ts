@@ -1,7 +1,7 @@
 // How a follower measures the link to its leader. Seeds 103, 145 and 8095 of the scenario `slow` found these cases.
 import { expect, test } from 'vitest';
-import { checkLeader, onCounted } from '../src/slow-members.ts';
-import type { LeaderCheck, GroupState } from '../src/state.ts';
+import { checkLeader, onCounted } from '../src/views/slow-members.ts';
+import type { LeaderCheck, GroupState } from '../src/protocol/state.ts';
 
 /** A follower whose message waits, a second after its last ping and count. */
 function checkingFollower() {

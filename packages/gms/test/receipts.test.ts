@@ -2,7 +2,7 @@ import { getHeapStatistics, setFlagsFromString } from 'node:v8';
 import { runInNewContext } from 'node:vm';
 import { expect, test } from 'vitest';
 import { systemClock } from '@grp/core';
-import { Receipts } from '../src/receipts.ts';
+import { Receipts } from '../src/driver/receipts.ts';
 
 function heapBytes(): number {
   setFlagsFromString('--expose-gc');

@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import type { GroupMessage } from '../src/messages.ts';
+import type { GroupMessage } from '../src/protocol/messages.ts';
 import { crashNoticed, judge, logs, wholeRing } from './support/small.ts';
 
 // If a leader crashes with requests that it has not ordered, the senders send them again. Receivers recognise them by

@@ -10,7 +10,7 @@ import { guardedLogger, is, nextTurn, secret } from '@grp/core/edge';
 import { openLinks, type OpenLinksOptions } from '@grp/link/node';
 import { resolveSeeds } from '@grp/transport-udp';
 import { checkOpenOptions, keysCheck } from '@grp/transport-udp/internal';
-import { memberChecks, newMemberId } from '../checks.ts';
+import { memberChecks, newMemberId } from '../driver/checks.ts';
 import { groupOf } from '../group.ts';
 import { createHeartbeatDetector, heartbeatConfig, type HeartbeatConfig } from '../heartbeat.ts';
 import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';

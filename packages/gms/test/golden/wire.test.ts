@@ -3,7 +3,7 @@
 import { readFileSync, writeFileSync } from 'node:fs';
 import { expect, test } from 'vitest';
 import type { NodeId } from '@grp/core';
-import { decode, encode, type GroupMessage, type Proposal } from '../../src/messages.ts';
+import { decode, encode, type GroupMessage, type Proposal } from '../../src/protocol/messages.ts';
 
 interface Case {
   readonly value: object;

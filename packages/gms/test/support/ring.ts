@@ -2,10 +2,10 @@ import { below, chance, pick, type Address, type NodeId, type Random, wake } fro
 import { seededRandom, type GroupEvent } from '@grp/sim';
 import type { DeliveryLevel, GroupMember, QuorumRule } from '../../src/api.ts';
 import { gmsConfig, type GmsConfig } from '../../src/config.ts';
-import type { Effect, Founding, Input } from '../../src/state.ts';
-import { GroupMachine } from '../../src/machine.ts';
-import { decode, encode, type GroupMessage } from '../../src/messages.ts';
-import { eachPayload } from '../../src/frames.ts';
+import type { Effect, Founding, Input } from '../../src/protocol/state.ts';
+import { GroupMachine } from '../../src/protocol/machine.ts';
+import { decode, encode, type GroupMessage } from '../../src/protocol/messages.ts';
+import { eachPayload } from '../../src/protocol/frames.ts';
 import { digest, earliest } from './helpers.ts';
 
 export interface RingOptions {

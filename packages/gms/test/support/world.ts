@@ -9,7 +9,7 @@ import {
   type Links,
   type SeedResolver,
 } from '../../src/index.ts';
-import { decode, encode } from '../../src/messages.ts';
+import { decode, encode } from '../../src/protocol/messages.ts';
 
 const port = 7_947;
 

@@ -1,0 +1,192 @@
+// What a member tells its program about itself: its status, why it accepts no messages, and whom it waits for.
+import type { Millis } from '@grp/core';
+import type { Stall } from '@grp/core/edge';
+import type { GroupStatus } from '../api.ts';
+import { joinHint } from '../errors.ts';
+import { knownAddresses, missingMembers, whyJoining } from '../views/founding.ts';
+import type { ViewTable } from '../views/view-table.ts';
+import { mayRecover } from '../views/meeting.ts';
+import { isOut, coordinatorOf } from '../views/membership.ts';
+import { slowest } from '../multicast/multicast.ts';
+import type { GroupState } from './state.ts';
+
+export type Shortage = { readonly members: number; readonly needed: number };
+
+/** Members or addresses that a message names. */
+const namedMax = 5;
+
+export function statusOf({ phase, isSettled, wasExcluded, blockedAt, opening }: GroupState): GroupStatus {
+  if (phase === 'left' || phase === 'departing') return 'left';
+  if (!isSettled) return wasExcluded ? 'excluded' : 'joining';
+  return blockedAt === undefined && opening.isOpen ? 'joined' : 'blocked';
+}
+
+export function shortageOf(group: GroupState): Shortage | undefined {
+  const { isSettled, table, opening } = group;
+  if (table === undefined || !isSettled || opening.isOpen) return undefined;
+  const missing = missingMembers(group);
+  return missing === 0 ? undefined : { members: table.size, needed: table.size + missing };
+}
+
+export function problemOf(group: GroupState): string | undefined {
+  const { phase, isSettled, flush, opening } = group;
+  if (statusOf(group) === 'joined') return undefined;
+  if (phase === 'idle') return 'it has not joined yet';
+  if (phase === 'joining') return whyJoining(group);
+  if (phase !== 'member') return 'it has left the group';
+  if (!isSettled) return 'it receives the state of the group';
+  if (flush.isMinority) return lostMajority(group);
+  const shortage = shortageOf(group);
+  if (shortage !== undefined) {
+    return `the group has ${shortage.members} of the ${shortage.needed} members that it needs`;
+  }
+  return opening.isOpen
+    ? 'the members of the group are changing'
+    : 'all members are there, the group begins in a moment';
+}
+
+/** A joined member without progress for this time stays behind. */
+const lagMs = 5_000;
+/** So does one that has missed so many heartbeats of its leader, if that takes longer. */
+const missedHeartbeats = 5;
+
+/** Called at the end of each step. */
+export function noteProgress(group: GroupState): void {
+  const { progress, own, log, now } = group;
+  if (statusOf(group) !== 'joined') return void (group.progress = {});
+  progress.heardAt ??= now;
+  progress.unorderedSince = own.isDrained ? undefined : (progress.unorderedSince ?? now);
+  if (log.delivered >= log.received) progress.undelivered = undefined;
+  else if (progress.undelivered?.after !== log.delivered) progress.undelivered = { after: log.delivered, since: now };
+}
+
+/** The failure detector does not notice a link that is stuck, because its own messages still arrive. */
+export function lagOf(group: GroupState, now: Millis): string | undefined {
+  const { table, config } = group;
+  const { heardAt = now, unorderedSince = now, undelivered } = group.progress;
+  if (table === undefined) return undefined;
+  const leader = `the leader ${table.leader.name}`;
+  if (!table.isLeader && now - heardAt >= Math.max(lagMs, missedHeartbeats * config.heartbeatMs)) {
+    return `it receives no messages from ${leader}`;
+  }
+  if (now - Math.min(unorderedSince, undelivered?.since ?? now) < lagMs) return undefined;
+  if (table.isLeader) return `it waits for ${table.view.members[slowest(group)]?.name} to acknowledge messages`;
+  return now - unorderedSince >= lagMs
+    ? `${leader} does not order its messages`
+    : `it waits for ${leader} to confirm messages`;
+}
+
+function downAdvice(group: GroupState): string {
+  const { table, membership, adviseDown } = group;
+  const lost = table?.view.members.find(({ id }) => isOut(group, id) && !membership.downed.has(id));
+  if (adviseDown !== undefined && lost !== undefined) return adviseDown(lost.name);
+  return 'If they have ended permanently, a program can pass their names or ids to group.down()';
+}
+
+function lostMajority(group: GroupState): string {
+  const problem = `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
+  const isEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
+  return isEnough ? problem : `${problem}. ${downAdvice(group)}`;
+}
+
+function lostMembers(group: GroupState): string {
+  const members = group.table?.view.members ?? [];
+  const lost = members.filter(({ id }) => isOut(group, id)).map(({ name }) => name);
+  return `${lost.length} of ${members.length} members do not respond (${listed(lost)})`;
+}
+
+/** How a group without a majority can continue. */
+function remedyOf(group: GroupState): string {
+  if (!mayRecover(group)) {
+    return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
+  }
+  const { options, founding, self } = group;
+  const restart = 'repair the network, or start them again';
+  if (options.hasUniqueNames) return `${restart} with the same names, on any host`;
+  if (founding !== undefined) return `${restart} at the same addresses`;
+  return `repair the network, or start the other member again at the same address, with the seed ${self.address}. Without a seed, it creates a second group, unless both members use the option expect`;
+}
+
+export function minorityAdvice(group: GroupState): string {
+  return `${lostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice(group)}.`;
+}
+
+function listed(names: readonly string[]): string {
+  return [...names.slice(0, namedMax), ...(names.length > namedMax ? ['…'] : [])].join(', ');
+}
+
+/** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
+export function isWaiting(group: GroupState): boolean {
+  const { phase, own, log } = group;
+  if (phase !== 'member') return phase === 'joining';
+  return statusOf(group) !== 'joined' || !own.isDrained || log.delivered < log.received;
+}
+
+/** Whom this member waits for. Undefined: the wait ends by itself at a known time. */
+export function stallOf(group: GroupState): Stall | undefined {
+  const { self, options, table } = group;
+  const wait = table === undefined ? searchStall(group) : memberStall(group, table);
+  const who = `member ${self.name} of the group ${options.group}`;
+  return wait && { what: group.isSettled ? `The ${who}` : `The join of the ${who}`, ...wait };
+}
+
+type Wait = Omit<Stall, 'what'>;
+
+/** For the error of a join that has timed out. */
+export interface JoinDelay {
+  /** What no member has done. */
+  readonly step: string;
+  readonly hint: string;
+}
+
+export function joinDelayOf(group: GroupState): JoinDelay {
+  const { table, founding } = group;
+  const step = table === undefined ? 'accepted this member' : 'completed the transfer of the state';
+  const stall = table === undefined && founding === undefined ? undefined : stallOf(group);
+  const foreign = table === undefined ? listed([...group.search.foreign]) : '';
+  if (foreign !== '') return { step, hint: `The group at ${foreign} has another name. ${joinHint}` };
+  if (stall === undefined) return { step, hint: joinHint };
+  const { waitsFor, hint = 'Check that these nodes run, and that UDP packets reach them.' } = stall;
+  return { step, hint: `It waited for ${waitsFor}. ${hint}` };
+}
+
+function searchStall(group: GroupState): Wait | undefined {
+  const { decision } = group.search;
+  if (decision?.action === 'wait' && decision.until !== undefined) return undefined;
+  const addresses = listed(knownAddresses(group)) || 'any address';
+  if (group.founding !== undefined) return { waitsFor: `members at ${addresses}: ${whyJoining(group)}` };
+  return { waitsFor: `a member at ${addresses} to add it`, hint: joinHint };
+}
+
+function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
+  const { members } = table.view;
+  const { flush, incoming } = group;
+  const others = members.filter((_, rank) => rank !== table.selfRank);
+  const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
+  if (flush.isMinority) {
+    return {
+      waitsFor: `a majority: ${lostMembers(group)}`,
+      hint: `To continue, ${remedyOf(group)}. ${downAdvice(group)}.`,
+    };
+  }
+  if (!group.isSettled) {
+    const hint = 'Check that restore returns, and look for errors of capture in the other members.';
+    return { waitsFor: `the state from ${names(others.filter(({ id }) => id === incoming.donor))}`, hint };
+  }
+  if (!group.opening.isOpen) {
+    return missingMembers(group) === 0
+      ? undefined
+      : { waitsFor: `more members: ${problemOf(group)}`, hint: 'Start the other nodes.' };
+  }
+  if (group.blockedAt !== undefined) {
+    const { proposing } = flush;
+    const silent = others.filter(({ id }) =>
+      proposing === undefined
+        ? id === coordinatorOf(group, table)?.id
+        : !proposing.promises.has(table.rankOf(id) ?? -1),
+    );
+    return { waitsFor: `${names(silent)} to agree on the next view` };
+  }
+  if (!table.isLeader) return { waitsFor: `the leader ${table.leader.name}` };
+  return { waitsFor: `${names(members.filter((_, rank) => rank === slowest(group)))} to acknowledge messages` };
+}

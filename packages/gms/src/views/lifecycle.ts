@@ -1,0 +1,619 @@
+// The lifecycle of a member: it joins, goes from view to view, is excluded and joins again, or leaves.
+//
+// States
+//
+//   phase              the member                                        next
+//   idle               has not been asked to join, or has given up       `joinGroup` → joining, or `foundGroup`
+//   joining            asks its seeds for a view that adds it            `becomeMember` → member, or `foundGroup`
+//   member             is in a view, and waits for the state transfer;   `settle` → settled member
+//                      acknowledges messages, but delivers none          `startOver`, `acceptExclusion` → joining
+//   member, isSettled  has the state, so it sends and delivers;          `install` → settled member of the next view
+//                      `foundGroup` leads here directly                  `acceptExclusion` → joining
+//                                                                        `beginDeparture` → departing
+//   departing          waits until the others have the view without it   `endDeparture` → left
+//   left               has ended
+//
+// A view change (a flush, see `flush.ts`) is no phase: the member stays in its view, and `blockedAt` stops its deliveries.
+// `statusOf` turns all this into the public status.
+//
+// A graceful leave runs beside the phases, and its stage only rises. It ends with a view without this member, or at once
+// if there is nobody to notify.
+//
+//   leave.stage      the member                                             next
+//   none             stays                                                  `leaveGroup` → requested
+//   requested        sends its messages, then asks for a view without it    `onLeaveOverdue` → overdue
+//   overdue          no longer waits for its messages, but still votes      `dropBacklog` → backlog-dropped
+//   backlog-dropped  has given up its messages, so that its vote arrives
+//
+// An overdue leave that gets no such view within `lastVoteMs` ends with `endUnconfirmed`.
+//
+// Invariants
+//
+// 1. A member has a view (`table`) exactly in the phase `member`, and that view contains it.
+// 2. Virtual synchrony: a settled member delivers all messages up to the cut, which is the last message of its view, before
+//    the application sees the next view.
+// 3. Only a settled member delivers, and its first message is the one after its state. So its deliveries have a gap only
+//    after an exclusion, and the application gets the event `excluded` first.
+// 4. A view that has ended for this member is never installed again, however late its message arrives (`over`).
+// 5. Own messages stay in `own` until they are stable, also during an exclusion. The state transfer says which of them the
+//    group has, and the member sends only the others again.
+//
+// Example
+//
+// View 4 is [ann, bob, eve], and all have delivered message 10. Eve sends x, which ann orders as message 11. Eve's program
+// posts y, and then her process is paused.
+//
+// 1. Ann and bob suspect eve. They are a quorum, so they install view 5 = [ann, bob] with the cut 11, and deliver 12 and 13.
+// 2. Eve continues, and sends y in view 4. Ann responds with `excluded`. `acceptExclusion` tells eve's application and
+//    forgets the view, but keeps x and y. Eve is `joining`.
+// 3. View 6 = [ann, bob, eve] has the cut 13. In `becomeMember`, eve begins an empty log there, and asks for the state.
+//    Message 14 arrives meanwhile: she stores and acknowledges it.
+// 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
+//    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
+import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
+import {
+  awaitFounders,
+  announceDead,
+  beginSearch,
+  forgetMember,
+  keptPosition,
+  learnContacts,
+  learnOpening,
+  learnSeeds,
+  rememberMembers,
+  resetOpening,
+  searchAgain,
+  updateOpening,
+} from './founding.ts';
+import {
+  askToLeave,
+  isLeaving,
+  isOut,
+  noteUnheard,
+  resetMembership,
+  coordinatorOf,
+  updateMembership,
+} from './membership.ts';
+import type { ControlBody, GroupMessage, PresenceBody, Proposal } from '../protocol/messages.ts';
+import { beginDeliveries, clearEarly, confirmView, deliver, queueView, stopMulticast } from '../multicast/multicast.ts';
+import { RequestCounts, Log } from '../multicast/log.ts';
+import { changeBetween, firstChange, ViewTable } from './view-table.ts';
+import { hashText } from '../multicast/order-hash.ts';
+import {
+  beginTransfer,
+  checkDonor,
+  checkStateCut,
+  endTransfer,
+  keepDonations,
+  keepState,
+  replaceLostDonor,
+  stopTransfer,
+} from '../transfer/state-transfer.ts';
+import {
+  drop,
+  emit,
+  isLeaveOverdue,
+  logEvent,
+  tryRepeat,
+  send,
+  type Founding,
+  type GroupState,
+} from '../protocol/state.ts';
+
+/** How many former groups a member remembers. */
+const lineagesMax = 64;
+/** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
+export const lastVoteMs = 1_000;
+/** How much of that time the vote may wait behind other messages. */
+const backlogMs = 300;
+/** Fewer bytes do not delay a vote as long as a new session of the links would. */
+const backlogBytesMin = 16_384;
+const nobodyLeft = 'nobody is left who has the state';
+
+type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
+
+// Only a member that is looking for the group accepts a view that adds it.
+export function becomeMember(group: GroupState, lineage: number, proposal: Proposal): void {
+  const member = proposal.members.find(({ id }) => id === group.self.id);
+  if (group.phase !== 'joining' || member?.isJoiner !== true) return;
+  if (proposal.epoch <= (group.over.get(lineage) ?? 0)) return drop(group, 'view that is over');
+  noteOutdatedRequest(group, proposal.epoch, member.nextRequest);
+  if (mustDecline(group, proposal.epoch, member.nextRequest)) return drop(group, 'view of an outdated request');
+  const known = proposal.members.map(({ id, nextRequest }) => [id, nextRequest] as const);
+  group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
+  group.foundedAt = group.now;
+  group.stateSince = undefined;
+  if (group.search.isCancelled) leaveGroup(group);
+  group.phase = 'member';
+  resetOpening(group);
+  group.deadlines.delete('join');
+  const table = new ViewTable(proposal, lineage, group.self);
+  if (group.search.candidates.has(table.leader.address)) awaitFounders(group);
+  enterView(group, table, undefined);
+  beginTransfer(group);
+}
+
+/** Remembers the first view that expects a request which this node no longer has, because it was in another group. */
+function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextRequest: number): void {
+  if (nextRequest >= own.firstKept) return;
+  if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
+}
+
+/**
+ * The leader would wait for an outdated request for ever. Only the first such view is declined: a leader of 0.3.0 repeats
+ * the number in each view, so the view changes would never end.
+ */
+function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
+  if (nextRequest >= own.firstKept || search.outdated === undefined) return false;
+  return epoch <= search.outdated.epoch;
+}
+
+/** Without `founding`, a member with seeds never creates a group. */
+export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+  if (group.phase === 'joining' && group.search.isCancelled) endSearch(group);
+  if (group.phase !== 'idle') return;
+  group.founding = founding;
+  learnContacts(group, seeds);
+  const knowsNobody = seeds.every((seed) => seed === group.self.address);
+  if (knowsNobody && (founding?.expect ?? 1) === 1 && founding?.joinOnly !== true) return foundGroup(group);
+  beginSearch(group, seeds);
+}
+
+/** A lookup has found further seeds, or has ended. The member may be in the group by now. */
+export function updateSeeds(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
+  const { table, search, now } = group;
+  group.founding = founding;
+  learnContacts(group, seeds);
+  learnSeeds(group, seeds);
+  search.since = Math.max(search.since, now); // the new seeds get the full time to respond
+  if (table !== undefined) updateOpening(group, table, 0);
+}
+
+/** Whether a view has this node, or may soon have it. If the node just ended, it would count as crashed there. */
+export function mayBeCounted({ phase, search }: GroupState, now: Millis): boolean {
+  return phase === 'member' || (phase === 'joining' && now < search.confirmedUntil);
+}
+
+export function cancelJoin(group: GroupState): void {
+  const { phase, search, deadlines, now } = group;
+  if (phase === 'member') return leaveGroup(group);
+  if (phase !== 'joining') return;
+  if (!mayBeCounted(group, now)) return endSearch(group);
+  search.isCancelled = true;
+  deadlines.set('join', search.confirmedUntil);
+}
+
+export function endSearch(group: GroupState): void {
+  group.deadlines.delete('join');
+  group.phase = 'idle';
+  group.search.isCancelled = false;
+  emit(group, { type: 'join-cancelled' });
+}
+
+/** Creates a group, with the state that this member has from a former one, or without a state. */
+export function foundGroup(group: GroupState): void {
+  invariant(group.table === undefined, 'a node in a group creates none');
+  const { kept, own, self } = group;
+  group.log = kept?.log ?? new Log(0);
+  group.stateSince = (keptPosition(group)?.sequence ?? 0) > 0 ? kept?.since : undefined;
+  if (kept === undefined) group.blankAt = undefined;
+  group.kept = undefined;
+  group.multicast.emittedStable = Math.min(group.multicast.emittedStable, group.log.delivered);
+  if (kept !== undefined) forgetCovered(group, Math.max(kept.log.counts.next(self.id) ?? 1, own.firstKept));
+
+  group.foundedAt = group.now;
+  group.phase = 'member';
+  group.isSettled = true;
+  group.wasExcluded = false;
+  group.deadlines.delete('join');
+  resetOpening(group);
+  awaitFounders(group);
+  enterView(group, ownTable(group, group.lastEpoch + 1), undefined);
+  emit(group, { type: 'joined' });
+  if (group.wasBlocked && group.opening.isOpen) emit(group, { type: 'unblocked' });
+  group.wasBlocked = false;
+}
+
+/** The majority of the view is lost permanently. Continues the group with the state of this member. */
+export function continueAlone(group: GroupState): void {
+  const { table, self } = group;
+  if (table === undefined) return;
+  logEvent(group, 'gms.recovered', { view: table.view.id, lost: table.size - 1 });
+  redirectMembers(group, table, self.id, self.address);
+  resetOpening(group);
+  enterView(group, ownTable(group, table.view.id + 1), undefined);
+}
+
+/** Ends this group. All its members join the other group with the same name. */
+export function dissolveGroup(group: GroupState, table: ViewTable, { leader, member }: PresenceBody): void {
+  redirectMembers(group, table, member.id, leader);
+  switchGroup(group, table, leader);
+}
+
+// A view of this member alone, as the first one of a group.
+function ownTable(group: GroupState, epoch: number): ViewTable {
+  const { self, own, log } = group;
+  const nextRequest = Math.max(log.countsAt(log.received).next(self.id) ?? 1, own.firstKept);
+  const members = [{ ...self, nextRequest, isJoiner: false }];
+  const founding = group.foundings++;
+  const lineage = hashText(founding === 0 ? self.id : `${self.id}/${founding}`);
+  return new ViewTable({ epoch, members, cut: log.received }, lineage, self);
+}
+
+/**
+ * Tells the other members to join the group at `survivor`. Members before 0.1.0 may ignore the address. They ask this
+ * member, which forwards them.
+ */
+function redirectMembers(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
+  const { lineage } = table.stamp;
+  const message = {
+    kind: 'excluded',
+    size: table.size,
+    leader,
+    survivor,
+    lineage,
+    epoch: table.view.id + 1,
+  } as const;
+  for (const to of table.others) emit(group, { type: 'send', to, message });
+}
+
+/** This group has ended, so this member joins the one at `survivor`. */
+export function switchGroup(group: GroupState, table: ViewTable, survivor: Address, epoch = table.view.id): void {
+  if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
+  acceptExclusion(group, epoch, survivor);
+
+  // This group was fenced. Its state gets view 0, so that any state of the winning group ranks higher, even if that
+  // group ends before this member has joined it.
+  const hasLost = table.rankAt(survivor) === undefined;
+  if (hasLost && group.kept?.lineage === table.stamp.lineage) group.kept = { ...group.kept, view: 0 };
+}
+
+/** A view was decided. Members that are not in it have left or were excluded. */
+export function install(group: GroupState, proposal: Proposal, broughtBy: Address | undefined): void {
+  const { table, log, self } = group;
+  if (table === undefined) return;
+  const member = proposal.members.find(({ id }) => id === self.id);
+  if (member === undefined || member.isJoiner) return onRemoved(group, table, proposal, broughtBy);
+  invariant(log.received >= proposal.cut, 'a member of the next view has all messages before the cut');
+  log.truncate(proposal.cut);
+  enterView(group, new ViewTable(proposal, table.stamp.lineage, self), broughtBy);
+}
+
+function enterView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
+  invariant(table.selfRank >= 0, 'a member is in its own view');
+  const before = group.table;
+  const change = before === undefined ? firstChange(group.shown, table.view) : changeBetween(before.view, table.view);
+  const wasFlushing = group.blockedAt !== undefined;
+  if (before !== undefined) noteUnheard(group, before, table);
+  group.table = table;
+  forgetFlush(group);
+  queueView(group, table, change);
+  for (const id of group.membership.downed) announceDead(group, id);
+  updateMembership(group, table, change.joined);
+  keepDonations(group, table);
+  for (const peer of group.fills.keys()) if (!table.isOldMember(table.rankAt(peer))) group.fills.delete(peer);
+  checkStateCut(group, table);
+  updateOpening(group, table, change.joined.length);
+  rememberMembers(group, table, before);
+  deliver(group);
+  if (group.isSettled) {
+    group.shown = table.view;
+    group.own.rewind(group.log.counts.next(group.self.id) ?? 1);
+    if (wasFlushing && group.opening.isOpen) emit(group, { type: 'unblocked' });
+  }
+  confirmView(group, table, broughtBy);
+  for (const { address } of change.gone) {
+    if (table.rankAt(address) === undefined) {
+      group.deadlines.set(`forget ${address}`, group.now + group.config.forgetMs);
+    }
+  }
+  for (const { address } of table.view.members) {
+    for (const kind of ['forget', 'unused'] as const) group.deadlines.delete(`${kind} ${address}`);
+  }
+  emit(group, { type: 'watch', members: table.view.members });
+  const { id: view, members } = table.view;
+  logEvent(group, 'gms.view', { view, members: members.map(({ name }) => name).join(), cut: table.proposal.cut });
+  if (table.isLeader && before?.isLeader !== true) {
+    logEvent(group, 'gms.leads', { view, ...(before && { after: before.leader.name }) });
+  }
+}
+
+/** Called after all inputs of a step: a new member begins when the log has reached the received state. */
+export function continueTransfer(group: GroupState): void {
+  const { table, log, isSettled, config, blockedAt } = group;
+  if (table === undefined || isSettled) return;
+  if (log.bytes > config.joinerBytesMax) return startOver(group, 'too many messages while the state was coming');
+  const { isRestored, head } = group.incoming;
+  if (isRestored && head !== undefined) {
+    // During a flush, messages that arrived after its begin can still be dropped.
+    if ((blockedAt ?? log.received) >= head.sequence) settle(group, table, head);
+  } else if (!replaceLostDonor(group, table)) startOver(group, nobodyLeft);
+}
+
+/** Another member has the state, which replaces an outdated one. To the program, this is an exclusion and a return. */
+export function replaceOutdatedState(group: GroupState): void {
+  const { table, log, own, multicast, self } = group;
+  if (table === undefined || group.outdated === undefined || !group.isSettled) return;
+  // `settle` would send a message again that is still on its way.
+  if (own.firstUnsent > (log.counts.next(self.id) ?? 1)) return;
+
+  group.blankAt = log.delivered;
+  keepOwnState(group);
+  group.outdated = undefined;
+  group.isSettled = false;
+  group.wasExcluded = true;
+  group.wasBlocked = group.blockedAt !== undefined;
+  emit(group, { type: 'excluded', view: table.view.id });
+  multicast.marks = [];
+  multicast.installs = [{ table, change: firstChange(group.shown, table.view) }];
+  beginTransfer(group);
+}
+
+export function onDonorDeadline(group: GroupState): void {
+  if (!checkDonor(group)) startOver(group, nobodyLeft);
+}
+
+// The state is complete, and the log has reached it. Deliveries start after it.
+function settle(group: GroupState, table: ViewTable, head: StateHead): void {
+  const { log, self } = group;
+  const { sequence, hash, isOpen = false, ageMs = 0 } = head;
+  endTransfer(group);
+  log.begin(sequence, hash, RequestCounts.from(head.requests, new Set(table.view.members.map(({ id }) => id))));
+  group.isSettled = true;
+  group.kept = undefined;
+  group.foundedAt = Math.min(group.foundedAt, group.now - ageMs);
+  learnOpening(group, isOpen);
+  for (const { id } of head.departed?.members ?? []) forgetMember(group, id, 'left');
+  group.wasExcluded = false;
+  emit(group, { type: 'state', sequence, view: table.view.id, hash });
+  beginDeliveries(group, sequence);
+  deliver(group);
+  group.shown = table.view;
+  forgetCovered(group, log.counts.next(self.id) ?? 1);
+  emit(group, { type: 'joined' });
+  if (group.blockedAt !== undefined) emit(group, { type: 'blocked', reason: 'flush' });
+  else if (group.wasBlocked && group.opening.isOpen) emit(group, { type: 'unblocked' });
+  group.wasBlocked = false;
+}
+
+/** The state contains the own messages before `next`. */
+function forgetCovered(group: GroupState, next: number): void {
+  group.own.forget(next);
+  emit(group, { type: 'covered', next });
+}
+
+/** For a leaver, this view confirms the leave. For any other member, it is an exclusion. */
+function onRemoved(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
+  if (!isLeaving(group)) return acceptExclusion(group, proposal.epoch);
+  const { log } = group;
+  if (group.leave.stage === 'backlog-dropped') group.own.release(proposal.cut);
+  if (log.received >= proposal.cut && log.delivered <= proposal.cut && group.isSettled) {
+    log.truncate(proposal.cut);
+    // All members have the messages up to the cut, so they are delivered with `safe`, too.
+    group.blockedAt = proposal.cut;
+    log.stable = proposal.cut;
+    deliver(group);
+  }
+  beginDeparture(group, table, proposal, broughtBy === undefined);
+  forgetView(group);
+}
+
+/** The others continue without this member. It joins again, unless it wanted to leave anyway. */
+export function acceptExclusion(group: GroupState, epoch: number, by?: Address): void {
+  const former = group.table?.others ?? [];
+  if (group.isSettled) {
+    group.wasExcluded = true;
+    group.wasBlocked = group.blockedAt !== undefined;
+    emit(group, { type: 'excluded', view: epoch });
+  }
+  logEvent(group, 'gms.excluded', { view: epoch });
+  markOver(group, epoch);
+  forgetView(group);
+  if (group.leave.stage === 'none') searchAgain(group, former, by);
+  else endMembership(group);
+}
+
+/** The state transfer has failed, so this new member asks to join once more. */
+function startOver(group: GroupState, why: string): void {
+  logEvent(group, 'gms.start-over', { why });
+  const former = group.table?.others ?? [];
+  markOver(group, group.table?.view.id ?? 0);
+  forgetView(group);
+  searchAgain(group, former);
+}
+
+function markOver(group: GroupState, epoch: number): void {
+  const { table } = group;
+  if (table === undefined) return;
+  group.lastEpoch = Math.max(table.view.id, epoch);
+  group.over.set(table.stamp.lineage, epoch);
+  if (group.over.size > lineagesMax) group.over.delete(group.over.keys().next().value as number);
+}
+
+function keepOwnState(group: GroupState): void {
+  const { log, stateSince, foundedAt } = group;
+  keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
+}
+
+function forgetView(group: GroupState): void {
+  if (group.isSettled) keepOwnState(group);
+
+  group.outdated = undefined;
+  group.meeting.rivals.clear();
+  group.fills.clear();
+  forgetFlush(group);
+  stopMulticast(group);
+  resetMembership(group);
+  stopTransfer(group);
+  clearEarly(group);
+  group.deadlines.delete('meet');
+  group.deadlines.delete('open');
+  group.table = undefined;
+  group.isSettled = false;
+  group.own.rewind(0); // the others may not know the numbers of these messages
+  keepDonations(group, undefined);
+}
+
+/** Forgets the flush, because this member has a new view or none. */
+function forgetFlush(group: GroupState): void {
+  const { flush } = group;
+  flush.promised = undefined;
+  flush.accepted = undefined;
+  flush.proposing = undefined;
+  flush.pending = undefined;
+  flush.isMinority = false;
+  group.blockedAt = undefined;
+  for (const key of ['retry', 'flush'] as const) group.deadlines.delete(key);
+}
+
+/**
+ * Tells the sender that this node is not a member, although the sender's view lists it. Otherwise that group would wait
+ * for this node.
+ */
+export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
+  const { self } = group;
+  if (message.kind !== 'propose' && message.kind !== 'sync' && message.kind !== 'install') return;
+  const { members } = message.kind === 'propose' ? message.current : message.proposal;
+  const isCounted = message.kind === 'sync' || members.some(({ id }) => id === self.id);
+  if (!isCounted || !tryRepeat(group, `gone ${from}`)) return;
+  const epoch = message.kind === 'install' ? message.proposal.epoch : message.epoch;
+  const gone = { kind: 'leave', id: self.id, isGone: true, lineage: message.lineage, epoch } as const;
+  emit(group, { type: 'send', to: from, message: gone });
+}
+
+// A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
+// have installed that view, because otherwise they would have to detect its end as a crash.
+
+/** Leaves as soon as the leader has ordered all messages that were sent before. */
+export function leaveGroup(group: GroupState): void {
+  if (group.phase !== 'departing' && group.leave.stage === 'none') group.leave.stage = 'requested';
+}
+
+/** Called after all inputs of a step. */
+export function leaveWhenSent(group: GroupState): void {
+  const { table, phase, self, own, isSettled } = group;
+  if (group.leave.stage === 'none' || phase === 'departing' || phase === 'left' || isLeaving(group)) return;
+  if (phase === 'joining' && mayBeCounted(group, group.now)) return cancelJoin(group);
+  if (phase !== 'member') return endMembership(group);
+  if (table === undefined || (isSettled && !own.isDrained && !isLeaveOverdue(group))) return;
+  if (table.size === 1) return endMembership(group);
+  askToLeave(group, self.id);
+  announceLeave(group, table);
+}
+
+/**
+ * The time for a leave is over. A member that just ends counts as crashed, which blocks a group of two.
+ *
+ * Invariant: a leaver votes for the view without itself, or reports that it could not.
+ */
+export function onLeaveOverdue(group: GroupState): void {
+  const { phase, flush, deadlines, now } = group;
+  if (phase === 'left' || isLeaveOverdue(group)) return;
+  group.leave.stage = 'overdue';
+  if (flush.isMinority) return endUnconfirmed(group);
+
+  deadlines.set('backlog', now + backlogMs);
+  deadlines.set('last-vote', now + lastVoteMs);
+}
+
+/**
+ * Links keep the order of messages, so a vote can pass a backlog only in a new session.
+ *
+ * Example: bob has 256 KB on his way to ann, which takes 2 s. He ends the session, which drops the queues of both sides, and
+ * asks again to leave. From then on, he neither sends messages nor asks for any. His program gets GMS_UNSENT.
+ */
+export function dropBacklog(group: GroupState): void {
+  const { table, log, own, flush, deadlines, now } = group;
+  if (table === undefined || flush.accepted !== undefined) return;
+  if (isGivingState(group)) return; // it may be the only copy
+  const isAdvancing = now - group.advancedAt < backlogMs;
+  if (!isAdvancing && log.bytes + own.waitingBytes < backlogBytesMin) return;
+
+  group.leave.stage = 'backlog-dropped';
+  group.fills.clear();
+  stopTransfer(group);
+  for (const peer of table.others) emit(group, { type: 'forget', peer });
+  announceLeave(group, table);
+  if (flush.proposing !== undefined) deadlines.set('retry', now);
+}
+
+function isGivingState({ donor, options, leave }: GroupState): boolean {
+  return leave.isHandingOver || (donor.donations.size > 0 && options.isStateless !== true);
+}
+
+/** Ends a leave that the others have not confirmed. */
+export function endUnconfirmed(group: GroupState): void {
+  group.leave.isHandingOver = isGivingState(group);
+  if (group.phase === 'member' && !group.leave.isHandingOver) emit(group, { type: 'leave-unconfirmed' });
+  endMembership(group);
+}
+
+/** Ends this member without waiting for the others. */
+function endMembership(group: GroupState): void {
+  forgetView(group);
+  endDeparture(group);
+}
+
+/** Sends the request to leave to the coordinator, and repeats it until the view has changed. */
+function announceLeave(group: GroupState, table: ViewTable): void {
+  const { self, deadlines, now, config } = group;
+  deadlines.set('leave', now + config.joinRetryMs);
+  const coordinator = coordinatorOf(group, table);
+  if (coordinator !== undefined && coordinator.id !== self.id) {
+    send(group, coordinator.address, { kind: 'leave', id: self.id, isGone: false });
+  }
+}
+
+/** A view without this member was decided. */
+function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal, isOwn: boolean): void {
+  const { deadlines, now, config } = group;
+  group.phase = 'departing';
+  // Only the proposer of the view waits for the others.
+  const others = isOwn ? proposal.members.filter(({ isJoiner, id }) => !isJoiner && !isOut(group, id)) : [];
+  const waiting = new Map(others.map(({ address, id }) => [address, id]));
+  group.leave.departure = { waiting, proposal, lineage: table.stamp.lineage };
+  deadlines.set('leave', now + config.joinRetryMs);
+  if (waiting.size === 0) endDeparture(group);
+}
+
+/** Handles messages from members that have the new view. */
+export function onDepartureMessage(group: GroupState, from: Address, message: GroupMessage): void {
+  const { phase } = group;
+  const { departure } = group.leave;
+  if (phase !== 'departing' || departure === undefined) return;
+  if (message.lineage !== departure.lineage || message.epoch < departure.proposal.epoch) return;
+  departure.waiting.delete(from);
+  if (departure.waiting.size === 0) endDeparture(group);
+}
+
+export function onLeaveDeadline(group: GroupState): void {
+  const { phase, table, deadlines, now, config } = group;
+  const { departure } = group.leave;
+  if (phase === 'member' && table !== undefined) return announceLeave(group, table);
+  if (phase !== 'departing' || departure === undefined) return;
+  const { proposal, lineage } = departure;
+  for (const to of departure.waiting.keys()) {
+    const message = { kind: 'install', proposal, lineage, epoch: proposal.epoch - 1 } as const;
+    emit(group, { type: 'send', to, message, isRetry: true });
+  }
+  deadlines.set('leave', now + config.joinRetryMs);
+}
+
+/** Called after all inputs of a step: does not wait for members that are gone. */
+export function checkDeparture(group: GroupState): void {
+  const { phase } = group;
+  const { departure } = group.leave;
+  if (phase !== 'departing' || departure === undefined || isLeaving(group)) return;
+  for (const [address, id] of departure.waiting) if (isOut(group, id)) departure.waiting.delete(address);
+  if (departure.waiting.size === 0) endDeparture(group);
+}
+
+function endDeparture(group: GroupState): void {
+  if (group.phase === 'left') return;
+  group.phase = 'left';
+  for (const key of ['leave', 'backlog', 'last-vote', 'join', 'founders'] as const) group.deadlines.delete(key);
+  if (group.leave.isHandingOver) emit(group, { type: 'transfer-unfinished' });
+  const { firstKept, nextNumber } = group.own;
+  const isDropped = firstKept < (group.log.counts.next(group.self.id) ?? 1) && group.leave.stage === 'backlog-dropped';
+  emit(group, { type: 'left', firstUnsent: firstKept, unsentCount: nextNumber - firstKept, isDropped });
+}
