@@ -1,5 +1,5 @@
 // The routes of the role, and how the reports of nodes are judged. The command line and the page use this, too.
-export { parseBlockedGroup, withoutGroupAdvice } from './blocked-group.ts';
+export { parseBlockedGroup, withoutGroupAdvice } from './cluster/blocked-group.ts';
 export {
   alerts,
   charts,
@@ -7,12 +7,12 @@ export {
   type AlertDefinition,
   type ChartDefinition,
   type HistogramDefinition,
-} from './charts.ts';
+} from './history/charts.ts';
 export { clusterApi, peerApi } from './cluster-api.ts';
-export { LastResponses, type ClusterModel } from './cluster-state.ts';
-export { documentsOneByOne } from './documents.ts';
-export { findingText, type Finding, type Headline } from './finding.ts';
-export { groupRemedies } from './headlines.ts';
-export { summarize, type ClusterSummary, type NodeSummary } from './health.ts';
+export { LastResponses, type ClusterModel } from './cluster/cluster-state.ts';
+export { documentsOneByOne } from './cluster/documents.ts';
+export { findingText, type Finding, type Headline } from './health/finding.ts';
+export { groupRemedies } from './health/headlines.ts';
+export { summarize, type ClusterSummary, type NodeSummary } from './health/health.ts';
 export type { ClusterOverview } from './overview.ts';
-export type { Lane, Span, Timeline } from './timeline.ts';
+export type { Lane, Span, Timeline } from './history/timeline.ts';

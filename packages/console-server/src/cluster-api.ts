@@ -1,6 +1,6 @@
 import { anyText, asDocument, choice, get } from '@grp/host/api';
-import { charts, histograms } from './charts.ts';
-import type { ClusterView } from './cluster.ts';
+import { charts, histograms } from './history/charts.ts';
+import type { ClusterView } from './cluster/cluster.ts';
 import type { Overview } from './overview.ts';
 
 /** The console, as one request of the HTTP API uses it. */

@@ -11,7 +11,7 @@ import { httpApi } from '@grp/http-server';
 import type { ConsoleOptions } from './options.ts';
 
 export type { ConsoleOptions } from './options.ts';
-export { provePeer, type PeerRequest } from './peers.ts';
+export { provePeer, type PeerRequest } from './cluster/peers.ts';
 
 /** The console: puts the reports of all nodes together, and says what is wrong with the cluster, at `/v1/cluster/`. */
 export const webConsole = defineRole<ConsoleOptions>({

@@ -1,2 +1,2 @@
 // For other packages of grp. These names can change in any release.
-export { openPeerChannel, type PeerChannel } from './peer-channel.ts';
+export { openPeerChannel, type PeerChannel } from './cluster/peer-channel.ts';

@@ -1,13 +1,13 @@
 import { parseRecord, type Clock } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
 import type { History, HistoryKind } from '@grp/host/internal';
-import { LastResponses, type NodeRow } from './cluster-state.ts';
-import type { ClusterView } from './cluster.ts';
-import { summarize, type ClusterSummary } from './health.ts';
-import { eventLines, IncidentLog, type EventLine, type Incident } from './incidents.ts';
-import { JobIncidents } from './job-incidents.ts';
-import { number, type Json } from './read.ts';
-import { timelineOf, type Timeline } from './timeline.ts';
+import { LastResponses, type NodeRow } from './cluster/cluster-state.ts';
+import type { ClusterView } from './cluster/cluster.ts';
+import { summarize, type ClusterSummary } from './health/health.ts';
+import { eventLines, IncidentLog, type EventLine, type Incident } from './history/incidents.ts';
+import { JobIncidents } from './history/job-incidents.ts';
+import { number, type Json } from './cluster/read.ts';
+import { timelineOf, type Timeline } from './history/timeline.ts';
 
 /** The state of a cluster, as `/v1/cluster/overview` reports it. */
 export interface ClusterOverview extends ClusterSummary {

@@ -1,6 +1,6 @@
 // A node on the smaller side of a partition cannot tell whether the others have failed or are working without it. Its
 // findings must not present an outage on its own side as an outage of the whole cluster.
-import { hasEnded, isRunning, nodeIn, shownState, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { hasEnded, isRunning, nodeIn, shownState, type ClusterModel, type NodeRow } from './cluster/cluster-state.ts';
 
 /** Whether a node gives no sign of life here, although it is not known to have ended. */
 function isOutOfReach(row: NodeRow): boolean {

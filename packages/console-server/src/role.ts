@@ -4,15 +4,23 @@ import type { RoleContext, RunningRole } from '@grp/host';
 import { diskContents } from '@grp/host/internal';
 import { httpApi } from '@grp/http-server';
 import { PageFiles, pageRoutes } from '@grp/http-server/api';
-import { clusterModel } from './cluster-state.ts';
-import { askedMax, ClusterEvents, ClusterView } from './cluster.ts';
-import { readFigures } from './figures.ts';
-import { diskOf, groupReports } from './group-reports.ts';
+import { clusterModel } from './cluster/cluster-state.ts';
+import { askedMax, ClusterEvents, ClusterView } from './cluster/cluster.ts';
+import { readFigures } from './history/figures.ts';
+import { diskOf, groupReports } from './cluster/group-reports.ts';
 import type { ConsoleOptions } from './options.ts';
 import { createOverview } from './overview.ts';
-import { openPeerChannel } from './peer-channel.ts';
-import { peerClient, peerListener, peerOfMember, peerOfRole, peersOfGroup, urlOf, type PeerAddress } from './peers.ts';
-import { positionsOf, watchPositions } from './progress.ts';
+import { openPeerChannel } from './cluster/peer-channel.ts';
+import {
+  peerClient,
+  peerListener,
+  peerOfMember,
+  peerOfRole,
+  peersOfGroup,
+  urlOf,
+  type PeerAddress,
+} from './cluster/peers.ts';
+import { positionsOf, watchPositions } from './health/progress.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from './routes.ts';
 
 /** Opens the console of a node: its page, and the routes with data of the whole cluster. */

@@ -7,11 +7,11 @@ import { servePerRequest } from '@grp/host/internal';
 import { takesGzip } from '@grp/http-server/api';
 import type { FastifyInstance, FastifyRequest } from 'fastify';
 import { clusterApi, peerApi, type ConsoleRequest } from './cluster-api.ts';
-import type { ClusterEvents, ClusterView } from './cluster.ts';
-import { ownPaths } from './documents.ts';
+import type { ClusterEvents, ClusterView } from './cluster/cluster.ts';
+import { ownPaths } from './cluster/documents.ts';
 import type { Overview } from './overview.ts';
-import { isProvenPeer } from './peers.ts';
-import { readRecorded } from './recording.ts';
+import { isProvenPeer } from './cluster/peers.ts';
+import { readRecorded } from './history/recording.ts';
 
 // Documents about the whole cluster, which are the same on all nodes. Only one node is asked for them.
 const sharedPaths: Readonly<Record<string, string>> = {

@@ -3,9 +3,9 @@ import { hostConfig } from '@grp/host';
 import { EventHub } from '@grp/host/api';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { ClusterEvents } from '../src/cluster.ts';
-import type { PeerChannel } from '../src/peer-channel.ts';
-import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/peers.ts';
+import { ClusterEvents } from '../src/cluster/cluster.ts';
+import type { PeerChannel } from '../src/cluster/peer-channel.ts';
+import type { Credentials, ListenToPeer, PeerAddress, PeerStream } from '../src/cluster/peers.ts';
 
 interface Peer {
   readonly url: string;

@@ -1,17 +1,17 @@
 import { notReadyCodes } from '@grp/host/api';
 import { expect, test } from 'vitest';
-import { startAdvice } from '../src/advice.ts';
+import { startAdvice } from '../src/health/advice.ts';
 import {
   LastResponses,
   clusterModel as modelAt,
   shownState,
   type ClusterModel,
   type NodeRow,
-} from '../src/cluster-state.ts';
-import { findingText } from '../src/finding.ts';
-import { reportsOn } from '../src/group-reports.ts';
-import { healthOf, problemsFirst, reasonRules, summarize } from '../src/health.ts';
-import { judgementOf, servicesOf } from '../src/services.ts';
+} from '../src/cluster/cluster-state.ts';
+import { findingText } from '../src/health/finding.ts';
+import { reportsOn } from '../src/cluster/group-reports.ts';
+import { healthOf, problemsFirst, reasonRules, summarize } from '../src/health/health.ts';
+import { judgementOf, servicesOf } from '../src/health/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
 const clusterModel = (document: unknown): ClusterModel => modelAt(document, now);

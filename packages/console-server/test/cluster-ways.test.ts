@@ -2,8 +2,8 @@
 import { systemClock, type Address } from '@grp/core';
 import type { HostedGroup } from '@grp/host/raft';
 import { expect, test } from 'vitest';
-import { ClusterView } from '../src/cluster.ts';
-import { decodeResponse, otherNode, peersOfGroup, type PeerResponse } from '../src/peers.ts';
+import { ClusterView } from '../src/cluster/cluster.ts';
+import { decodeResponse, otherNode, peersOfGroup, type PeerResponse } from '../src/cluster/peers.ts';
 
 const ok: PeerResponse = { reach: 'ok', document: { documents: { 'node.status': { name: 'bob' } } } };
 const failure = (reach: Exclude<PeerResponse['reach'], 'ok'>, reason = ''): PeerResponse => ({ reach, reason });

@@ -9,7 +9,7 @@ import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
 import { testApi, type TestApiOptions } from '@grp/testkit/test-api';
 import { expect, test } from 'vitest';
-import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster.ts';
+import { askedMax, ClusterEvents, ClusterView, type ClusterParts } from '../src/cluster/cluster.ts';
 import {
   peerOfMember,
   peerOfRole,
@@ -18,7 +18,7 @@ import {
   urlOf,
   type AskOptions,
   type PeerResponse,
-} from '../src/peers.ts';
+} from '../src/cluster/peers.ts';
 import { clusterEventRoutes, clusterRoutes, localDocuments } from '../src/routes.ts';
 
 const token = 'a-token-of-decent-length';

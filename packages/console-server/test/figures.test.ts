@@ -1,6 +1,6 @@
 import { Registry } from '@grp/host/api';
 import { expect, test } from 'vitest';
-import { readFigures } from '../src/figures.ts';
+import { readFigures } from '../src/history/figures.ts';
 
 test('the figures of the history come from the metrics', async () => {
   const registry = new Registry();

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import type { ClusterNode } from '../src/cluster.ts';
-import { diskOf } from '../src/group-reports.ts';
+import type { ClusterNode } from '../src/cluster/cluster.ts';
+import { diskOf } from '../src/cluster/group-reports.ts';
 
 test('only a node that responds tells what its disk has, and one of 0.1.0 names nothing', () => {
   const disk = { groups: ['kv'], setAside: [{ folder: '/then', copyOf: [] }] };

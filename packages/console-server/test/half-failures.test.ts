@@ -1,8 +1,8 @@
 // Findings about hosts that still run, but whose port is closed or whose disk hangs.
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster-state.ts';
-import { reasonAdvice } from '../src/advice.ts';
-import { leaderPortFindings } from '../src/leader-ports.ts';
+import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { reasonAdvice } from '../src/health/advice.ts';
+import { leaderPortFindings } from '../src/health/leader-ports.ts';
 
 const names = ['n1', 'n2', 'n3'];
 const reason = 'puts get no response from the leader at 10.0.0.3:7952';

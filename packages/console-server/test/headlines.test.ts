@@ -1,10 +1,10 @@
 // Headline, cards, list of nodes and timeline give one picture of unreachable nodes, from whichever node they are seen.
 import { describe, expect, test } from 'vitest';
-import { clusterModel, type ClusterModel } from '../src/cluster-state.ts';
-import { findingText } from '../src/finding.ts';
-import { summarize } from '../src/health.ts';
-import { IncidentLog } from '../src/incidents.ts';
-import { judgementOf } from '../src/services.ts';
+import { clusterModel, type ClusterModel } from '../src/cluster/cluster-state.ts';
+import { findingText } from '../src/health/finding.ts';
+import { summarize } from '../src/health/health.ts';
+import { IncidentLog } from '../src/history/incidents.ts';
+import { judgementOf } from '../src/health/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
 const iso = (agoSeconds: number): string => new Date(now - agoSeconds * 1_000).toISOString();

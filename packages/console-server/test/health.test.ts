@@ -2,12 +2,12 @@
 import { judgeGroup } from '@grp/core/judgement';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster-state.ts';
-import { findingText } from '../src/finding.ts';
-import { reportsOn } from '../src/group-reports.ts';
-import { healthOf } from '../src/health.ts';
-import { watchPositions } from '../src/progress.ts';
-import { spareOf } from '../src/services.ts';
+import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { findingText } from '../src/health/finding.ts';
+import { reportsOn } from '../src/cluster/group-reports.ts';
+import { healthOf } from '../src/health/health.ts';
+import { watchPositions } from '../src/health/progress.ts';
+import { spareOf } from '../src/health/services.ts';
 
 const now = Date.parse('2026-01-02T03:10:00.000Z');
 const iso = (agoSeconds: number): string => new Date(now - agoSeconds * 1_000).toISOString();

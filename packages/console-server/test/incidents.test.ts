@@ -1,8 +1,8 @@
 import { describe, expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster-state.ts';
-import { eventLines, IncidentLog } from '../src/incidents.ts';
-import { JobIncidents } from '../src/job-incidents.ts';
-import { timelineOf } from '../src/timeline.ts';
+import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { eventLines, IncidentLog } from '../src/history/incidents.ts';
+import { JobIncidents } from '../src/history/job-incidents.ts';
+import { timelineOf } from '../src/history/timeline.ts';
 
 const start = Date.parse('2026-01-02T03:04:05.000Z');
 

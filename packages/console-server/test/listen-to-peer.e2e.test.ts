@@ -1,7 +1,7 @@
 import { createServer, type RequestListener } from 'node:http';
 import type { AddressInfo } from 'node:net';
 import { expect, onTestFinished, test } from 'vitest';
-import { isProvenPeer, peerListener, type Credentials } from '../src/peers.ts';
+import { isProvenPeer, peerListener, type Credentials } from '../src/cluster/peers.ts';
 
 async function listened(response: RequestListener, credentials?: Credentials) {
   const server = createServer(response);

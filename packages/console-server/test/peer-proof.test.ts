@@ -1,5 +1,5 @@
 import { expect, test } from 'vitest';
-import { isProvenPeer, provePeer } from '../src/peers.ts';
+import { isProvenPeer, provePeer } from '../src/cluster/peers.ts';
 
 const now = 1_800_000_000_000;
 const request = { method: 'GET', path: '/v1/cluster/self?members=true', node: 'bob' };

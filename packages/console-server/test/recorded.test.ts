@@ -2,7 +2,7 @@ import { writeFile } from 'node:fs/promises';
 import { join } from 'node:path';
 import { expect, test } from 'vitest';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { readRecorded } from '../src/recording.ts';
+import { readRecorded } from '../src/history/recording.ts';
 
 const wallMs = 1_700_000_000_000;
 

@@ -1,6 +1,6 @@
 import { expect, test } from 'vitest';
-import { clusterModel } from '../src/cluster-state.ts';
-import { stuckMemberFindings } from '../src/stuck-members.ts';
+import { clusterModel } from '../src/cluster/cluster-state.ts';
+import { stuckMemberFindings } from '../src/health/stuck-members.ts';
 
 const deaf = 'it receives no messages from the leader n1; no response over UDP from n1';
 const ignored = 'the leader n1 does not order its messages';

@@ -1,5 +1,5 @@
 // Members that stop a multicast group: the failure detector still reaches them, so the group does not exclude them.
-import { isThere, type ClusterModel, type NodeRow, type Reason } from './cluster-state.ts';
+import { isThere, type ClusterModel, type NodeRow, type Reason } from '../cluster/cluster-state.ts';
 import type { Finding } from './finding.ts';
 
 /** The reasons for `lagging`, as all releases word them. */

@@ -1,9 +1,16 @@
 // Nodes that are down, cut off, silent or slow.
 import { listText } from '@grp/core';
 import { namesOf, networkAdvice, startAdvice } from './advice.ts';
-import { hasEnded, isUnseen, shownState, stateSince, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import {
+  hasEnded,
+  isUnseen,
+  shownState,
+  stateSince,
+  type ClusterModel,
+  type NodeRow,
+} from '../cluster/cluster-state.ts';
 import { byTime, does, is, type Finding, type Traced } from './finding.ts';
-import { ownViewText } from './own-view.ts';
+import { ownViewText } from '../own-view.ts';
 import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];

@@ -1,5 +1,5 @@
 import { roleOfGroup } from '@grp/core/judgement';
-import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from './cluster-state.ts';
+import { hasEnded, nodeIn, isThere, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 
 /** How a node takes part in a service. */
 export interface Seat {

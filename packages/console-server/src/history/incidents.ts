@@ -2,7 +2,7 @@ import { listText, plural } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { groupBy } from '@grp/core/compat';
 import { healthTraits } from '@grp/host/api';
-import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from './cluster-state.ts';
+import { hasEnded, shownState, type ClusterModel, type NodeRow, type RaftGroup } from '../cluster/cluster-state.ts';
 import {
   timesOf,
   timesWithoutMembers,
@@ -12,10 +12,10 @@ import {
   type MemberFact,
   type Wait,
 } from './group-waits.ts';
-import { is, togetherMs } from './finding.ts';
-import { logName } from './group-reports.ts';
+import { is, togetherMs } from '../health/finding.ts';
+import { logName } from '../cluster/group-reports.ts';
 import { outagesOf, type Downtime, type LeaderReport, type Outage } from './outages.ts';
-import { number, record, records, text, type Json } from './read.ts';
+import { number, record, records, text, type Json } from '../cluster/read.ts';
 import { lanesOf, type Lane, type Span } from './timeline.ts';
 
 /** A failure, and what followed from it. Times are wall-clock ms. */

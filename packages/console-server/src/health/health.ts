@@ -13,7 +13,7 @@ import {
   startAdvice,
   type Advice,
 } from './advice.ts';
-import { parseBlockedGroup, safeReason, withoutGroupAdvice } from './blocked-group.ts';
+import { parseBlockedGroup, safeReason, withoutGroupAdvice } from '../cluster/blocked-group.ts';
 import {
   hasEnded,
   nodeIn,
@@ -27,14 +27,14 @@ import {
   type NodeRow,
   type RaftGroup,
   type Reason,
-} from './cluster-state.ts';
+} from '../cluster/cluster-state.ts';
 import { fileFindings } from './file-health.ts';
 import { byTime, earliest, is, plainFinding, type Finding, type Headline, type Traced } from './finding.ts';
-import { logName } from './group-reports.ts';
+import { logName } from '../cluster/group-reports.ts';
 import { headlinesOf } from './headlines.ts';
 import { leaderPortFindings } from './leader-ports.ts';
 import { memberFindings } from './member-findings.ts';
-import { ownViewText } from './own-view.ts';
+import { ownViewText } from '../own-view.ts';
 import { laggardsIn, progressFindings } from './progress.ts';
 import { judgementOf, servicesOf, spareOf, spareText, unreplicatedServices, type Service } from './services.ts';
 import { stuckMemberFindings } from './stuck-members.ts';

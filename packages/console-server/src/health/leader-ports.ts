@@ -2,9 +2,9 @@
 import { listText } from '@grp/core';
 import { builtInGroups, roleOfGroup } from '@grp/core/judgement';
 import { namesOf, networkAdvice } from './advice.ts';
-import { isThere, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { isThere, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';
 import type { Finding } from './finding.ts';
-import { logName } from './group-reports.ts';
+import { logName } from '../cluster/group-reports.ts';
 
 /** A transfer helps if the leader's side is closed. If most followers get through, the fault is on the side of the others. */
 export function leaderPortFindings({ rows, raft }: Pick<ClusterModel, 'rows' | 'raft'>): readonly Finding[] {

@@ -2,10 +2,10 @@
 import { listText } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { completed, hostCheckWords, namesOf, networkAdvice, startAdvice, type Advice } from './advice.ts';
-import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from './blocked-group.ts';
-import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from './cluster-state.ts';
+import { blockedGroupAdvice, parseBlockedGroup, type BlockedGroup } from '../cluster/blocked-group.ts';
+import { hasEnded, respondingIn, shownState, type ClusterModel, type NodeRow } from '../cluster/cluster-state.ts';
 import { byTime, does, earliest, is, plainFinding, type Headline, type Statement, type Traced } from './finding.ts';
-import { ownViewText } from './own-view.ts';
+import { ownViewText } from '../own-view.ts';
 import { spareText } from './services.ts';
 
 type Rows = readonly NodeRow[];

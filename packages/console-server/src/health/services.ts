@@ -2,10 +2,17 @@
 import { plural } from '@grp/core';
 import { groupBy } from '@grp/core/compat';
 import { filesGroup, judgeGroup, type GroupJudgement } from '@grp/core/judgement';
-import { nodeIn, isLagging, isThere, type ClusterModel, type NodeRow, type RaftGroup } from './cluster-state.ts';
+import {
+  nodeIn,
+  isLagging,
+  isThere,
+  type ClusterModel,
+  type NodeRow,
+  type RaftGroup,
+} from '../cluster/cluster-state.ts';
 import { putSpare, readSpare, underReplicatedIn } from './file-health.ts';
-import { logName, reportsOn } from './group-reports.ts';
-import { number } from './read.ts';
+import { logName, reportsOn } from '../cluster/group-reports.ts';
+import { number } from '../cluster/read.ts';
 import { seatsOfGroup, seatsOfLog, type Seat } from './seats.ts';
 
 type Rows = readonly NodeRow[];

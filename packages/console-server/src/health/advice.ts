@@ -1,6 +1,6 @@
 // What an operator can do about a problem of the cluster, with commands that work as they are printed.
 import { listText } from '@grp/core';
-import type { ClusterModel, NodeRow } from './cluster-state.ts';
+import type { ClusterModel, NodeRow } from '../cluster/cluster-state.ts';
 
 type Rows = readonly NodeRow[];
 

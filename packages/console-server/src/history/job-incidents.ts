@@ -1,7 +1,7 @@
 import { plural } from '@grp/core';
-import type { ScheduledJob } from './cluster-state.ts';
+import type { ScheduledJob } from '../cluster/cluster-state.ts';
 import type { Incident } from './incidents.ts';
-import { number, records, text, type Json } from './read.ts';
+import { number, records, text, type Json } from '../cluster/read.ts';
 import type { Lane } from './timeline.ts';
 
 /** The runs of a job are read again after this time, or when it begins or ceases to fail. */

@@ -5,9 +5,9 @@ import { groupBy } from '@grp/core/compat';
 import { roleOfGroup } from '@grp/core/judgement';
 import type { RoleContext } from '@grp/host';
 import { networkAdvice } from './advice.ts';
-import { isLagging, type ClusterModel, type NodeRow, type Position } from './cluster-state.ts';
+import { isLagging, type ClusterModel, type NodeRow, type Position } from '../cluster/cluster-state.ts';
 import type { Traced } from './finding.ts';
-import { logName } from './group-reports.ts';
+import { logName } from '../cluster/group-reports.ts';
 
 const behindSeconds = 5;
 

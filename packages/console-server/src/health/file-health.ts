@@ -1,9 +1,9 @@
 // The health of the file store: whether files can be stored and read, and how many servers they can lose.
 import { plural } from '@grp/core';
 import { filesGroup } from '@grp/core/judgement';
-import { isThere, type ClusterModel, type Replication } from './cluster-state.ts';
+import { isThere, type ClusterModel, type Replication } from '../cluster/cluster-state.ts';
 import type { Finding, Traced } from './finding.ts';
-import { number } from './read.ts';
+import { number } from '../cluster/read.ts';
 
 /** The default of `--dfs-replicas`. */
 const usualReplicas = 3;
