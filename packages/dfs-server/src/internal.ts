@@ -1,3 +1,3 @@
 // For other packages of grp. These names can change in any release.
 export type { DfsClient } from '@grp/dfs/node';
-export { fileIn } from './file-routes.ts';
+export { fileIn } from './http/file-routes.ts';

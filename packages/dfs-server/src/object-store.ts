@@ -5,7 +5,7 @@ import type { DfsClient, GetFileOptions } from '@grp/dfs/node';
 import { answerLocally, inlineBytesMax, keepsAll, type FoundReply } from '@grp/dfs/protocol';
 import type { BucketSpace, ByteRange, ObjectStore, StoredVersion } from '@grp/s3';
 import { asked, orUndefined, readCurrent, type DfsSource } from './asked.ts';
-import type { OwnReplicas } from './own-replicas.ts';
+import type { OwnReplicas } from './replicas/own-replicas.ts';
 
 /** Versions in one request. */
 const pageVersions = 1_000;

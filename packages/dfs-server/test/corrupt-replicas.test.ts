@@ -3,7 +3,7 @@ import { mkdtemp, rm, writeFile } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { join } from 'node:path';
 import { expect, onTestFinished, test } from 'vitest';
-import { CorruptReplicas } from '../src/corrupt-replicas.ts';
+import { CorruptReplicas } from '../src/replicas/corrupt-replicas.ts';
 
 const idOf = (number: number): string => number.toString(16).padStart(32, '0');
 

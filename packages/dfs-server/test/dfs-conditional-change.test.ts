@@ -1,6 +1,6 @@
 import { dfsError, type Manifest } from '@grp/dfs';
 import { expect, test } from 'vitest';
-import { changeIf, type ConditionalChange, type LogCondition } from '../src/file-routes.ts';
+import { changeIf, type ConditionalChange, type LogCondition } from '../src/http/file-routes.ts';
 
 type Settings = Partial<Omit<ConditionalChange<number>, 'request'>> & { readonly method?: string };
 

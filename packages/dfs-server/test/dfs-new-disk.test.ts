@@ -5,7 +5,7 @@ import { expect, test } from 'vitest';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
 import { temporaryFolder } from '@grp/testkit/temporary-folder';
-import { markNewDisk, NewDisk } from '../src/new-disk.ts';
+import { markNewDisk, NewDisk } from '../src/servers/new-disk.ts';
 
 async function newDisk(repair?: object) {
   const [clock, logger, file] = [new ManualClock(), recordingLogger(), join(await temporaryFolder(), 'mark')];

@@ -1,6 +1,6 @@
 import { parseHttpDate } from '@grp/core/edge';
 import { expect, test } from 'vitest';
-import { evaluate, isRangeWanted, parseRange, type Verdict } from '../src/http-conditions.ts';
+import { evaluate, isRangeWanted, parseRange, type Verdict } from '../src/http/http-conditions.ts';
 
 const modifiedAtMs = Date.UTC(2026, 0, 31, 12, 0, 0, 500);
 const nowMs = modifiedAtMs + 3_600_000;

@@ -1,8 +1,8 @@
 import { GrpError } from '@grp/core';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { goneVersions, unrepairableVersions } from '../src/gone.ts';
-import { repairText } from '../src/routes.ts';
+import { goneVersions, unrepairableVersions } from '../src/replicas/gone.ts';
+import { repairText } from '../src/http/routes.ts';
 
 const failing = (code: string) => () => Promise.reject(new GrpError({ code, kind: 'failure', message: code }));
 

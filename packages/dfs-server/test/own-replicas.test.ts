@@ -3,7 +3,7 @@ import type { BlobStore } from '@grp/dfs/node';
 import type { FoundReply } from '@grp/dfs/protocol';
 import { ManualClock, settle } from '@grp/testkit/manual-clock';
 import { expect, test } from 'vitest';
-import { OwnReplicas } from '../src/own-replicas.ts';
+import { OwnReplicas } from '../src/replicas/own-replicas.ts';
 
 const content = Buffer.from('content');
 const stallMs = 100;

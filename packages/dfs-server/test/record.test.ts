@@ -1,6 +1,6 @@
 import { recordedMarks } from '@grp/testkit/recorded-marks';
 import { expect, test } from 'vitest';
-import { tapOrders } from '../src/record.ts';
+import { tapOrders } from '../src/replicas/record.ts';
 
 test('what the master of the file store has servers do, and what becomes of it', async () => {
   const server = (id: string) => ({ id, incarnation: 1, address: `${id}:1`, zone: '', freeBytes: 0, up: true });

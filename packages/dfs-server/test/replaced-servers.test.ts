@@ -1,6 +1,6 @@
 import type { MetaReply, MetaRequest } from '@grp/dfs';
 import { expect, test } from 'vitest';
-import { forgetReplaced } from '../src/departure.ts';
+import { forgetReplaced } from '../src/servers/departure.ts';
 
 test.each<[string, number, MetaReply | undefined, string[]]>([
   ['100 replaced servers stay', 102, { kind: 'done' }, []],

@@ -2,7 +2,7 @@ import { DfsMeta, type MetaRequest } from '@grp/dfs';
 import { encodeCommands, type Command } from '@grp/dfs/internal';
 import { answerLocally } from '@grp/dfs/protocol';
 import { expect, test } from 'vitest';
-import { setReplicas, type Ask, type ReplicasChange } from '../src/set-replicas.ts';
+import { setReplicas, type Ask, type ReplicasChange } from '../src/replicas/set-replicas.ts';
 
 /** The metadata of four servers. `change` goes through all pages. */
 function store() {

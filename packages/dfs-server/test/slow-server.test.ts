@@ -3,7 +3,7 @@ import { encodeCommands, type Command } from '@grp/dfs/internal';
 import { expect, test } from 'vitest';
 import { ManualClock } from '@grp/testkit/manual-clock';
 import { recordingLogger } from '@grp/testkit/recording-logger';
-import { SlowServer } from '../src/slow-server.ts';
+import { SlowServer } from '../src/servers/slow-server.ts';
 
 /** Each letter is a server. */
 function storeOf(ids: string) {

@@ -7,10 +7,10 @@ import { ownPrefix } from '@grp/dfs/protocol';
 import { asDocument } from '@grp/host';
 import { inQuery } from '@grp/host/internal';
 import type { FastifyInstance } from 'fastify';
-import { readCurrent } from './asked.ts';
-import type { DfsPart } from './dfs-part.ts';
+import { readCurrent } from '../asked.ts';
+import type { DfsPart } from '../dfs-part.ts';
 import { takesObjects } from './file-routes.ts';
-import { bucketNameOf, factsOf, wholeFactsOf } from './version-facts.ts';
+import { bucketNameOf, factsOf, wholeFactsOf } from '../version-facts.ts';
 
 /**
  * `GET /v1/dfs/inventory`: all versions of all files at one moment after the request. The response is one document and

@@ -1,6 +1,6 @@
 // The replicas of one version, with those of all its parts.
 import type { Manifest } from '@grp/dfs';
-import type { DfsPart } from './dfs-part.ts';
+import type { DfsPart } from '../dfs-part.ts';
 
 /** The state of one replica: `live`, `down`, `missing` or `altered`. Of an object in parts, the worst one on this node. */
 export interface ReplicaState {

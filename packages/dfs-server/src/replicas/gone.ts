@@ -3,7 +3,7 @@
 import { GrpError, sleep, type Clock } from '@grp/core';
 import type { DfsMeta } from '@grp/dfs';
 import { ownPrefix } from '@grp/dfs/protocol';
-import type { DfsPeers } from './peers.ts';
+import type { DfsPeers } from '../servers/peers.ts';
 
 /** A version whose content no file server has, although all of them run. */
 export interface GoneVersion {

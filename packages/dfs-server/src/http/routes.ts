@@ -1,7 +1,7 @@
 import { plural, sanitizeText, shellWord } from '@grp/core';
 import { anyText, bytesText, get, optional, post, text, toggle, whole, type Terminal } from '@grp/host/api';
 import type { CheckReach, DfsRequests, RepairDocument } from './dfs-requests.ts';
-import type { GoneVersion } from './gone.ts';
+import type { GoneVersion } from '../replicas/gone.ts';
 
 /** What helps when content is gone. */
 export const goneHint =

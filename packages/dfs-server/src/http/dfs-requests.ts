@@ -6,13 +6,13 @@ import { assertStoredName, replicationOf, writeQuorumOf } from '@grp/dfs/protoco
 import { asDocument } from '@grp/host';
 import { isoTime } from '@grp/host/api';
 import { copiedAttributes } from '@grp/s3/internal';
-import { asked, readCurrent, throwIfFinal } from './asked.ts';
-import type { DfsPart } from './dfs-part.ts';
-import { goneVersions, type GoneVersion } from './gone.ts';
-import { replicaStates } from './replica-states.ts';
-import type { CheckResult } from './scrubber.ts';
-import { setReplicas, type Ask } from './set-replicas.ts';
-import { bucketNameOf, partsOf, wholeFactsOf } from './version-facts.ts';
+import { asked, readCurrent, throwIfFinal } from '../asked.ts';
+import type { DfsPart } from '../dfs-part.ts';
+import { goneVersions, type GoneVersion } from '../replicas/gone.ts';
+import { replicaStates } from '../replicas/replica-states.ts';
+import type { CheckResult } from '../replicas/scrubber.ts';
+import { setReplicas, type Ask } from '../replicas/set-replicas.ts';
+import { bucketNameOf, partsOf, wholeFactsOf } from '../version-facts.ts';
 
 /** Response after a file was stored. */
 export type PutDocument = ReturnType<typeof putDocument>;

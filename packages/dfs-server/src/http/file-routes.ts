@@ -21,13 +21,13 @@ import {
   type Recorder,
 } from '@grp/host/internal';
 import type { FastifyInstance, FastifyReply, FastifyRequest } from 'fastify';
-import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource } from './asked.ts';
-import type { DfsPart } from './dfs-part.ts';
+import { asked, fullDiskHint, hasLeader, noQuorum, orUndefined, type DfsSource } from '../asked.ts';
+import type { DfsPart } from '../dfs-part.ts';
 import { putDocument } from './dfs-requests.ts';
-import { isGone } from './gone.ts';
+import { isGone } from '../replicas/gone.ts';
 import { evaluate, hasConditions, isRangeWanted, parseRange } from './http-conditions.ts';
 import { fileQuery, goneHint } from './routes.ts';
-import { bucketNameOf, parseDetails, wholeFactsOf } from './version-facts.ts';
+import { bucketNameOf, parseDetails, wholeFactsOf } from '../version-facts.ts';
 
 /** The mean over `transferStallMs`. Even the slowest mobile networks are ten times as fast. */
 const uploadBytesPerSecondMin = 500;
