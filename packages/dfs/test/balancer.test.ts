@@ -131,6 +131,19 @@ describe('the status', () => {
     expect(first / store.copies.length).toBeCloseTo(1, 1);
   });
 
+  test('names no moves while a repair waits for repairBytesPerSecond', () => {
+    const settings = { repairBytesPerSecond: 5e6, repairBurstBytes: 1e6, graceMs: 0 };
+    const store = new ImitatedStore({ servers: 3, files: 100, bytes: 2e6, settings });
+    store.crash('n1');
+    store.run(4_000);
+    store.add();
+    store.run(5_000, () => {
+      expect(store.master.status().movesRemaining).toBeUndefined();
+      return false;
+    });
+    expect(store.master.status().underReplicated).toBeGreaterThan(0);
+  });
+
   test.each(['deletion', 'surplus replica'])('is not idle while a %s that is no move waits', (what) => {
     const store = new ImitatedStore({ servers: 3, files: 600 });
     store.add();

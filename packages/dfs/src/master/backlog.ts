@@ -75,15 +75,16 @@ export class Backlog {
 
     this.#balancer.step(context, repair);
     this.#startAll(context, this.#queues, repair, drops);
-    if (!this.isRepairing(context, repair) && this.#queues.every(isFinished)) this.#startMoves(context, repair, drops);
+    if (!this.isRepairing(context, repair)) this.#startMoves(context, repair, drops);
   }
 
   /**
-   * Whether copies, drops or reports other than those of moves are in progress. The balancer waits for them, because they
-   * are more urgent, and because they are about to change the sizes of the servers.
+   * Whether copies, drops or reports other than those of moves are in progress or waiting for their limits. The balancer
+   * waits for them, because they are more urgent, and because they are about to change the sizes of the servers.
    */
   isRepairing(context: MasterContext, repair: Repair): boolean {
     if (repair.copying > this.#balancer.copying(repair) || context.reporting.size > 0) return true;
+    if (!this.#queues.every(isFinished)) return true;
     // Between its last page and the next survey, a queue has nothing in progress although its group needs more work.
     return this.#queues.some(({ hasWork, cohort }) => hasWork === true && cohort.group.count > 0);
   }
