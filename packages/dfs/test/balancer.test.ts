@@ -105,6 +105,22 @@ describe('the balancer', () => {
     expect(store.spread(['n2', 'n3', ...added])).toBeLessThanOrEqual(0.1);
   });
 
+  test('works although the repair of one file fails again and again at its only source', () => {
+    const store = new ImitatedStore({ servers: 3, files: 1_000 });
+    store.put(1, 1_000, 1);
+    const { blob } = [...store.log.meta.state.blobs.values()].find(({ replicas }) => replicas === 1)!;
+    store.undeliverable.add(blob);
+    store.log.do({ kind: 'set-replicas', replicas: 2, blobs: [blob] });
+    store.run(4_000);
+    store.add();
+    store.run(10_000);
+    expect(store.spread()).toBeLessThanOrEqual(0.1);
+
+    store.undeliverable.clear();
+    store.run(3_000);
+    expect(store.master.status()).toMatchObject({ idle: true, underReplicated: 0 });
+  });
+
   test('moves nothing between level servers, nor a file that would only make another server the fullest', () => {
     for (const store of [
       new ImitatedStore({ servers: 4, files: 4_000 }),

@@ -4,7 +4,7 @@ import { seededRandom } from '@grp/sim';
 import { masterConfig, type MasterConfig } from '../src/config.ts';
 import type { CopyOrder, MasterEffect, MasterInput } from '../src/master/context.ts';
 import { MasterMachine } from '../src/master/machine.ts';
-import { blobIdFrom, type FileServer, type ServerId } from '../src/model.ts';
+import { blobIdFrom, type BlobId, type FileServer, type ServerId } from '../src/model.ts';
 import { placeReplicas } from '../src/placement.ts';
 import { Log, putOf } from './support.ts';
 
@@ -32,6 +32,8 @@ export class ImitatedStore {
   readonly capacities = new Map<ServerId, number>();
   /** Copies to these servers fail. */
   readonly unreachable = new Set<ServerId>();
+  /** Copies of these blobs fail, because their source does not deliver them. */
+  readonly undeliverable = new Set<BlobId>();
   now = 0;
   readonly #random = seededRandom('holders');
   readonly #around: NonNullable<StoreOptions['around']>;
@@ -136,10 +138,13 @@ export class ImitatedStore {
     } else if (effect.type === 'delete') {
       after(orderMs, () => ({ type: 'deleted', deletion: effect.order.deletion }));
     } else if (effect.type === 'copy') {
-      const { copy, to, epoch, bytes } = effect.order;
+      const { copy, blob, to, epoch, bytes } = effect.order;
       this.copies.push(effect.order);
       if (this.unreachable.has(to.id)) {
         return after(orderMs, () => ({ type: 'not-copied', copy, problem: 'target-unreachable' }));
+      }
+      if (this.undeliverable.has(blob)) {
+        return after(orderMs, () => ({ type: 'not-copied', copy, problem: 'source-unreachable' }));
       }
       const sentAt = Math.max(this.now, this.#lineFreeAt.get(to.id) ?? 0) + bytes / lineBytesPerMs;
       this.#lineFreeAt.set(to.id, sentAt);

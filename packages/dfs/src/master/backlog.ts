@@ -84,7 +84,7 @@ export class Backlog {
    */
   isRepairing(context: MasterContext, repair: Repair): boolean {
     if (repair.copying > this.#balancer.copying(repair) || context.reporting.size > 0) return true;
-    if (!this.#queues.every(isFinished)) return true;
+    if (this.#queues.some((queue) => !isFinished(queue) && !lacksSource(context, queue, repair))) return true;
     // Between its last page and the next survey, a queue has nothing in progress although its group needs more work.
     return this.#queues.some(({ hasWork, cohort }) => hasWork === true && cohort.group.count > 0);
   }
@@ -200,6 +200,11 @@ function moveBehindSameRank(queues: Queue[], at: number): void {
 
 function isFinished({ page, round }: Queue): boolean {
   return page?.length === 0 || (round !== undefined && isComplete(round));
+}
+
+/** Whether all sources of its copies have just failed. That can go on forever, so the balancer must not wait for it. */
+function lacksSource(context: MasterContext, { verdict }: Queue, repair: Repair): boolean {
+  return verdict.kind === 'copy' && verdict.sources.every((id) => repair.isAvoided(context, id));
 }
 
 function canStart(context: MasterContext, verdict: Queue['verdict'], repair: Repair, drops: Drops): boolean {
