@@ -9,7 +9,7 @@ export interface ChaosTarget {
 }
 
 /** A run that counts the faults which the world does not count itself. */
-interface CountingTarget extends ChaosTarget {
+export interface CountingTarget extends ChaosTarget {
   count(name: string): void;
 }
 
