@@ -12,7 +12,7 @@ export const gmsError = defineErrors({
   GMS_NOT_JOINED: {
     kind: 'unreachable',
     message: 'This member is not in the multicast group ($status).',
-    hint: 'Nothing was sent. Wait until join() has resolved. An excluded member rejoins by itself, so wait for its next "view" event. If that takes long, check that it can reach the leader of the group.',
+    hint: 'Nothing was sent. Wait until it has joined. An excluded member rejoins by itself, so wait for its next "view" event. If that takes long, check that it can reach the leader of the group.',
   },
   GMS_NO_QUORUM: {
     kind: 'no-quorum',
