@@ -62,6 +62,11 @@ export class StoreState {
     this.space = new FreeSpace(folder, config.reserveBytes);
   }
 
+  /** @deprecated Use `space.diskFreeBytes`. */
+  get diskFreeBytes(): number {
+    return this.space.diskFreeBytes;
+  }
+
   /** @throws GrpError DFS_STORE_FAILED, DFS_STORE_CLOSED */
   openLanes(): Lanes {
     if (this.failure !== undefined) throw this.failure;
