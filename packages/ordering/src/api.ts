@@ -1,8 +1,20 @@
+// The public types of @grp/ordering: the handle of a member (`Ordering`), its events and statistics, and the network
+// that it needs (`Links`). create-ordering.ts implements the handle, and PROTOCOL.md describes the protocol.
+//
+// The types use these terms:
+// - A "view" is a numbered list of members. The application decides on each view and passes it to every member.
+// - A "flush" is the change from one view to the next. The members first agree on which messages the old view delivers,
+//   and then install the new view.
+// - A "round" is a batch of messages from one sender, which is transmitted, ordered and acknowledged as a unit.
+// - A message is "settled" once its sender knows that all members have delivered it.
 import type { Address, Cancel, IterateOptions, NodeId, WaitOptions } from '@grp/core';
 
 /**
- * `fifo`: messages of one sender in the order in which it sent them. `causal`: also, each message comes after all
- * messages that its sender had delivered before it sent it. `total`: also the same order at every member (ISIS).
+ * The order in which members deliver messages. Each order includes the guarantees of those before it.
+ * - `fifo`: The messages of one sender are delivered in the order in which it sent them.
+ * - `causal`: A message is delivered after all messages that its sender had delivered before sending it.
+ * - `total`: All members deliver the messages in the same order. They either agree on a number for each round (the ISIS
+ *   algorithm), or let one member, the sequencer, choose the order.
  */
 export type Order = 'fifo' | 'causal' | 'total';
 
@@ -12,7 +24,7 @@ export interface OrderingMember {
   readonly address: Address;
 }
 
-/** A member as `setView` takes it: any strings, also those of an `OrderingMember`. */
+/** A member as `setView` accepts it. Unlike in `OrderingMember`, the id and the address can be plain strings. */
 export interface OrderingMemberInput {
   /** After a restart, the member needs a new id. */
   readonly id: string;
@@ -24,7 +36,7 @@ export interface OrderingMemberInput {
 export interface OrderingViewInput {
   /** At least 1, and greater than the number of the previous view. */
   readonly number: number;
-  /** The first one leads the flush. */
+  /** The first member leads the flush, which is the protocol that installs this view. */
   readonly members: readonly OrderingMemberInput[];
 }
 
@@ -32,29 +44,35 @@ export interface OrderingViewInput {
 export interface OrderingView {
   /** Rises from view to view, and may skip numbers. All members must get the same list for the same number. */
   readonly number: number;
-  /** The first one leads the flush. */
+  /** The first member leads the flush. It is also the sequencer, if the view has one. */
   readonly members: readonly OrderingMember[];
 }
 
 /** A delivered message, with its position in the order. */
 export interface Delivery {
-  /** The view in which every member that delivers it does so. */
+  /** The number of the view in which the message was delivered. It is the same at every member that delivers it. */
   readonly view: number;
   readonly sender: NodeId;
-  /** Counts the messages of the sender, from 1 after each start. Without gaps while it stays a member. */
+  /**
+   * The sender's number for this message. A sender counts from 1 after each start, and the numbers have no gaps as long
+   * as it stays a member.
+   */
   readonly sequence: number;
   /**
-   * How many messages the group has delivered with this one; in total order the same at every member. With a sequencer, a
-   * member that returns skips the positions of messages that it has delivered before.
+   * How many messages the group has delivered, including this one. In total order, it is the same at every member. With
+   * a sequencer, a member that rejoins does not deliver a message a second time, so it may skip positions.
    */
   readonly position: number;
-  /** The receiver may keep it. */
+  /** The content of the message. The listener may keep it without making a copy. */
   readonly payload: Uint8Array;
 }
 
 /**
- * `idle`: there is no view yet. `flushing`: the members agree on what the last view delivered, and new messages wait.
- * `excluded`: this member is not in the last view. `closed`: the group was closed here.
+ * - `idle`: No view has been set yet.
+ * - `active`: A view is installed, and the member sends and delivers messages.
+ * - `flushing`: The view is changing. New messages wait while the members agree on what the old view delivers.
+ * - `excluded`: The latest view does not contain this member.
+ * - `closed`: This member has been closed, or has failed.
  */
 export type OrderingStatus = 'idle' | 'active' | 'flushing' | 'excluded' | 'closed';
 
@@ -62,58 +80,73 @@ export type OrderingStatus = 'idle' | 'active' | 'flushing' | 'excluded' | 'clos
 export interface InstalledView {
   readonly view: OrderingView;
   /**
-   * How many messages the group had delivered before this view. A new member has missed them. It starts at 0 again if all
-   * members that knew it are gone.
+   * How many messages the group had delivered before this view. A new member has missed these messages. The count
+   * starts at 0 again if no member that knew it is left.
    */
   readonly position: number;
-  /** True for a new member: it never gets messages from before this view. */
+  /** True if this member is new, or has missed the previous view. It will not receive the messages of earlier views. */
   readonly isFresh: boolean;
   /**
-   * True on the side of a split that continues. This member has all messages that `position` counts, and has
-   * lost none of its own. It lacks those of the other side.
+   * True if this view reunites a group that had split, and this member was on the side whose history continues. It has
+   * not missed anything on its side and has lost none of its own messages, but it lacks the messages of the other side.
+   * The members of the other side get `isFresh` instead.
    */
   readonly isMerged?: boolean;
   /**
-   * Own messages that were not settled when this member was excluded from a view or missed one. The other members may
-   * have delivered them. They are not sent again. The event `unsettled` has named them.
+   * How many of this member's messages were not settled when it was excluded from a view or missed one. The other
+   * members may or may not have delivered them, and they are not sent again. The event `unsettled` has listed them.
    */
   readonly unknownCount: number;
 }
 
-/** An own message that not all members have acknowledged. All, some or none of them may have delivered it. */
+/** A message of this member that not all members have acknowledged. All, some or none may have delivered it. */
 export interface UnsettledMessage<Payload = Uint8Array> {
   /** As in `Delivery`. */
   readonly sequence: number;
   readonly payload: Payload;
 }
 
-/** Messages of a sender that are missing here while later ones wait. */
+/** A range of a sender's messages that this member is missing, although later ones have arrived. */
 export interface Gap {
   readonly view: number;
   readonly sender: NodeId;
   /**
-   * `open`: missing for a long time. `filled`: they have arrived after that. `unfilled`: no remaining member has them,
-   * so later messages of the sender are dropped.
+   * - `open`: The messages have been missing for `gapReportMs`.
+   * - `filled`: The messages of a gap that was reported as `open` have arrived.
+   * - `unfilled`: The view has ended, and no remaining member has the messages. The sender's later messages are
+   *   dropped.
    */
   readonly state: 'open' | 'filled' | 'unfilled';
-  /** Rounds, as the sender numbers them in this view; both included. */
+  /**
+   * The first and the last missing round, in the sender's numbering for this view. For `filled`, both are the last
+   * round that has arrived.
+   */
   readonly from: number;
   readonly to: number;
 }
 
-/** Listeners run after the step that caused the event, in order, and may call the group. */
+/**
+ * The events of a member. Listeners run in order, after the protocol step that caused the event, and may call the
+ * member's methods.
+ */
 export interface OrderingEvents {
-  /** In order. One event brings several messages, which costs less in a busy group. */
+  /** Messages, in delivery order. One event can carry several messages, which is cheaper in a busy group. */
   readonly deliver: readonly Delivery[];
+  /** A view has been installed. */
   readonly view: InstalledView;
+  /** The change to the view with this number has begun. */
   readonly flush: { readonly number: number };
+  /** The view with this number does not contain this member. */
   readonly excluded: { readonly number: number };
   readonly gap: Gap;
-  /** Every member has delivered the own messages up to this one, except those that `unsettled` has named. */
+  /** All members have delivered this member's messages up to `sequence`, except those reported by `unsettled`. */
   readonly settled: { readonly sequence: number };
-  /** The group has continued without this member, which does not send these messages again. `excluded` or `view` follows. */
+  /**
+   * The group has continued without this member, so these messages of its own may be lost. They are not sent again. The
+   * event `excluded` or `view` follows.
+   */
   readonly unsettled: { readonly messages: readonly UnsettledMessage[] };
-  /** A bug in grp. This member has stopped. */
+  /** This member has stopped, because its links threw an error or because of a bug in grp. */
   readonly failed: { readonly cause: unknown };
 }
 
@@ -122,47 +155,50 @@ export type OrderingEvent =
   | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[] }
   | Typed<Omit<OrderingEvents, 'deliver'>>;
 
-/** The values of events by name, as one union. */
+/** Turns a map from event names to values into a union of those values, each with its name in `type`. */
 export type Typed<Values> = { [Name in keyof Values]: { readonly type: Name } & Values[Name] }[keyof Values];
 
-/** The state of a member, for people and for metrics. */
+/** A snapshot of a member's state, for diagnosis and metrics. */
 export interface OrderingStatistics {
   readonly order: Order;
   readonly status: OrderingStatus;
   readonly view: number;
   readonly memberCount: number;
-  /** Messages sent and delivered by this member, in all views; own ones are delivered, too. */
+  /** How many messages this member has sent and delivered, over all views. `delivered` includes its own messages. */
   readonly sent: number;
   readonly delivered: number;
   readonly position: number;
-  /** Own messages that wait to be sent. */
+  /** This member's messages that are waiting to be sent. */
   readonly outbox: { readonly messages: number; readonly bytes: number };
-  /** Own messages that not all members have acknowledged, including those that wait. */
+  /** This member's messages that not all members have acknowledged, including those in the outbox. */
   readonly unsettled: number;
-  /** Received but not delivered. */
+  /** The hold-back queue: what this member has received but not yet delivered. */
   readonly holdBack: {
     readonly rounds: number;
     readonly messages: number;
     readonly bytes: number;
-    /** Rounds without an agreed number (total order) or behind a missing message. */
+    /** Rounds that are waiting for their agreed number (ISIS) or for a missing message. */
     readonly undeliverableRounds: number;
-    /** Rounds behind a gap of their sender. */
+    /** Rounds that are waiting for an earlier round of the same sender. */
     readonly aheadRounds: number;
     /** The most rounds that were held at any time. */
     readonly roundsMax: number;
   };
-  /** Delivered here, and kept because other members may need them. */
+  /** Rounds that this member has delivered, but keeps because other members may still need them. */
   readonly unstable: { readonly rounds: number; readonly bytes: number };
-  /** ISIS: the last number proposed here and the greatest agreed number; 0 in the other orders. */
+  /** With ISIS, the highest number that this member has proposed or seen, and the highest agreed one. Otherwise 0. */
   readonly numbers: { readonly proposed: number; readonly agreed: number };
   readonly rounds: { readonly sent: number; readonly received: number; readonly resent: number };
   readonly gaps: { readonly open: number; readonly filled: number; readonly unfilled: number };
-  /** Rounds that a flush dropped, because what came before them was lost with their sender. */
+  /** Rounds that a flush dropped, because they depend on a round that no remaining member has. */
   readonly droppedRounds: number;
   readonly flushes: { readonly count: number; readonly lastMs: number };
-  /** Whom this member waits for: to deliver messages, or to end a flush. They may in turn wait for another member. */
+  /**
+   * The members that this one is waiting for, either to deliver messages or to finish a flush. They may in turn be
+   * waiting for another member.
+   */
   readonly waitingFor: readonly NodeId[];
-  /** Rejected messages, by reason. They were corrupt, outdated or forged. */
+  /** How many messages were rejected, for example as corrupt, stale or forged, by reason. */
   readonly refused: Readonly<Record<string, number>>;
 }
 
@@ -171,69 +207,77 @@ export interface Ordering {
   readonly self: OrderingMember;
   readonly order: Order;
   readonly status: OrderingStatus;
-  /** The last view installed here. */
+  /** The installed view. It is undefined before the first view, and after an exclusion. */
   readonly view: OrderingView | undefined;
   /**
-   * Sends a message to all members, including this one. False: the queue is full and nothing was sent, so try again
-   * later, for example after `settled`. Before the first view, messages wait.
+   * Sends a message to all members, including this one. Messages that are sent before the first view wait for it.
+   * Returns false if the queue is full. Nothing was sent in that case, so try again later, for example after `settled`.
    * @throws GrpError ORDERING_PAYLOAD_TOO_LARGE, ORDERING_CLOSED
    */
   send(payload: Uint8Array): boolean;
   /**
-   * Starts the next view. First, the members agree on what the last view delivered. If another view follows meanwhile,
-   * they start again with that one. A view is ignored if its number is not greater than the last one. If that
-   * number was used with other members, a warning says so.
+   * Starts the change to a new view. Call it on every member. The members first agree on what the old view delivers,
+   * and then emit the event `view`. If another view is set in the meantime, they start over with that view.
+   *
+   * A view is ignored unless its number is higher than all earlier ones. If a recent number is used again with
+   * different members, the member also gives the warning ORDERING_VIEW_REUSED.
    * @throws GrpError ORDERING_VIEW_INVALID, ORDERING_CLOSED
    */
   setView(view: OrderingViewInput): void;
   on<Name extends keyof OrderingEvents>(event: Name, listener: (value: OrderingEvents[Name]) => void): Cancel;
-  /** The events from now on. The iteration ends when the member is closed. */
+  /** Iterates over all future events. The iteration ends when the member is closed. */
   events(options?: IterateOptions): AsyncIterableIterator<OrderingEvent>;
   /**
-   * With a sequencer: a held sequencer orders no messages until it is released. For a member that knows that it has lost the
-   * majority of the group.
+   * Pauses (true) or resumes (false) the ordering of messages whenever this member is the sequencer. Pause it when you
+   * know that it has lost contact with the majority, so that it does not order messages that the majority never sees.
    */
   hold(isHeld: boolean): void;
   /**
    * Resolves when all members have delivered all messages that this member has sent so far, except those that the event
-   * `unsettled` has already named. Rejects with the reason of `signal` if that aborts.
+   * `unsettled` has already reported. Rejects with the reason of `signal` if that aborts.
    * @throws GrpError ORDERING_EXCLUDED, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
   settled(options?: WaitOptions): Promise<void>;
-  /** The own messages that still wait for acknowledgements, oldest first. After `close`, those that may be lost. */
+  /**
+   * Returns this member's messages that not all members have acknowledged, oldest first. After `close`, these are the
+   * messages that may be lost.
+   */
   unsettled(): readonly UnsettledMessage[];
   statistics(): OrderingStatistics;
-  /** Sends the acknowledgements that this member owes, and ends at once. The links stay open. Idempotent. */
+  /** Sends any pending acknowledgements, and stops the member immediately. The links stay open. Idempotent. */
   close(): void;
-  /** Resolves when the member has ended: with the error that has ended it, or with `undefined`. */
+  /** Resolves when the member has stopped: with the error if it has failed, and otherwise with `undefined`. */
   readonly closed: Promise<Error | undefined>;
 }
 
 /**
- * The network that ordering needs, such as `@grp/link`. It may lose, repeat and reorder messages, but links repair this
- * faster than ordering does.
+ * The network that a member runs on, such as `@grp/link`. It may lose, duplicate and reorder messages. The member
+ * recovers from that, but more slowly than a reliable link would.
  */
 export interface Links {
   readonly self: Address;
-  /** False: the queue to this peer is full and nothing was queued; `onWritable` tells when there is room. */
+  /** Queues a message. Returns false if the queue to this peer is full; `onWritable` reports when it has room again. */
   send(to: Address, message: Uint8Array): boolean;
-  /** The listener may keep the message. There is one listener at a time. */
+  /** Sets the listener for incoming messages, of which there is one at a time. The listener may keep the message. */
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel;
   onWritable(listener: (peer: Address) => void): Cancel;
-  /** Messages to or from this peer may be lost. */
+  /** Calls the listener when messages to or from a peer may have been lost. */
   onReset(listener: (peer: Address) => void): Cancel;
   /**
-   * Sends at once what would be sent at the end of this turn. Called after steps that have waited for the end of a
-   * turn.
+   * Sends immediately what would otherwise be sent at the end of this turn of the event loop. A member with the option
+   * `defer` calls it, because its own work has already waited for the end of a turn.
    */
   flush?(): void;
-  /** Drops all that is kept for a peer. Called when it has left the group. */
+  /** Drops all state for a peer. It is called when the peer has left the group. */
   forget?(peer: Address): void;
   /**
-   * The function returns true until the messages that were sent to this peer so far have arrived or are lost. Ordering
-   * does not repeat them meanwhile. Without it, copies can fill a slow network.
+   * Returns a function that tells whether any of the messages sent to this peer so far is still in flight. The member
+   * does not retransmit a message while it is in flight. Without `track`, retransmissions can congest a slow network.
    */
   track?(peer: Address): () => boolean;
-  /** With `track`: the bytes from this peer so far, and whether one of its messages has arrived in part. */
+  /**
+   * Returns how many bytes have arrived from this peer so far, and whether one of its messages has only partly arrived.
+   * It is used only together with `track`.
+   */
   progress?(peer: Address): { readonly receivedBytes: number; readonly isReceiving: boolean };
 }

@@ -1,3 +1,13 @@
+// `createOrdering`, which connects the protocol to an application and a network.
+//
+// The protocol itself is `OrderingMachine` (machine.ts), which does no I/O. `OrderingNode` turns method calls and
+// incoming messages into inputs for it. A driver from @grp/core runs the machine in "steps": each step consumes the
+// queued inputs and returns a list of effects. `#perform` then carries out each effect, by sending bytes over the links
+// or emitting an event.
+//
+// The node adds what the machine lacks: checks of arguments, defensive copies, warnings, and the promises of `settled`.
+// A message is "settled" once its sender knows that all members have delivered it. `openOrdering` (nodejs/index.ts)
+// wraps a node with a UDP socket and a codec.
 import {
   causeText,
   defineErrors,
@@ -58,24 +68,28 @@ import { hasRoom } from './sequencer.ts';
 import type { Effect, Input } from './state.ts';
 import { digestOf } from './terms.ts';
 
-/** What ordered delivery runs on. */
+/** The options of `createOrdering`. */
 export interface OrderingOptions extends Pick<OpenOptions, 'onError'> {
   readonly order: Order;
   /**
-   * Total order: if all members of a view have set this, the first of them orders the messages of all. Then a message costs
-   * one datagram for each member instead of three. Default: false, the members agree on the order (ISIS).
+   * Applies to total order. If all members of a view set this, the first member orders everyone's messages, so that a
+   * message costs one datagram per member instead of three. Default: false, which means that the members agree on a
+   * number for each message (the ISIS algorithm).
    */
   readonly sequencer?: boolean | undefined;
   readonly self: OrderingMemberInput;
-  /** For a member that returns with a new id: its old id and last view. Members that have missed that view report a gap. */
+  /**
+   * For a member that rejoins with a new id: its old id and the number of its last view. Members that never installed
+   * that view then learn that they have missed messages (see `InstalledView.isMerged`).
+   */
   readonly previous?: { readonly id: string; readonly view: number } | undefined;
   readonly links: Links;
   readonly clock?: Clock;
   readonly logger?: Logger;
   readonly config?: Partial<OrderingConfig> | undefined;
   /**
-   * Calls back at the end of this turn of the event loop (`setImmediate` in Node), so that all messages of a turn are
-   * sent together. Default: at once.
+   * Schedules a callback for the end of this turn of the event loop (`setImmediate` in Node.js), so that all messages
+   * of a turn are sent together. By default, each message is processed immediately.
    */
   readonly defer?: (callback: () => void) => void;
 }
@@ -109,10 +123,10 @@ export function createOrdering(options: OrderingOptions): Ordering {
   return new OrderingNode(checkOptions('createOrdering', options, orderingChecks), 'copied');
 }
 
-/** `end` follows the effects of each step. */
+/** An effect of the machine, or the marker `end`, which the node appends to the effects of each step. */
 type NodeEffect = Effect | { readonly type: 'end' };
 
-/** The views whose members `setView` remembers. */
+/** How many recent views `setView` remembers, in order to warn about a reused number. */
 const usedViewsMax = 64;
 
 const stallHint = 'If a member has crashed, set a view without it. All members need the same view.';
@@ -122,58 +136,64 @@ export class OrderingNode implements Ordering {
   readonly order: Order;
   readonly #ending = new Ending();
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
-  readonly #copies: boolean;
+  /** Whether payloads are copied when they are sent and when they are delivered. */
+  readonly #copiesPayloads: boolean;
   readonly #wantsSequencer: boolean;
   /**
-   * With `defer`, a step runs at the end of a turn. It then flushes the links, so that its messages do not wait another
-   * turn.
+   * Whether to flush the links after a step. With `defer`, a step already runs at the end of a turn of the event loop,
+   * so its messages would otherwise wait for another turn.
    */
-  readonly #flushes: boolean;
+  readonly #flushesLinks: boolean;
   readonly #links: Links;
   readonly #queues: LinkQueues;
   readonly #clock: Clock;
   readonly #report: Report;
   readonly #logger: Logger;
   readonly #warn: (warning: GrpError) => void;
+  /** Warns when this member has waited for a long time without progress. */
   readonly #stalls: Stalls;
-  /** A digest of the members of the latest views, by number. */
+  /** Maps the number of each recent view to a digest of its members. */
   readonly #usedViews = new Map<number, number>();
   readonly #config: OrderingConfig;
   readonly #machine: OrderingMachine;
   readonly #driver: Driver<Input>;
   readonly #events: Listeners<OrderingEvents, OrderingEvent>;
   readonly #cancels: readonly Cancel[];
+  /** The pending calls of `settled`, oldest first. Each waits for this member's messages up to `sequence`. */
   readonly #waiting = new Set<{ sequence: number; resolve: () => void; reject: (cause: Error) => void }>();
-  /** Messages that `send` has accepted. The machine gets them with its next step. */
+  /** How many messages `send` has accepted. It is ahead of the machine's count until the next step has run. */
   #sentCount = 0;
   /**
-   * The payloads of own messages that not all members have acknowledged. The outbox and the window limit their number.
+   * The payloads of this member's messages that are not settled, oldest first. The last has the sequence number
+   * `#sentCount`. The limits of the outbox and of the send window bound this list.
    */
   readonly #unsettled: Uint8Array[] = [];
+  /** The bytes of the accepted messages that the machine has not seen yet. `send` resets it before using it. */
   #queuedBytes = 0;
-  /** The view with the highest number that `setView` has got. */
+  /** The highest-numbered view that was passed to `setView`. It may not be installed yet. */
   #latestView: OrderingView | undefined;
-  /** This step has begun or ended a view change. */
+  /** Whether the current step has begun or ended a view change. */
   #hasViewChanged = false;
-  /** The effects of this step, and how many of them have begun. */
+  /** The effects of the current step. `#perform` has started the first `#begunCount` of them. */
   #effects: readonly NodeEffect[] = [];
   #begunCount = 0;
-  /** An input was added during this step, so another step follows at once. */
+  /** Whether an input was queued since the current step began. If so, the links are flushed after the next step. */
   #isStepDue = false;
-  /** The machine's view, and the copy that the program gets. */
-  #shown: readonly [own: OrderingView, copy: OrderingView] | undefined;
+  /** Caches the copy of the machine's view that the application gets, so that it cannot modify the original. */
+  #publicView: readonly [own: OrderingView, copy: OrderingView] | undefined;
 
   /**
-   * @param payloads the machine keeps payloads to send them again. `shared` is for a caller that never changes them.
+   * @param payloads The machine keeps payloads for retransmission, so they are normally `copied`. A caller that never
+   * modifies a payload can pass `shared`.
    */
   constructor(options: OrderingOptions, payloads: 'copied' | 'shared') {
     const { order, sequencer, self, previous, links, clock = systemClock(), onError, config, defer } = options;
     const logger = guardedLogger(options.logger);
     this.self = { ...self } as OrderingMember;
     this.order = order;
-    this.#copies = payloads === 'copied';
+    this.#copiesPayloads = payloads === 'copied';
     this.#wantsSequencer = order === 'total' && sequencer === true;
-    this.#flushes = defer !== undefined;
+    this.#flushesLinks = defer !== undefined;
     this.#links = links;
     this.#queues = new LinkQueues(links);
     this.#clock = clock;
@@ -186,7 +206,7 @@ export class OrderingNode implements Ordering {
     this.#machine = new OrderingMachine({ self: { ...this.self }, order, sequencer, previous, config, lines });
     this.#events = new Listeners(['deliver', 'unsettled', ...commonEvents], this.#report);
     this.#driver = drive<Input, NodeEffect>({
-      machine: this.#watched(),
+      machine: this.#wrapMachine(),
       clock,
       perform: (effect) => this.#perform(effect),
       onFatal: (cause) => this.#fail(cause),
@@ -208,7 +228,7 @@ export class OrderingNode implements Ordering {
 
   get view(): OrderingView | undefined {
     const { view } = this.#machine;
-    return view && this.#show(view);
+    return view && this.#publicCopyOf(view);
   }
 
   send(payload: Uint8Array): boolean {
@@ -219,16 +239,19 @@ export class OrderingNode implements Ordering {
     if (bytes > payloadBytesMax) {
       throw orderingError('ORDERING_PAYLOAD_TOO_LARGE', { context: { bytes, max: payloadBytesMax } });
     }
+    // `send` must report a full queue now, but the machine may see the message only in a later step. So check the
+    // limits here, and include the messages that are still waiting for that step.
     const { outbox, lastSequence } = this.#machine;
     if (lastSequence === this.#sentCount) this.#queuedBytes = 0;
     const messages = outbox.messages + this.#sentCount - lastSequence;
     if (!hasRoom(this.#config, messages, outbox.bytes + this.#queuedBytes + bytes)) return false;
 
-    const kept = this.#copies ? new Uint8Array(payload) : payload;
+    const kept = this.#copiesPayloads ? new Uint8Array(payload) : payload;
     this.#sentCount++;
     this.#unsettled.push(kept);
     this.#queuedBytes += bytes;
     if (this.#push({ type: 'send', payload: kept, isAccepted: true })) return true;
+    // The driver's own queue is full, so undo the bookkeeping.
     this.#sentCount--;
     this.#unsettled.pop();
     return false;
@@ -237,7 +260,7 @@ export class OrderingNode implements Ordering {
   setView(view: OrderingViewInput): void {
     this.#checkOpen();
     checkView(view);
-    this.#noteUse(view);
+    this.#checkViewReuse(view);
     const copy = copyOf(view);
     if (copy.number > (this.#latestView?.number ?? 0)) this.#latestView = copy;
     this.#push({ type: 'view', view: copy });
@@ -288,7 +311,7 @@ export class OrderingNode implements Ordering {
     return this.#unsettled.map((payload, index) => ({ sequence: first + index, payload: new Uint8Array(payload) }));
   }
 
-  /** Drops the own messages up to this one, and ends the waits for them. */
+  /** Forgets this member's messages up to `sequence`, and resolves the calls of `settled` that waited for them. */
   #settle(sequence: number): void {
     const count = this.#unsettled.length - (this.#sentCount - sequence);
     if (count <= 0) return;
@@ -309,7 +332,10 @@ export class OrderingNode implements Ordering {
     this.#end();
   }
 
-  /** Like `close`, for a listener that has not passed these messages of its batch on to the program. */
+  /**
+   * Like `close`, for a wrapper that is closed while it passes a batch of deliveries on to the application. `unseen` is
+   * the rest of that batch, which must not be acknowledged.
+   */
   static closeBefore(node: OrderingNode, unseen: readonly Delivery[]): void {
     node.#end(undefined, unseen);
   }
@@ -327,21 +353,25 @@ export class OrderingNode implements Ordering {
   }
 
   /**
-   * A listener can close the member in the middle of a step, so the rest of that step is owed, too. But the machine counts
-   * all messages of the step as delivered. So the sender of a message that the program has not got hears nothing more.
+   * Sends the last messages of a member that closes: its delayed acknowledgements and, if a listener closed it in the
+   * middle of a step, the remaining transmissions of that step.
+   *
+   * The machine regards all messages of that step as delivered, even those that the application has not seen. To avoid
+   * acknowledging such a message, nothing more is sent to its sender.
    */
   #sendOwed(unseen: readonly Delivery[]): void {
     const rest = this.#effects.slice(this.#begunCount);
     const dropped = [...unseen, ...rest.flatMap((effect) => (effect.type === 'deliver' ? effect.deliveries : []))];
-    // A sequencer would pass the acknowledgement on to the senders.
+    // A sequencer would relay the acknowledgement to the senders, so send nothing at all.
     if (dropped.length > 0 && this.#wantsSequencer) return;
 
     const senders = new Set(dropped.map(({ sender }) => sender));
     const members = this.#machine.view?.members ?? [];
-    const isTold = (peer: Address): boolean => !members.some(({ id, address }) => address === peer && senders.has(id));
+    const mayNotify = (peer: Address): boolean =>
+      !members.some(({ id, address }) => address === peer && senders.has(id));
     try {
       for (const effect of [...rest, ...this.#machine.finish()]) {
-        if (effect.type === 'transmit') this.#transmit(effect.to.filter(isTold), effect.message);
+        if (effect.type === 'transmit') this.#transmit(effect.to.filter(mayNotify), effect.message);
       }
     } catch (cause) {
       // The program may have closed its links first.
@@ -349,7 +379,8 @@ export class OrderingNode implements Ordering {
     }
   }
 
-  #noteUse({ number, members }: OrderingView): void {
+  /** Remembers the members of this view, and warns if its number was used before with different members. */
+  #checkViewReuse({ number, members }: OrderingView): void {
     const used = this.#usedViews;
     const digest = digestOf(members.flatMap(({ id, address }) => [id, address]));
     if (!used.has(number)) used.set(number, digest);
@@ -357,9 +388,9 @@ export class OrderingNode implements Ordering {
     if (used.size > usedViewsMax) used.delete(used.keys().next().value as number);
   }
 
-  #show(view: OrderingView): OrderingView {
-    if (this.#shown?.[0] !== view) this.#shown = [view, copyOf(view)];
-    return this.#shown[1];
+  #publicCopyOf(view: OrderingView): OrderingView {
+    if (this.#publicView?.[0] !== view) this.#publicView = [view, copyOf(view)];
+    return this.#publicView[1];
   }
 
   #perform(effect: NodeEffect): void {
@@ -368,7 +399,7 @@ export class OrderingNode implements Ordering {
     switch (effect.type) {
       case 'end':
         this.#effects = [];
-        if (this.#flushes && !this.#isStepDue) this.#links.flush?.();
+        if (this.#flushesLinks && !this.#isStepDue) this.#links.flush?.();
         return this.#hasViewChanged ? this.#forgetDeparted() : undefined;
       case 'transmit':
         return this.#transmit(effect.to, effect.message);
@@ -378,7 +409,7 @@ export class OrderingNode implements Ordering {
         const { installed } = effect;
         const { number: view, members } = installed.view;
         this.#logger.log('info', 'ordering.view', { view, members: members.length, position: installed.position });
-        return this.#events.emit('view', { ...installed, view: this.#show(installed.view) });
+        return this.#events.emit('view', { ...installed, view: this.#publicCopyOf(installed.view) });
       }
       case 'flush':
         return this.#events.emit('flush', { number: effect.number });
@@ -405,16 +436,21 @@ export class OrderingNode implements Ordering {
       const { view, sender, sequence, position } = skipped;
       this.#logger.log('info', 'ordering.skipped', { view, sender, sequence, position });
     }
-    if (deliveries.length > 0) this.#events.emit('deliver', this.#copies ? deliveries.map(withOwnBytes) : deliveries);
+    if (deliveries.length > 0) {
+      this.#events.emit('deliver', this.#copiesPayloads ? deliveries.map(withOwnBytes) : deliveries);
+    }
   }
 
+  /** Gives up on this member's messages up to the sequence number `to`, because the group has continued without it. */
   #reportUnsettled(to: number): void {
     const messages = this.unsettled().filter(({ sequence }) => sequence <= to);
+    // Reject the pending calls of `settled` first, because `#settle` would resolve them.
     this.#rejectWaiting(orderingError('ORDERING_EXCLUDED', { context: { view: this.#latestView?.number ?? 0 } }));
     this.#settle(to);
     this.#events.emit('unsettled', { messages });
   }
 
+  /** Makes the links forget all peers that are in neither the installed view nor the latest view that was set. */
   #forgetDeparted(): void {
     this.#hasViewChanged = false;
     const members = [this.#machine.view, this.#latestView].flatMap((view) => view?.members ?? []);
@@ -426,8 +462,8 @@ export class OrderingNode implements Ordering {
     return this.#driver.push(input);
   }
 
-  /** Wraps the machine: reports its progress to `Stalls`, and adds the effect `end` to each step. */
-  #watched(): Machine<Input, NodeEffect> {
+  /** Wraps the machine so that each step reports its progress to `#stalls`, and finishes with the effect `end`. */
+  #wrapMachine(): Machine<Input, NodeEffect> {
     const machine = this.#machine;
     let before: number | undefined;
     const describe = (): Stall | undefined => {
@@ -450,6 +486,7 @@ export class OrderingNode implements Ordering {
     };
   }
 
+  /** Sends a message to each peer, and tells the machine about every link that had no room for it. */
   #transmit(to: readonly Address[], message: Message): void {
     const bytes = encodeMessage(message);
     const round = message.type === 'data' ? message.round : undefined;

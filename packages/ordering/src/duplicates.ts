@@ -1,3 +1,11 @@
+// Prevents a member from delivering a message twice when the group orders it twice. This can happen only in views with
+// a sequencer (sequencer.ts), where a member can deliver a message without its sender learning that it was ordered.
+//
+// For example, the sequencer Ann delivers Bob's message, and is cut off before anybody else receives it. Bob submits
+// the message again in his next view. If Ann has rejoined by then, she must skip it.
+//
+// So when a member is separated from a sender, it records that sender's recently delivered messages in
+// `MemberState.deliveredApart`. views.ts checks later deliveries against this record.
 import type { NodeId } from '@grp/core';
 import { crc32 } from '@grp/core/wire';
 import type { Delivery, OrderingMember } from './api.ts';
@@ -6,16 +14,11 @@ import type { HeldRound } from './orders.ts';
 import { runsOf } from './sequencer.ts';
 import type { Epoch, MemberState } from './state.ts';
 
-// With a sequencer, a member can deliver a message without its sender's knowledge.
-//
-// Invariant: a member delivers each message once, even if the group orders it twice.
-//
-// Example: the sequencer Ann delivers Bob's message, and is cut off before anybody hears of it. Bob submits it again in his
-// next view. If Ann is back by then, she skips it.
-
 /**
- * This member parts from all members of the view but `staying`. Remembers their messages that are delivered here, by now
- * or by `plan`, and are not stable. The sequencer's window limits them.
+ * Records the messages that might be ordered again when this member is separated from all members except `staying`.
+ * These are the other members' messages that it has delivered, but that are not known to be delivered everywhere
+ * ("stable"). The sequencer's send window limits their number.
+ * @param plan the rounds that this member delivers as the view ends
  */
 export function rememberUnstable(
   { deliveredApart }: MemberState,
@@ -38,19 +41,28 @@ export function rememberUnstable(
   while (deliveredApart.size > membersMax) deliveredApart.delete(deliveredApart.keys().next().value as NodeId);
 }
 
-/** Members that join a view of this one send none of their earlier messages again. */
+/**
+ * Drops the records of members that join this member's side in the view `next`. A joining member gives up its earlier
+ * messages instead of sending them again.
+ */
 export function forgetJoiners({ deliveredApart }: MemberState, { view }: Epoch, next: readonly OrderingMember[]): void {
   for (const { id } of next) {
     if (deliveredApart.has(id) && view.members.every((member) => member.id !== id)) deliveredApart.delete(id);
   }
 }
 
-/** The checksum protects the messages of a sender that has restarted with its old id, and counts from 1 again. */
+/**
+ * Returns whether this member has delivered the message before. It compares checksums because a sender that restarts
+ * with its old id reuses sequence numbers for new messages.
+ *
+ * The first new message from a sender also deletes that sender's record, because repeated messages come before new
+ * ones.
+ */
 export function isDuplicate({ deliveredApart }: MemberState, { sender, sequence, payload }: Delivery): boolean {
   const checksums = deliveredApart.get(sender);
   if (checksums === undefined) return false;
   if (checksums.get(sequence) === crc32(payload)) return true;
 
-  deliveredApart.delete(sender); // its repeated messages come before its new ones
+  deliveredApart.delete(sender);
   return false;
 }

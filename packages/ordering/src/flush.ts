@@ -1,3 +1,21 @@
+// The "flush": the protocol that moves the group from one view (a numbered list of members) to the next. It ensures
+// that members that move on together have delivered the same messages in the old view (virtual synchrony, Birman and
+// Joseph 1987). machine.ts starts it when the application sets a view. The first member of the new view is the leader:
+//
+//   member                                    leader
+//   stops delivering     ---- STATE ---->     waits for all members, and prompts them with REQUEST
+//                        <--- PREPARE ---     computes the cut (cut.ts)
+//   gets missing rounds from other members (FETCH, REFILL), and stores the cut
+//                        ---- READY ---->     waits for all members
+//   delivers the cut     <--- INSTALL ---
+//   installs the new view
+//
+// A "round" is a batch of messages from one sender. The "cut" says which rounds the old view, called the "base",
+// delivers. The new view is the "target", and a "rank" is the index of a member in a view.
+//
+// INSTALL is sent only when every member has stored the complete cut. So if one member installs the view, all others
+// are able to, and a later flush can find this out from the survivors. A member that does not respond blocks the flush
+// until the application sets another view, which starts the flush over. PROTOCOL.md has the details.
 import type { Address, NodeId } from '@grp/core';
 import type { OrderingMember, OrderingView } from './api.ts';
 import { addOtherViews, fallbackCut, hasMissedView, isBaseAmbiguous, type GivenState } from './merge.ts';
@@ -19,15 +37,13 @@ import { sendTerms } from './terms.ts';
 import { install } from './views.ts';
 import { baseOf, computeCut } from './cut.ts';
 
-// The change to the next view. Its first member leads three steps. It collects the states of all members. It sends the cut, and
-// members fetch missing messages from each other. When all members have everything, it tells them to install the view. So a
-// member that installs a view knows that all others can, and a later flush learns this from any survivor. A member that does
-// not respond blocks this view. A later view without that member starts again.
-
-/** How many bytes of missing rounds are requested at a time. */
+/** A REFILL takes no more rounds once it has reached this size. The receiver fetches the rest afterwards. */
 const refillBytes = 262_144;
 
-/** Stops the last view, and starts the flush to `target`, which contains this member. */
+/**
+ * Suspends the current view and starts the flush to `target`, which contains this member. Any unfinished flush is
+ * abandoned, but a cut that it has stored is kept, because another member may have installed that view.
+ */
 export function beginFlush(state: MemberState, target: OrderingView): void {
   const { stored, startedAt, target: earlier } = state.flush;
   const ranks = new Map(target.members.map(({ address }, rank) => [address, rank]));
@@ -43,11 +59,12 @@ function leads({ self }: MemberState, { members }: OrderingView): boolean {
   return members[0]?.id === self.id;
 }
 
+/** The addresses of all members except the leader. */
 function othersOf({ members }: OrderingView): readonly Address[] {
   return members.slice(1).map(({ address }) => address);
 }
 
-/** The members that have not responded yet. */
+/** The members that this one is waiting for: at the leader, those that have not responded, and elsewhere the leader. */
 export function waitingFor(state: MemberState): readonly NodeId[] {
   const { target } = state.flush;
   return target === undefined ? [] : silentMembers(state, target).map(({ id }) => id);
@@ -59,26 +76,28 @@ function silentMembers(state: MemberState, target: OrderingView): readonly Order
   return target.members.filter((_, rank) => (leads(state, target) ? !heard.has(rank) : rank === 0));
 }
 
-function awaited(state: MemberState, target: OrderingView): readonly Address[] {
+/** The addresses of the other members that this one is waiting for. Except at the leader, that is just the leader. */
+function awaitedAddresses(state: MemberState, target: OrderingView): readonly Address[] {
   return silentMembers(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
 }
 
-/** The `flush` timer: repeats messages that have no response. */
+/** Handles the `flush` timer: retransmits whatever has had no response, and restarts the timer. */
 export function retryFlush(state: MemberState): void {
   const { target, stored, prepare } = state.flush;
   if (target === undefined) return;
   state.timers.set('flush', state.now + state.config.flushRetryMs * Math.max(1, target.members.length / paceMembers));
   askAgain(state);
-  // Sends the terms after 1, 2, 4, … retries. If members disagree about the view and each takes itself for the leader,
-  // no other message would show that.
-  if (Number.isInteger(Math.log2(state.flush.retryCount++))) sendTerms(state, target, awaited(state, target));
+  // On the 1st, 2nd, 4th, … retry, send this member's member list and settings (its "terms", see terms.ts). If members
+  // were given different lists and each believes that it is the leader, no other message would reveal that.
+  const retries = state.flush.retryCount++;
+  if (Number.isInteger(Math.log2(retries))) sendTerms(state, target, awaitedAddresses(state, target));
   if (stored?.view.number === target.number) sendReady(state, target, stored.position);
   else if (prepare !== undefined) fetchMissing(state, target, prepare);
 }
 
 /**
- * The leader repeats its request to the members that have not responded. With `only`, just to that one, whose link was
- * reset.
+ * At the leader, sends REQUEST, or PREPARE once the cut is known, to the members that have not responded to it.
+ * @param only restricts this to one member, whose link was reset
  */
 export function askAgain(state: MemberState, only?: Address): void {
   const { target, cut, states, ready } = state.flush;
@@ -86,10 +105,11 @@ export function askAgain(state: MemberState, only?: Address): void {
   const heard = cut === undefined ? states : ready;
   const message: Message = cut ?? { type: 'request', view: target.number };
   const to = othersOf(target)
-    .filter((peer, index) => !heard.has(index + 1) && (only ?? peer) === peer)
+    .filter((peer, index) => !heard.has(index + 1) && (only === undefined || peer === only))
     .filter((peer) => !isUnderWay(state, peer, isLike(message)));
   transmit(state, to, message);
 
+  // Older releases may be silent because they cannot read this form of PREPARE.
   const fallback = fallbackCut(state);
   if (fallback !== undefined) transmit(state, to, fallback);
 }
@@ -98,7 +118,7 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   const { flush, epoch } = state;
   const { target } = flush;
   const { type, view } = message;
-  // A member has missed that the view was installed, perhaps long ago.
+  // A READY for the view that this member has already installed as leader means that the sender missed INSTALL.
   if (type === 'ready' && epoch?.view.number === view && epoch.rank === 0 && epoch.peers.has(from)) {
     return transmitOnce(state, [from], { type: 'install', view, position: epoch.position });
   }
@@ -108,6 +128,7 @@ export function onFlushMessage(state: MemberState, from: Address, message: Flush
   if (type === 'fetch') return onFetch(state, from, message);
   if (type === 'refill') return onRefill(state, target, rank, message);
   if (type === 'able' || type === 'state' || type === 'ready') return onResponse(state, target, rank, message);
+  // Only the leader may send the remaining kinds of message.
   if (rank !== 0) return refuse(state, 'not-coordinator');
   if (type === 'request') onRequest(state, target, from);
   else if (type === 'prepare') onPrepare(state, target, message);
@@ -120,8 +141,8 @@ function sendToLeader(state: MemberState, response: FlushResponse): void {
   const { target } = state.flush;
   if (target === undefined) return;
   if (leads(state, target)) onResponse(state, target, 0, response);
-  else if (response.type === 'ready') transmitOnce(state, awaited(state, target), response);
-  else transmit(state, awaited(state, target), response);
+  else if (response.type === 'ready') transmitOnce(state, awaitedAddresses(state, target), response);
+  else transmit(state, awaitedAddresses(state, target), response);
 }
 
 function sendReady(state: MemberState, { number: view }: OrderingView, position: number): void {
@@ -129,8 +150,8 @@ function sendReady(state: MemberState, { number: view }: OrderingView, position:
 }
 
 /**
- * The leader drops a state that arrives before it has the view, so its first request always gets a response. Further ones
- * get none while that is under way.
+ * Answers the leader's REQUEST. The first request is always answered, because the leader drops a STATE that arrives
+ * before it knows the new view. Later requests are ignored while a STATE is still in flight.
  */
 function onRequest(state: MemberState, target: OrderingView, leader: Address): void {
   if (state.flush.isAsked && isUnderWay(state, leader, ({ type }) => type === 'state')) return;
@@ -138,18 +159,21 @@ function onRequest(state: MemberState, target: OrderingView, leader: Address): v
   sendState(state, target);
 }
 
+/** Reports to the leader what this member has received in its current view. */
 function sendState(state: MemberState, target: OrderingView): void {
   const { number: view } = target;
-  if (!leads(state, target)) sendTerms(state, target, awaited(state, target));
+  if (!leads(state, target)) sendTerms(state, target, awaitedAddresses(state, target));
   const { epoch, order, flush, isAble } = state;
-  // In a large group, most members have sent nothing, so the list ends at the last sender.
+  // In a large group, most members may have sent nothing. To save space, end the list at the last member that has.
   const heard = (epoch?.logs.findLastIndex(({ have }) => have > 0) ?? -1) + 1;
+  // ABLE announces that this member supports a sequencer. It goes first, because the last STATE triggers the decision.
   if (isAble) sendToLeader(state, { type: 'able', view });
   sendToLeader(state, {
     type: 'state',
     view,
     base: epoch?.view.number ?? 0,
     stored: flush.stored?.view.number ?? 0,
+    // A member without a view uses this field to identify the last view that it was in, if any (see merge.ts).
     position: epoch?.position ?? state.lastViewTag,
     storedPosition: flush.stored?.position ?? 0,
     clock: epoch?.total?.clock ?? 0,
@@ -157,7 +181,7 @@ function sendState(state: MemberState, target: OrderingView): void {
   });
 }
 
-/** The leader counts the responses. After the last state it sends the cut, and after the last `ready` all install the view. */
+/** At the leader, records a member's response. The last STATE triggers PREPARE, and the last READY triggers INSTALL. */
 function onResponse(state: MemberState, target: OrderingView, rank: number, response: FlushResponse): void {
   const { able, states, ready, cut } = state.flush;
   const { members, number: view } = target;
@@ -168,7 +192,7 @@ function onResponse(state: MemberState, target: OrderingView, rank: number, resp
     if (cut !== undefined) return;
     states.set(rank, response);
     if (states.size < members.length) return;
-    // By rank, and not by arrival: the same states give the same cut.
+    // Sort by rank, so that the cut does not depend on the order in which the states arrived.
     const given = [...states]
       .map(([of, reported]) => ({ rank: of, state: reported }))
       .toSorted((a, b) => a.rank - b.rank);
@@ -183,32 +207,37 @@ function onResponse(state: MemberState, target: OrderingView, rank: number, resp
     ready.set(rank, response.position);
     if (ready.size < members.length || state.flush.isInstalled) return;
     state.flush.isInstalled = true;
+    // The position is the number of messages that the group has delivered. New members report 0, and learn it here.
     const position = Math.max(...ready.values());
     transmit(state, othersOf(target), { type: 'install', view, position });
     onInstall(state, target, position);
   }
 }
 
+/** Computes the cut. If two different views claim to be the base, neither continues, and all members start afresh. */
 function decideCut(state: MemberState, target: OrderingView, given: readonly GivenState[]): PrepareMessage {
   const counted = isBaseAmbiguous(state, target, given, baseOf(given)) ? [] : given;
   return addOtherViews(state, target, given, computeCut(target.number, counted, state.order === 'total'));
 }
 
-// In total order every proposed round has a key.
+/** Checks that a STATE has a key (a place in the order) for each proposed round in total order, and none otherwise. */
 function isWellFormed({ order }: MemberState, { senders }: MessageOf<'state'>): boolean {
   return senders.every(({ keys, proposed, floor }) => keys.length === (order === 'total' ? proposed - floor : 0));
 }
 
+/** Accepts the leader's cut and starts to complete it. If the cut is already stored, just repeats READY. */
 function onPrepare(state: MemberState, target: OrderingView, message: PrepareMessage): void {
   const { flush } = state;
   const { stored } = flush;
   if (stored?.view.number === target.number) return sendReady(state, target, stored.position);
   if (flush.prepare !== undefined) return;
+  // The base may be a view whose cut this member stored in an earlier flush, without getting INSTALL. Install that view
+  // first, so that the new cut can end it.
   if (stored !== undefined && message.base === stored.view.number) {
     flush.stored = undefined;
     install(state, stored, stored.isFresh ? message.position : stored.position);
   }
-  if (!isPossible(state, target, message)) return refuse(state, 'cut');
+  if (!isPlausibleCut(state, target, message)) return refuse(state, 'cut');
   flush.prepare = message;
   state.hasMissedView ||= hasMissedView(state, message);
   fetchMissing(state, target, message);
@@ -216,8 +245,12 @@ function onPrepare(state: MemberState, target: OrderingView, message: PrepareMes
 
 const noCut: SenderCut = { count: 0, donor: 0, firstKey: 1, keys: [] };
 
-// A valid cut contains all rounds that were delivered here.
-function isPossible(
+/**
+ * Checks a cut against what this member has. For each sender, the cut must include every round that was delivered here.
+ * Unless it ends exactly at the last round received here, it must also fit the hold-back queue and name a valid donor,
+ * which is the member to fetch missing rounds from.
+ */
+function isPlausibleCut(
   { epoch, config }: MemberState,
   { members }: OrderingView,
   { base, senders }: PrepareMessage,
@@ -232,8 +265,12 @@ function isPossible(
   });
 }
 
-/** Requests the rounds of the cut that are missing here, of all senders or of one. If there are none, the cut is complete. */
+/**
+ * Requests the rounds of the cut that this member lacks. If it lacks none, stores the cut and sends READY.
+ * @param only restricts the requests to the rounds of the sender with this rank
+ */
 function fetchMissing(state: MemberState, target: OrderingView, prepare: PrepareMessage, only?: number): void {
+  // A member that does not come from the base has nothing to fetch or to deliver. It starts afresh in the new view.
   const epoch = state.epoch?.view.number === prepare.base ? state.epoch : undefined;
   const { number: view, members } = target;
   const { base } = prepare;
@@ -245,7 +282,7 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
     isComplete = false;
     if (only !== undefined && only !== sender) continue;
     const { address } = members[donor] as OrderingMember;
-    if (isFetchDue(state, address, sender)) {
+    if (checkFetchDue(state, address, sender)) {
       transmit(state, [address], { type: 'fetch', view, base, sender, from: log.have + 1, to });
     }
   }
@@ -257,6 +294,7 @@ function fetchMissing(state: MemberState, target: OrderingView, prepare: Prepare
   sendReady(state, target, position);
 }
 
+/** Takes a sender's missing rounds, up to round `to`, from the DATA messages that arrived after the flush began. */
 function refillFromLate(state: MemberState, epoch: Epoch, sender: number, to: number): void {
   const log = epoch.logs[sender] as SenderLog;
   const { late } = epoch.debts[sender] as Debt;
@@ -266,8 +304,12 @@ function refillFromLate(state: MemberState, epoch: Epoch, sender: number, to: nu
   }
 }
 
-/** A response is long, so a request is repeated only when it has seemed lost 1, 2, 4, 8, 16, 32, 48 … times. */
-function isFetchDue(state: MemberState, donor: Address, sender: number): boolean {
+/**
+ * Returns whether to send a FETCH for this sender's rounds now, and records the attempt. The first FETCH is sent
+ * immediately. Responses are large, so retries back off: they are sent when the request has seemed lost for the 1st,
+ * 2nd, 4th, 8th and 16th time, and every 16th time after that.
+ */
+function checkFetchDue(state: MemberState, donor: Address, sender: number): boolean {
   const { fetches } = state.flush;
   const last = fetches.get(sender);
   if (last === undefined) {
@@ -282,8 +324,10 @@ function isFetchDue(state: MemberState, donor: Address, sender: number): boolean
 
 function onFetch(state: MemberState, from: Address, { view, base, sender, from: first, to }: MessageOf<'fetch'>): void {
   const log = state.epoch?.view.number === base ? state.epoch.logs[sender] : undefined;
-  if (log === undefined) return refuse(state, 'fetch'); // the member asks again later, when this one may have the rounds
+  // The peer will ask again, and this member may have the rounds by then.
+  if (log === undefined) return refuse(state, 'fetch');
 
+  // Do not respond while requested rounds are still in flight to the peer, in a REFILL or as the original DATA.
   const hasRounds = (sent: Message): boolean =>
     sent.type === 'refill'
       ? sent.view === view && sent.sender === sender && sent.rounds.some(({ round }) => round >= first)
@@ -300,18 +344,23 @@ function onFetch(state: MemberState, from: Address, { view, base, sender, from: 
   transmit(state, [from], { type: 'refill', view, base, sender, rounds });
 }
 
-/** A long response may fit only into an empty queue. The next `fetch` could always find a repeated `ready` there. */
+/**
+ * Keeps a REFILL for which the link had no room, so that `refillAgain` can send it. Waiting for the next FETCH would
+ * not be enough: a large REFILL may fit only into an empty queue, and every FETCH might find a retransmitted READY in
+ * it.
+ */
 export function onRefillRefused({ flush }: MemberState, peer: Address, message: MessageOf<'refill'>): void {
   if (message.view === flush.target?.number) flush.refusedRefills.set(peer, message);
 }
 
-/** The link to this peer has room again. */
+/** Sends the REFILL that the link to this peer had refused, if any, now that the link has room again. */
 export function refillAgain(state: MemberState, peer: Address): void {
   const message = state.flush.refusedRefills.get(peer);
   state.flush.refusedRefills.delete(peer);
   if (message !== undefined) transmit(state, [peer], message);
 }
 
+/** Adds the rounds that the donor has sent. If that was progress, fetches the next ones or completes the cut. */
 function onRefill(state: MemberState, target: OrderingView, rank: number, message: MessageOf<'refill'>): void {
   const { epoch, flush } = state;
   const { base, sender, rounds } = message;
@@ -329,6 +378,7 @@ function onRefill(state: MemberState, target: OrderingView, rank: number, messag
   fetchMissing(state, target, prepare, sender);
 }
 
+/** Adds one round to its sender's log, without proposing a key for it or acknowledging it. */
 function refill(state: MemberState, epoch: Epoch, sender: number, log: SenderLog, round: RoundBody): void {
   if (!fits(epoch, round)) return refuse(state, 'vector');
   log.insert(holdRound(round, sender));

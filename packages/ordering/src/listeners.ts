@@ -1,7 +1,10 @@
 import { Events, type Cancel, type IterateOptions } from '@grp/core';
 import { callbackError, checkValue, is, type Report } from '@grp/core/edge';
 
-/** The listeners of a member. Those of one name get the bare value, and iterations get it with its name in `type`. */
+/**
+ * The event listeners of a member. A listener for one event name receives just the event's value. Iterators, and
+ * listeners that were added without a name, receive every event as an object with its name in `type`.
+ */
 export class Listeners<Values, Event> {
   readonly #named = new Map<string, Events<unknown>>();
   readonly #all: Events<Event>;
@@ -14,7 +17,7 @@ export class Listeners<Values, Event> {
   }
 
   on<Name extends keyof Values>(name: Name, listener: (value: Values[Name]) => void): Cancel {
-    // Without a name, the listener gets every event, as with the handles of the other packages.
+    // Support `on(listener)` without a name, as the handles of the other packages do.
     if (typeof name === 'function') return this.#all.on(name);
     checkValue('ordering.on', 'the name', name, is.oneOf(...this.#named.keys()));
     checkValue('ordering.on', 'the listener', listener, is.function);
@@ -37,5 +40,5 @@ export class Listeners<Values, Event> {
   }
 }
 
-/** The events that members with bytes and members with values have in common. */
+/** The events that carry no payloads, and so are the same for `createOrdering` and `openOrdering`. */
 export const commonEvents = ['view', 'flush', 'excluded', 'gap', 'settled', 'failed'] as const;

@@ -1,3 +1,13 @@
+// `OrderingMachine`, the protocol of one member as a state machine without I/O. create-ordering.ts runs it over a real
+// network, while tests and simulators drive it directly. PROTOCOL.md describes the protocol.
+//
+// This file dispatches inputs and timers, and reports on the member's state. The data is in state.ts, and the rules are
+// in views.ts (delivery), sending.ts, receiving.ts, sequencer.ts and flush.ts (view changes). In that code, an "epoch"
+// is a member's state for its installed view, a "rank" is an index into the view's members, and a "round" is a batch of
+// messages from one sender.
+//
+// A member starts as `idle`. Setting a view that contains it makes it `flushing`, and it becomes `active` when the
+// members have installed that view. Setting a view without it makes it `excluded`, until another view contains it.
 import type { Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Order, OrderingMember, OrderingStatistics, OrderingStatus, OrderingView } from './api.ts';
 import { orderingConfig, type OrderingConfig } from './config.ts';
@@ -38,13 +48,14 @@ export interface OrderingMachineOptions {
   /** See `OrderingOptions`. */
   readonly previous?: { readonly id: string; readonly view: number } | undefined;
   readonly config?: Partial<OrderingConfig> | undefined;
-  /** Without it, timers alone decide when a message is repeated. */
+  /** Tells the machine which messages are still in flight. Without it, timers alone decide when to retransmit. */
   readonly lines?: Lines | undefined;
 }
 
 /**
- * One member of an ordered group. Payloads and messages go in, messages and deliveries come out. The network may lose, repeat
- * and reorder messages. `examples/by-hand.ts` runs three members without a network.
+ * The protocol of one member of an ordered group. Its inputs are payloads to send, views and messages from peers. Its
+ * effects are messages to transmit and deliveries. The network may lose, duplicate and reorder messages.
+ * `examples/by-hand.ts` runs three members without a network.
  */
 export class OrderingMachine implements Machine<Input, Effect> {
   readonly #state: MemberState;
@@ -63,32 +74,35 @@ export class OrderingMachine implements Machine<Input, Effect> {
     return isExcluded ? 'excluded' : 'idle';
   }
 
-  /** The last view installed here. */
+  /** The installed view. It is undefined before the first view, and after an exclusion. */
   get view(): OrderingView | undefined {
     return this.#state.epoch?.view;
   }
 
-  /** The number of the last own message. */
+  /** The sequence number of the last message that this member has accepted for sending. */
   get lastSequence(): number {
     return this.#state.lastSequence;
   }
 
-  /** All members have acknowledged the own messages up to this number, except those reported as `unsettled`. */
+  /** All members have acknowledged this member's messages up to this number, except those reported as `unsettled`. */
   get lastSettled(): number {
     return lastSettled(this.#state);
   }
 
-  /** Own messages that wait to be sent. */
+  /** This member's messages that are waiting to be sent. */
   get outbox(): { readonly messages: number; readonly bytes: number } {
     return { messages: this.#state.outbox.length, bytes: this.#state.outboxBytes };
   }
 
-  /** A number that changes whenever the current wait makes progress. Undefined: this member waits for nothing. */
+  /** A number that changes when the member's current wait makes progress, or undefined if it is not waiting. */
   get progress(): number | undefined {
     return progressOf(this.#state);
   }
 
-  /** What this member waits for, in words. Undefined: it is a sequencer that the program has put on hold. */
+  /**
+   * Describes what this member is waiting for, for use in a warning while `progress` is defined. It is undefined for a
+   * sequencer that the application has put on hold.
+   */
   get waitsFor(): string | undefined {
     return awaitedBy(this.#state).text;
   }
@@ -97,14 +111,15 @@ export class OrderingMachine implements Machine<Input, Effect> {
     const state = this.#state;
     state.now = now;
     state.effects = [];
-    for (const input of inputs) take(state, input);
+    for (const input of inputs) handleInput(state, input);
+    // Deliver and send only after all inputs, so that the messages of one step can share rounds and responses.
     settle(state);
     for (let due = state.timers.takeDue(now); due !== undefined; due = state.timers.takeDue(now)) onTimer(state, due);
     reportSettled(state);
     return state.effects;
   }
 
-  /** The last step of a member that closes. It transmits the acknowledgements that wait for a timer. */
+  /** Call this when the member closes. Returns effects that send the acknowledgements that were waiting for a timer. */
   finish(): readonly Effect[] {
     const state = this.#state;
     state.effects = [];
@@ -125,7 +140,7 @@ export class OrderingMachine implements Machine<Input, Effect> {
   }
 }
 
-function take(state: MemberState, input: Input | Wake): void {
+function handleInput(state: MemberState, input: Input | Wake): void {
   const { epoch } = state;
   switch (input.type) {
     case 'send':
@@ -143,6 +158,7 @@ function take(state: MemberState, input: Input | Wake): void {
       return;
     case 'writable':
     case 'reset': {
+      // The link has room again, or may have lost messages. Either way, retransmit what the peer may be missing.
       if (state.flush.target !== undefined) {
         return input.type === 'reset' ? askAgain(state, input.peer) : refillAgain(state, input.peer);
       }
@@ -154,6 +170,7 @@ function take(state: MemberState, input: Input | Wake): void {
   }
 }
 
+/** Queues a message in the outbox. With `isAccepted`, the caller has already checked that there is room. */
 function send(state: MemberState, payload: Uint8Array, isAccepted = false): void {
   const bytes = state.outboxBytes + payload.length;
   if (!isAccepted && !hasRoom(state.config, state.outbox.length, bytes)) return refuse(state, 'outbox-full');
@@ -181,6 +198,7 @@ function receive(state: MemberState, { from, message }: Extract<Input, { readonl
   }
 }
 
+/** Handles a view that the application has set: starts the flush to it, or leaves the group if it omits this member. */
 function onView(state: MemberState, view: OrderingView): void {
   if (view.number <= state.lastView) return refuse(state, 'old-view');
   state.lastView = view.number;
@@ -214,7 +232,7 @@ function onTimer(state: MemberState, timer: TimerName): void {
   else if (timer === 'gap') askForGaps(state, epoch);
 }
 
-/** Calculates all statistics, which is too slow to do for every message. */
+/** Calculates all statistics. This visits every stored round, so avoid calling it for each message. */
 function statisticsOf(state: MemberState, status: OrderingStatus): OrderingStatistics {
   const { counters, epoch, outbox, order, position } = state;
   const logs = epoch?.logs ?? [];
@@ -265,7 +283,11 @@ function sum<Item>(items: readonly Item[], of: (item: Item) => number): number {
   return items.reduce((total, item) => total + of(item), 0);
 }
 
-// Own messages come first, because the deliveries of others do not help a program that waits for `settled`.
+/**
+ * Returns a number that changes when the current wait makes progress, or undefined if there is no wait. The wait for a
+ * view has no intermediate progress, so it is always -1. This member's own messages take priority, because delivering
+ * other members' messages does not help an application that is waiting in `settled`.
+ */
 function progressOf({ flush, epoch, outbox, lastSequence, position }: MemberState): number | undefined {
   if (flush.target !== undefined) return -1;
   if (epoch === undefined) return outbox.length > 0 ? -1 : undefined;
@@ -275,7 +297,7 @@ function progressOf({ flush, epoch, outbox, lastSequence, position }: MemberStat
   return held > 0 ? position : undefined;
 }
 
-/** The members that one waits for, and the same in words. */
+/** The members that this member is waiting for, and a description of the wait that can follow "It waits for". */
 interface Awaited {
   readonly members: readonly NodeId[];
   readonly text: string | undefined;
@@ -293,13 +315,15 @@ function awaitedBy(state: MemberState): Awaited {
     return { members, text: `the sequencer ${members[0]}, or for a member that the sequencer waits for` };
   }
 
-  // In total order, one member without the messages keeps all others from delivering them. So does a sender whose round
-  // has no agreed number.
+  // Blame the members that have not even received this member's rounds, if there are any. In total order, one such
+  // member keeps all the others from delivering those rounds.
   const without = othersWith(epoch, ({ marks }) => marks.have < own.have);
   const late = without.length > 0 ? without : othersWith(epoch, ({ marks }) => marks.delivered < own.delivered);
   if (isHeld && sequencer !== undefined) return { members: late, text: undefined };
   if (late.length > 0) return named(late, ' to deliver its messages');
 
+  // Otherwise, blame the senders of rounds that are stuck here. With agreed numbers (ISIS), count only the rounds that
+  // have no number yet, because they hold up the rest.
   const senders = othersWith(epoch, ({ rank }) => {
     const { have, ahead, decided, delivered } = logs[rank] as SenderLog;
     return have + ahead > (total === undefined ? delivered : decided);

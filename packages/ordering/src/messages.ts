@@ -1,3 +1,14 @@
+// The messages that members exchange, and their binary encoding. PROTOCOL.md describes how they are used.
+//
+// The table `bodies` declares each message once, and the encoder, the decoder and the TypeScript types all derive from
+// it. Fields are written in the order of their declaration, so reordering them changes the wire format. The decoder
+// rejects messages that are invalid in themselves. Checks that need the member's state are left to the handlers.
+//
+// - A "rank" is the index of a member in a view.
+// - A "round" is a batch of messages from one sender. It is "stable" once all members have delivered it.
+// - A "key" is a round's place in total order. Without a sequencer, all members propose one and the highest wins
+//   (ISIS).
+// - A "flush" is a view change (flush.ts). Its "cut" says which rounds the old view, the "base", delivers.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 
 /** How a value is written and read. */
@@ -13,7 +24,10 @@ type RecordOf<Of extends Fields> = { readonly [Name in keyof Of]: ValueOf<Of[Nam
 const number: Field<number> = { write: (writer, value) => writer.varint(value), read: (reader) => reader.varint() };
 const bytes: Field<Uint8Array> = { write: (writer, value) => writer.bytes(value), read: (reader) => reader.bytes() };
 
-/** @param bytesEach the fewest bytes of an item: a count that the message cannot hold is refused */
+/**
+ * A count, followed by that many items.
+ * @param bytesEach the smallest size of an item. The reader rejects a count that cannot fit into the remaining bytes.
+ */
 function list<Item>(item: Field<Item>, countMax: number, bytesEach = 1): Field<readonly Item[]> {
   return {
     write(writer, items) {
@@ -44,118 +58,137 @@ function record<const Of extends Fields>(fields: Of): Field<RecordOf<Of>> {
   };
 }
 
-/** The most members of a view, and so the greatest length of lists by member. */
+/** The most members in a view, and therefore the limit for lists that have one entry per member. */
 export const membersMax = 256;
 /** The most payloads of a round. */
 const payloadsMax = 65_535;
-/** The most rounds, keys and proposals in one message. The upper bound of `holdBackRoundsMax`. */
+/** The most rounds, keys or proposals in one message. It equals the highest allowed value of `holdBackRoundsMax`. */
 const roundsMax = 8_192;
 
-/** `proposer` is a rank: the index of a member in the view. */
+/** `proposer` is the rank of the member that proposed the counter. */
 const key = { counter: number, proposer: number };
 const keys = list(record(key), roundsMax, 2);
 const payloads = list(bytes, payloadsMax);
 
+/** How far a member has got with the rounds of one sender. Each mark is a round number. */
 const marks = {
-  /** Received without a gap. */
+  /** All rounds up to this one have been received. */
   have: number,
-  /** Rounds with an agreed number, without a gap. In FIFO and causal order, equal to `have`. */
+  /** All rounds up to this one have an agreed key. Without ISIS, it equals `have`. */
   decided: number,
   delivered: number,
-  /** Delivered by all members, so no longer kept. */
+  /** The rounds up to this one are known to be stable, and have been discarded. */
   floor: number,
 };
 
 const round = {
-  /** From 1 in each view, for each sender. */
+  /** Each sender numbers its rounds from 1 in each view. */
   round: number,
-  /** The sender's number of the first payload. It counts from 1 after each start. */
+  /**
+   * The sequence number of the first payload. A sender numbers its messages from 1 after each start. In a sequencer's
+   * rounds, it counts all messages of the view instead.
+   */
   firstSequence: number,
-  /** Total order: the sender's own proposal. Otherwise 0. */
+  /** With ISIS, the sender's own proposal. Otherwise 0. */
   counter: number,
   /**
-   * Causal order: how many rounds of each member the sender had delivered, by rank. With a sequencer: the senders of
-   * the payloads, as triples of a rank, the sequence of its first message, and the number of messages. Otherwise empty.
+   * In causal order: how many rounds of each member the sender had delivered, by rank. With a sequencer: who sent the
+   * payloads, as one triple (rank, first sequence number, count) for each run of messages. Otherwise empty.
    */
   vector: list(number, membersMax),
   payloads,
 };
 
+/** A member's marks for one sender (see `SenderLog` in orders.ts), and the keys that it knows. */
 const senderState = {
   floor: number,
+  /** The agreed key of the round `floor`. */
   floorKey: record(key),
   have: number,
   proposed: number,
   decided: number,
-  /** For the rounds floor+1 … proposed: the agreed key up to `decided`, its own proposal after that. */
+  /**
+   * One key for each round from `floor + 1` to `proposed`. Up to `decided`, it is the agreed key. After that, it is the
+   * higher of this member's proposal and the sender's.
+   */
   keys,
 };
 
 const senderCut = {
-  /** Rounds up to here. */
+  /** The view delivers the sender's rounds up to this one. */
   count: number,
   /** The rank, in the next view, of a member that has all these rounds. */
   donor: number,
-  /** The first round of `keys`: those before it are agreed on everywhere. */
+  /** The round that `keys` starts with. All members that come from the base know the keys of earlier rounds. */
   firstKey: number,
   keys,
 };
 
 /**
- * The body of each message. In front of it are the version, the number of the kind, and the number of the view, which is
- * the next view in the messages of a flush.
+ * The body of each kind of message. It follows a header with the wire version, the code of the kind, and a view number.
+ * The messages of a flush carry the number of the next view.
  */
 const bodies = {
-  /** `stable`: own rounds that all members have delivered. */
+  /** A round. Here and in `final` and `stable`, the field `stable` is the sender's last stable round. */
   data: record({ stable: number, ...round }),
-  /** The proposals of one receiver for consecutive rounds, and its marks. */
+  /** A receiver's proposals for consecutive rounds, starting at `round`, together with its marks. */
   propose: record({ ...marks, round: number, counters: list(number, roundsMax) }),
-  /** The agreed numbers of consecutive rounds, from their sender. */
+  /** The agreed keys of consecutive rounds, starting at `round`. The sender of those rounds announces them. */
   final: record({ stable: number, round: number, keys }),
-  /** Marks without proposals. `ask` is the last missing round, or 0. */
+  /** A receiver's marks. To request a retransmission, `ask` is the last round of a gap. Otherwise it is 0. */
   ack: record({ ...marks, ask: number }),
   stable: record({ stable: number }),
   /**
-   * Messages for the sequencer, which sends them to all. `start`: the sequence of the first message that this member
-   * submits in this view. `first`: that of the first payload.
+   * Messages for the sequencer to order and send to all members. `first` is the sequence number of the first payload,
+   * and `start` is that of the first message that this member submits in this view.
    */
   submit: record({ start: number, first: number, payloads }),
-  /** This member can work with a sequencer in the next view. Sent before its state. */
+  /** Tells the leader of a flush that this member can work with a sequencer. It is sent before `state`. */
   able: record({}),
+  /** Tells the leader of a flush what this member has received. */
   state: record({
-    /** The last view installed here; 0: none. */
+    /** The view that this member has installed, or 0 if there is none. */
     base: number,
-    /** A view that is not installed yet, but whose cut is complete here; 0: none. */
+    /** A view that this member has not installed yet, but for which it has stored the complete cut. Otherwise 0. */
     stored: number,
     /**
-     * Messages delivered by the group before `base`, and before `stored`; 0: not known here. An excluded member has no
-     * base, and gives the tag of its last view as `position`.
+     * How many messages the group had delivered before `base`, or 0 if unknown. An excluded member has no base, and
+     * uses this field for the tag that identifies its last view (see merge.ts).
      */
     position: number,
+    /** How many messages the group had delivered before `stored`, or 0 if unknown. */
     storedPosition: number,
+    /** With ISIS, the logical clock from which this member takes its proposals. Otherwise 0. */
     clock: number,
     /** By rank in `base`. */
     senders: list(record(senderState), membersMax, 7),
   }),
+  /** The leader of a flush asks for a member's `state`. */
   request: record({}),
+  /** The leader of a flush announces the cut. */
   prepare: record({
-    /** The view that ends here. Members that were not in it start without earlier messages. 0: there was no view. */
+    /** The view that ends, or 0 if there is none. Members that were not in it start without earlier messages. */
     base: number,
-    /** Messages delivered by the group before `base`. */
+    /** How many messages the group had delivered before `base`. */
     position: number,
+    /** The value at which the logical clocks start in the next view. */
     clock: number,
     /** By rank in `base`; empty when `base` delivers nothing. */
     senders: list(record(senderCut), membersMax, 4),
   }),
-  /** Asks for rounds of a sender, which is a rank in `base`. */
+  /** Asks for rounds of the cut, which `refill` returns. `sender` is a rank in `base`. */
   fetch: record({ base: number, sender: number, from: number, to: number }),
   refill: record({ base: number, sender: number, rounds: list(record(round), roundsMax, 5) }),
-  /** `position`: messages delivered by the group at the end of the cut; 0: not counted by this member. */
+  /**
+   * Tells the leader that this member has the complete cut. `position` is how many messages the group will have
+   * delivered after the cut, or 0 if this member does not know.
+   */
   ready: record({ position: number }),
+  /** The leader tells the members to deliver the cut and install the view. `position` is as in `ready`. */
   install: record({ position: number }),
-  /** The last round of the sequencer that the sender has delivered. Only sent when one of the two closes. */
+  /** The last of the sequencer's rounds that this member has delivered. Sent only if it or the sequencer closes. */
   delivered: record({ round: number }),
-  /** The sender's members and settings for this view, so that differences are found: see `terms.ts`. */
+  /** A summary of this member's member list and settings, which lets peers detect a mismatch (see terms.ts). */
   terms: record({
     isAnswer: number,
     memberSet: number,
@@ -168,7 +201,7 @@ const bodies = {
 
 type Kind = keyof typeof bodies;
 
-/** The second byte of a message. The number of a removed kind is never used again. */
+/** The code of each kind, which is the second byte of a message. Never reuse the code of a removed kind. */
 const codes: Readonly<Record<Kind, number>> = {
   data: 1,
   propose: 2,
@@ -187,22 +220,22 @@ const codes: Readonly<Record<Kind, number>> = {
   terms: 18,
   delivered: 20,
 };
-/** A `prepare` for a view with a sequencer. */
+/** The code of a `prepare` for a view with a sequencer. */
 const sequencedPrepare = 17;
-/** A `prepare` that is followed by `merge`. */
+/** The code of a `prepare` that has `otherViews`. Its body is followed by the fields of `merge`. */
 const mergingPrepare = 19;
 const merge = record({ isSequenced: number, otherViews: list(number, membersMax) });
 const kindOf = new Map<number, Kind>(Object.entries(codes).map(([kind, code]) => [code, kind as Kind]));
 kindOf.set(sequencedPrepare, 'prepare').set(mergingPrepare, 'prepare');
 
-/** Messages of these kinds between members. */
+/** The decoded message of the given kind, or a union of them for several kinds. */
 export type MessageOf<Type extends Kind> = Type extends Kind
   ? { readonly type: Type; readonly view: number } & ValueOf<(typeof bodies)[Type]>
   : never;
-/** The cut of the last view. `isSequenced`: the first member of the next view is its sequencer. */
+/** The cut of the view that ends. With `isSequenced`, the first member of the next view is its sequencer. */
 export type PrepareMessage = MessageOf<'prepare'> & {
   readonly isSequenced?: boolean | undefined;
-  /** The tags of the last views of members that come from another side of a split. */
+  /** Identifies the last views of members that come from the other side of a split (see merge.ts). */
   readonly otherViews?: readonly number[] | undefined;
 };
 export type OrderMessage = MessageOf<'data' | 'propose' | 'final' | 'ack' | 'stable' | 'submit' | 'delivered'>;
@@ -210,23 +243,23 @@ export type FlushMessage = MessageOf<Exclude<Kind, OrderMessage['type'] | 'prepa
 /** Any message between members. */
 export type Message = OrderMessage | FlushMessage | MessageOf<'terms'>;
 
-/** How many rounds of a sender a receiver has. The receiver sends this to the sender as an ack. */
+/** How far a receiver has got with a sender's rounds. The receiver sends this to the sender as its acknowledgement. */
 export type Marks = RecordOf<typeof marks>;
-/** Messages that a sender sends together. They are numbered, proposed and acknowledged as one. */
+/** A batch of messages from one sender, which is transmitted, ordered and acknowledged as a unit. */
 export type RoundBody = RecordOf<typeof round>;
 /** What a member knows about one sender of its last view when the flush starts. */
 export type SenderState = RecordOf<typeof senderState>;
-/** What the last view delivers of one sender. */
+/** The part of a cut that concerns one sender: which of its rounds the old view delivers, and with which keys. */
 export type SenderCut = RecordOf<typeof senderCut>;
 /**
- * The position of a round in total order: the counter, then the rank of the member that proposed it (ISIS). Proposals of
- * one view are unique. Keys from a flush may be equal. Then the sender and the round number decide.
+ * The place of a round in total order. Proposals are unique within a view, but a flush can give two rounds the same
+ * key. The sender's rank and the round number then break the tie.
  */
 export type Key = RecordOf<typeof key>;
 
 export const noKey: Key = { counter: 0, proposer: 0 };
 
-/** Negative: `a` comes first. By counter, then by the member that proposed it (ISIS, Birman and Joseph 1987, §5.2). */
+/** Compares by counter, then by proposer (Birman and Joseph 1987, §5.2). The result is negative if `a` comes first. */
 export function compareKeys(a: Key, b: Key): number {
   return a.counter - b.counter || a.proposer - b.proposer;
 }
@@ -235,13 +268,13 @@ export function greaterKey(a: Key, b: Key): Key {
   return compareKeys(a, b) < 0 ? b : a;
 }
 
-/** The first byte of every message. Messages with a greater version are dropped and counted. */
+/** The first byte of every message. Messages with a different version are dropped and counted. */
 const wireVersion = 1;
 
 /** Encodes a message for the links. */
 export function encodeMessage(message: Message): Uint8Array {
   const { type, view } = message;
-  let size = 64; // more room than necessary costs less than a second buffer
+  let size = 64; // a generous estimate is cheaper than growing the buffer
   if (type === 'data' || type === 'submit') for (const { length } of message.payloads) size += length + 5;
   const writer = new ByteWriter(size).u8(wireVersion).u8(codeOf(message)).varint(view);
   (bodies[type] as Field<Message>).write(writer, message);
@@ -257,7 +290,7 @@ function codeOf(message: Message): number {
   return message.isSequenced === true ? sequencedPrepare : codes.prepare;
 }
 
-/** Why bytes are no valid message. The reason is a short word that stays the same in later versions. */
+/** The result of decoding bytes that are not a valid message. The values of `reason` stay the same across releases. */
 export interface Malformed {
   readonly type: 'malformed';
   readonly reason: 'version' | 'kind' | 'truncated' | 'trailing' | 'values';
@@ -266,8 +299,8 @@ export interface Malformed {
 const malformed = (reason: Malformed['reason']): Malformed => ({ type: 'malformed', reason });
 
 /**
- * Decodes a message. Never throws, and allocates little more memory than the message has bytes. Payloads share memory
- * with `bytes`.
+ * Decodes a message, or returns `Malformed`. It never throws, and its memory use is proportional to the size of the
+ * input. The payloads in the result share memory with `encoded`.
  */
 export function decodeMessage(encoded: Uint8Array): Message | Malformed {
   if (encoded.length < 3) return malformed('truncated');
@@ -290,7 +323,9 @@ export function decodeMessage(encoded: Uint8Array): Message | Malformed {
   return encoded[1] === sequencedPrepare ? Object.assign(message, { isSequenced: true }) : message;
 }
 
-/** Checks that every honest message passes: numbers that start at 1 are not 0, and marks are in order. */
+/**
+ * Sanity checks that every message of a correct member passes, such as that rounds start at 1 and marks are in order.
+ */
 const rules: { readonly [Type in Kind]?: (message: MessageOf<Type>) => boolean } = {
   data: (message) => isRound(message) && message.stable < message.round,
   propose: (message) => message.round > 0 && message.counters.length > 0 && areMarks(message),

@@ -1,3 +1,13 @@
+// The delivery orders: FIFO, causal and total. This file decides when a received round (a batch of messages from one
+// sender) may be delivered. It sends nothing itself.
+//
+// For each view, a member has one `SenderLog` per sender, which removes duplicates and puts that sender's rounds in
+// sequence. sending.ts and receiving.ts pass each round from there to the view's `OrderRule`, and views.ts asks the
+// rule for the next round to deliver. A view with a sequencer uses the FIFO rule, because only the sequencer sends
+// rounds.
+//
+// Members are identified by "rank", their index in the view. The "cut" of a view change says how many rounds of each
+// sender the view delivers before it ends (cut.ts).
 import { invariant } from '@grp/core';
 import {
   compareKeys,
@@ -10,14 +20,14 @@ import {
   type SenderState,
 } from './messages.ts';
 
-/** A round as a member keeps it. */
+/** A round as it is stored in a `SenderLog`. */
 export interface HeldRound extends RoundBody {
-  /** A rank. */
+  /** The rank of the sender. */
   readonly sender: number;
   readonly bytes: number;
-  /** Total order: first the own proposal, later the agreed key. */
+  /** With `TotalOrder`, the round's place in the order: this member's proposal at first, and later the agreed key. */
   key: Key;
-  /** Total order: the counter of the own proposal. */
+  /** With `TotalOrder`, the counter that this member proposed. It is kept in case the proposal must be sent again. */
   proposal: number;
 }
 
@@ -30,7 +40,7 @@ export function holdRound(body: RoundBody, sender: number): HeldRound {
 const roundOverheadBytes = 64;
 const payloadOverheadBytes = 16;
 
-/** The estimated memory of a round: its payloads and some bytes for each object. */
+/** Estimates the memory that a round occupies: its payloads, plus some overhead for each object. */
 export function roundBytes(payloads: readonly Uint8Array[]): number {
   let bytes = roundOverheadBytes;
   for (const payload of payloads) bytes += payload.length + payloadOverheadBytes;
@@ -38,23 +48,30 @@ export function roundBytes(payloads: readonly Uint8Array[]): number {
 }
 
 /**
- * The rounds of one sender in one view, as one member has them, in FIFO order. Drops repeated rounds, keeps early ones until the
- * gap is filled, and keeps rounds that another member may need.
+ * The rounds that this member has from one sender in one view. The log ignores duplicates, holds a round that arrives
+ * out of order until the gap before it is filled, and keeps delivered rounds while another member may need them.
+ *
+ * Five "marks" record the progress. Each is the number of the last round that has reached a stage, and floor ≤
+ * delivered ≤ decided ≤ proposed ≤ have. Only `TotalOrder` has proposals; the other rules move `proposed` and `decided`
+ * along with `have`. The log stores the rounds from `floor + 1` to `have`, and any that follow a gap.
  */
 export class SenderLog {
-  // Invariant: floor ≤ delivered ≤ decided ≤ proposed ≤ have. The log keeps the rounds floor+1 … have, and those after
-  // a gap.
+  /** Known to be delivered by all members, and therefore discarded. */
   floor = 0;
+  /** Delivered by this member. */
   delivered = 0;
+  /** The agreed key is known. */
   decided = 0;
+  /** This member has proposed a key. */
   proposed = 0;
+  /** Received without a gap. */
   have = 0;
   /** The agreed key of the round `floor`. */
   floorKey: Key = noKey;
-  /** Bytes of the kept rounds. */
+  /** The estimated memory of the stored rounds. */
   bytes = 0;
   readonly #rounds = new Map<number, HeldRound>();
-  /** The number that the next payload must have. 0: any, because this member does not know earlier views. */
+  /** The sequence number that the next round must start with. It is 0 before the first round, which may have any. */
   #nextSequence = 0;
 
   /** How many rounds wait behind a gap. */
@@ -71,7 +88,7 @@ export class SenderLog {
     return this.#rounds.get(round);
   }
 
-  /** False: it was received before. */
+  /** Stores a round. Returns false if it is a duplicate. */
   insert(round: HeldRound): boolean {
     if (round.round <= this.have || this.#rounds.has(round.round)) return false;
     this.#rounds.set(round.round, round);
@@ -80,8 +97,8 @@ export class SenderLog {
   }
 
   /**
-   * The next round, if it has arrived. 'misnumbered': it was dropped, because the numbers of its payloads do not follow
-   * the previous ones.
+   * Moves `have` to the next round and returns that round, or returns undefined if it has not arrived. If the round's
+   * sequence numbers do not continue those of the previous round, drops it and returns 'misnumbered'.
    */
   advance(): HeldRound | 'misnumbered' | undefined {
     const next = this.#rounds.get(this.have + 1);
@@ -102,7 +119,9 @@ export class SenderLog {
     return first;
   }
 
-  /** Drops rounds that all members have delivered, but never rounds that are not delivered here. */
+  /**
+   * Discards the rounds up to `stable`, which all members have delivered, but never a round that is undelivered here.
+   */
   raiseFloor(stable: number): void {
     const to = Math.min(stable, this.delivered);
     while (this.floor < to) {
@@ -112,20 +131,21 @@ export class SenderLog {
     }
   }
 
-  /** What a flush needs to know. */
+  /** Summarizes the log for the leader of a view change. */
   state(withKeys: boolean): SenderState {
     const { floor, floorKey, have, proposed, decided } = this;
     const keys: Key[] = [];
     const last = withKeys ? proposed : floor;
     for (let round = floor + 1; round <= last; round++) {
       const { key, counter, sender } = this.#rounds.get(round) as HeldRound;
-      // The sender's own proposal counts, too. It is above the keys of all rounds that the sender had delivered.
+      // For an undecided round, take the sender's proposal into account too. It is above the keys of all rounds that
+      // the sender had delivered, so the round stays behind them even if the sender has crashed.
       keys.push(round <= decided ? key : greaterKey(key, { counter, proposer: sender }));
     }
     return { floor, floorKey, have, proposed, decided, keys };
   }
 
-  /** Rounds and messages that are received and not delivered. */
+  /** Counts what has been received but not yet delivered. */
   heldBack(): { readonly rounds: number; readonly messages: number; readonly bytes: number } {
     const held =
       this.#rounds.size === 0 ? [] : [...this.#rounds.values()].filter(({ round }) => round > this.delivered);
@@ -144,46 +164,51 @@ export class SenderLog {
 
 /** Decides when a received round may be delivered. Each order has its own rule. */
 export interface OrderRule {
-  /** The fields for the next own round. */
+  /** Returns the ordering fields for the next round that this member sends. */
   stamp(): Pick<RoundBody, 'counter' | 'vector'>;
-  /** Adds the next round of its sender. There are no gaps between them. */
+  /** Takes note of a new round. The rounds of each sender are passed in order, without gaps. */
   accept(round: HeldRound): void;
-  /** Delivers a round, if one may be delivered now. */
+  /** Returns the next round that may be delivered now, if there is one, and marks it as delivered. */
   next(): HeldRound | undefined;
-  /** The rounds that a view delivers at its end, in order. The same at all members that have the cut. */
+  /** Returns the undelivered rounds of the cut, in the order in which this member delivers them as the view ends. */
   plan(cut: readonly SenderCut[]): readonly HeldRound[];
 }
 
 /**
- * Total order by agreed numbers (ISIS ABCAST: Birman and Joseph 1987, §5.2; Skeen). Each receiver proposes a number above all
- * numbers that it has seen, and the sender takes the greatest proposal. So a proposal is a lower limit of the agreed number,
- * and a round can be delivered if its number is agreed and lower than those of all other first rounds. The numbers of one
- * sender rise, so only its first undelivered round counts, and the order is also FIFO and causal.
+ * Total order by agreed keys (ISIS ABCAST: Birman and Joseph 1987, §5.2, after Skeen).
+ *
+ * Each member proposes a key for a round that is above every key it has proposed or seen agreed. The sender picks the
+ * highest proposal as the agreed key, so a round can only move later in the order. The undelivered round with the
+ * lowest key can therefore be delivered as soon as that key is agreed: no other round can overtake it.
+ *
+ * The keys of one sender increase, so only each sender's first undelivered round needs to be compared. The resulting
+ * order is also FIFO and causal.
  */
 export class TotalOrder implements OrderRule {
   readonly #logs: readonly SenderLog[];
   readonly #self: number;
-  /** At least as great as every number that was proposed or received here. */
+  /** The logical clock. It is at least as high as every counter that this member has proposed or seen agreed. */
   clock: number;
   /** The greatest agreed counter of this view. */
   agreed = 0;
-  #isWorthALook = false;
-  /** Logs with rounds that are not delivered. */
+  /** Whether a key was agreed since `next` last found nothing. If not, `next` can skip its search. */
+  #mayHaveDeliverable = false;
+  /** The logs that have undelivered rounds. */
   readonly #waiting = new Set<SenderLog>();
 
-  /** @param self the own rank */
+  /** @param self the rank of this member */
   constructor(logs: readonly SenderLog[], self: number, clock: number) {
     this.#logs = logs;
     this.#self = self;
     this.clock = clock;
   }
 
-  /** The round contains the own proposal, so that the others know it if this member crashes. */
+  /** A round carries its sender's proposal, so that the other members know it even if the sender crashes. */
   stamp(): Pick<RoundBody, 'counter' | 'vector'> {
     return { counter: ++this.clock, vector: [] };
   }
 
-  /** Uses the own proposal as the key for now. No number is proposed twice. */
+  /** Proposes a key, which holds the round's place until the agreed key is known. No counter is proposed twice. */
   accept(round: HeldRound): void {
     const counter = round.sender === this.#self ? round.counter : ++this.clock;
     round.key = { counter, proposer: this.#self };
@@ -193,7 +218,7 @@ export class TotalOrder implements OrderRule {
     this.#waiting.add(log);
   }
 
-  /** The agreed key of the first undecided round of a sender. */
+  /** Records the agreed key of this sender's first undecided round. */
   decide(sender: number, key: Key): void {
     const log = this.#logs[sender] as SenderLog;
     const round = log.get(log.decided + 1);
@@ -202,11 +227,11 @@ export class TotalOrder implements OrderRule {
     log.decided++;
     this.clock = Math.max(this.clock, key.counter);
     this.agreed = Math.max(this.agreed, key.counter);
-    this.#isWorthALook = true;
+    this.#mayHaveDeliverable = true;
   }
 
   next(): HeldRound | undefined {
-    if (!this.#isWorthALook) return undefined;
+    if (!this.#mayHaveDeliverable) return undefined;
     let first: HeldRound | undefined;
     for (const log of this.#waiting) {
       const head = log.get(log.delivered + 1) as HeldRound;
@@ -214,7 +239,7 @@ export class TotalOrder implements OrderRule {
     }
     const log = first && (this.#logs[first.sender] as SenderLog);
     if (first === undefined || log === undefined || first.round > log.decided) {
-      this.#isWorthALook = false;
+      this.#mayHaveDeliverable = false;
       return undefined;
     }
     log.delivered++;
@@ -231,22 +256,20 @@ export class TotalOrder implements OrderRule {
   }
 }
 
-/**
- * Like `compareKeys`. Rounds with the same key, which only a flush assigns, are ordered by sender and then by round.
- */
+/** Compares rounds by key. Equal keys, which only a view change assigns, are ordered by sender and then by round. */
 function comparePositions(a: HeldRound, b: HeldRound): number {
   return compareKeys(a.key, b.key) || a.sender - b.sender || a.round - b.round;
 }
 
 /**
- * Causal order by vector clocks (Birman, Schiper and Stephenson 1991, §5.1). Each round says which rounds its sender had
- * delivered, and no member delivers it before those. The entry of the sender itself is ignored, because the logs are in FIFO
- * order.
+ * Causal order by vector clocks (Birman, Schiper and Stephenson 1991, §5.1). Each round carries a vector that says how
+ * many rounds of each member its sender had delivered. A receiver delivers those rounds first. The sender's own entry
+ * is ignored, because its log is already in FIFO order.
  */
 export class CausalOrder implements OrderRule {
   readonly #logs: readonly SenderLog[];
-  /** A round was received or delivered since the last search found nothing to deliver. */
-  #isWorthALook = false;
+  /** Whether a round has arrived since `next` last found nothing. If not, `next` can skip its search. */
+  #mayHaveDeliverable = false;
 
   constructor(logs: readonly SenderLog[]) {
     this.#logs = logs;
@@ -259,35 +282,36 @@ export class CausalOrder implements OrderRule {
   accept({ sender, round }: HeldRound): void {
     const log = this.#logs[sender] as SenderLog;
     log.proposed = log.decided = round;
-    this.#isWorthALook = true;
+    this.#mayHaveDeliverable = true;
   }
 
   next(): HeldRound | undefined {
-    if (!this.#isWorthALook) return undefined;
+    if (!this.#mayHaveDeliverable) return undefined;
     for (const log of this.#logs) {
       if (log.delivered === log.decided) continue;
       const head = log.get(log.delivered + 1) as HeldRound;
-      if (!this.#logs.every(({ delivered }, rank) => isMet(head, rank, delivered))) continue;
+      if (!this.#logs.every(({ delivered }, rank) => isDependencyMet(head, rank, delivered))) continue;
       log.delivered++;
       return head;
     }
-    this.#isWorthALook = false;
+    this.#mayHaveDeliverable = false;
     return undefined;
   }
 
   /**
-   * Drops rounds that depend on a message that no survivor has. Their senders and the sender of that message have crashed. All
-   * members have the same rounds, so all drop the same ones.
+   * Leaves out the rounds that depend on a round that no surviving member has. This happens when the senders of both
+   * rounds have crashed. All members have the same cut, so they all leave out the same rounds.
    */
   plan(cut: readonly SenderCut[]): readonly HeldRound[] {
     const marks = this.#logs.map(({ delivered }) => delivered);
     const rounds: HeldRound[] = [];
+    // Simulate the deliveries. A round can unblock those of other senders, so repeat until a pass finds nothing new.
     for (let found = -1; found !== rounds.length;) {
       found = rounds.length;
       for (const [sender, log] of this.#logs.entries()) {
         while ((marks[sender] as number) < (cut[sender]?.count ?? 0)) {
           const head = log.get((marks[sender] as number) + 1) as HeldRound;
-          if (!marks.every((mark, rank) => isMet(head, rank, mark))) break;
+          if (!marks.every((mark, rank) => isDependencyMet(head, rank, mark))) break;
           marks[sender] = head.round;
           rounds.push(head);
         }
@@ -297,11 +321,14 @@ export class CausalOrder implements OrderRule {
   }
 }
 
-function isMet({ sender, vector }: HeldRound, rank: number, delivered: number): boolean {
+/**
+ * Whether the round's dependency on the member `rank` is met once `delivered` of that member's rounds are delivered.
+ */
+function isDependencyMet({ sender, vector }: HeldRound, rank: number, delivered: number): boolean {
   return rank === sender || delivered >= (vector[rank] ?? 0);
 }
 
-/** FIFO order: the rounds of each sender in its own order (Hadzilacos and Toueg 1994, §3.2). */
+/** FIFO order: a round is delivered as soon as its sender's earlier rounds are (Hadzilacos and Toueg 1994, §3.2). */
 export function fifoOrder(logs: readonly SenderLog[]): OrderRule {
   let ready: HeldRound[] = [];
   let taken = 0;

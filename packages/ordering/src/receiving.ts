@@ -1,3 +1,16 @@
+// The receiving side of an installed view: validates and stores incoming rounds, acknowledges them, and asks for
+// missing ones. views.ts passes the messages in, and machine.ts runs the timers. sending.ts is the other side:
+//
+//   sender                 receiver
+//    ------- DATA ------>  stores the round, which is a batch of messages
+//    <----- PROPOSE -----  proposes a key, which is a place in the order   (ISIS only)
+//    ------- FINAL ----->  learns the agreed key                           (ISIS only)
+//    <------- ACK -------  reports its "marks": the last round that it has received, delivered, and so on
+//    ------ STABLE ----->  discards the rounds that all members have delivered
+//
+// ISIS is total order without a sequencer, and is in use when `epoch.total` is set. `epoch` is this member's state for
+// the view, and `sender` is always a rank, an index into the view's members. For each sender, the epoch has a log of
+// its rounds (orders.ts) and a `Debt`, which tracks the responses that are owed to it and any gap in its rounds.
 import type { Millis } from '@grp/core';
 import type { Gap, OrderingMember } from './api.ts';
 import { compareKeys, greaterKey, noKey, type MessageOf, type RoundBody } from './messages.ts';
@@ -6,15 +19,14 @@ import { isUnderWay } from './repeats.ts';
 import { areSenders } from './sequencer.ts';
 import { arm, refuse, resendDoublingsMax, transmit, type Debt, type Epoch, type MemberState } from './state.ts';
 
-// The receiving side of a view: checks messages, requests missing rounds, proposes numbers and acknowledges.
-
-/** How often the requests for a gap double `gapMs` at most. */
+/** The most times that the deadline for requesting a missing round is doubled, starting from `gapMs`. */
 const gapDoublingsMax = 16;
 
+/** Stores a round, and passes it to the order rule if it is next in sequence, along with any that waited for it. */
 export function onData(state: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): void {
   const log = epoch.logs[sender] as SenderLog;
   log.raiseFloor(data.stable);
-  const reason = problemOf(state, epoch, sender, data);
+  const reason = reasonToRefuse(state, epoch, sender, data);
   if (reason !== undefined) return refuse(state, reason);
   if (!log.insert(holdRound(data, sender))) return onDuplicate(state, epoch, sender, data.round);
   state.counters.roundsReceived++;
@@ -28,24 +40,32 @@ export function onData(state: MemberState, epoch: Epoch, sender: number, data: M
   watchGap(state, epoch, sender);
 }
 
-/** Keeps a round that arrives after the flush has begun, so that this member need not fetch it. */
+/** Keeps a round that arrives after a view change has begun, so that this member need not fetch it if it is needed. */
 export function keepLate(state: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): void {
   const debt = epoch.debts[sender] as Debt;
   const bytes = debt.lateBytes + roundBytes(data.payloads);
   const hasRoom = bytes + (epoch.logs[sender] as SenderLog).bytes <= state.config.holdBackBytesMax;
-  if (!hasRoom || debt.late.has(data.round) || problemOf(state, epoch, sender, data) !== undefined) return;
+  if (!hasRoom || debt.late.has(data.round) || reasonToRefuse(state, epoch, sender, data) !== undefined) return;
   debt.late.set(data.round, data);
   debt.lateBytes = bytes;
 }
 
+/** Handles the sender's announcement that all members have delivered its rounds up to `stable`. */
 export function onStable({ logs, submissions }: Epoch, sender: number, stable: number): void {
   const log = logs[sender] as SenderLog;
   log.raiseFloor(stable);
-  // The last mark of a sequencer can name a round that arrives in the same step, and is not delivered yet.
+  // The last STABLE of a closing sequencer can cover a round that has arrived but is not delivered here yet.
+  // `raiseFloor` stops short of that round, and no further STABLE will come, so remember the value.
   if (submissions !== undefined) submissions.stable = Math.max(submissions.stable, Math.min(stable, log.have));
 }
 
-function problemOf({ config }: MemberState, epoch: Epoch, sender: number, data: MessageOf<'data'>): string | undefined {
+/** Returns the reason to refuse a round, or undefined if it is acceptable. */
+function reasonToRefuse(
+  { config }: MemberState,
+  epoch: Epoch,
+  sender: number,
+  data: MessageOf<'data'>,
+): string | undefined {
   const { total, logs, isSequenced } = epoch;
   const log = logs[sender] as SenderLog;
   const { round, counter, payloads } = data;
@@ -59,12 +79,16 @@ function problemOf({ config }: MemberState, epoch: Epoch, sender: number, data: 
   return undefined;
 }
 
-/** Whether the vector of a round fits this view. */
+/**
+ * Whether a round's vector has the form that this view requires: a list of senders with a sequencer, a vector clock in
+ * causal order, and otherwise empty.
+ */
 export function fits({ isSequenced, logs, rule }: Epoch, { vector, payloads }: RoundBody): boolean {
   if (isSequenced) return areSenders(vector, logs.length, payloads.length);
   return vector.length === (rule instanceof CausalOrder ? logs.length : 0);
 }
 
+/** Passes the sender's next round to the order rule, and schedules the response: a proposal or an acknowledgement. */
 function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRound): void {
   const { rule, total, isPair } = epoch;
   rule.accept(round);
@@ -74,16 +98,20 @@ function accept(state: MemberState, epoch: Epoch, sender: number, round: HeldRou
     return arm(state, 'ack', state.now + epoch.ackDelayMs);
   }
 
-  offer(state, epoch, sender, round);
+  queueProposal(state, epoch, sender, round);
+  // In a view of two members, this member now knows both proposals, so it does not need to wait for FINAL.
   if (isPair) debt.early.set(round.round, greaterKey({ counter: round.counter, proposer: sender }, round.key));
   decide(state, epoch, sender);
 }
 
-/** Keeps a proposal until the end of the step. */
-function offer(state: MemberState, epoch: Epoch, sender: number, { round, proposal }: HeldRound): void {
+/**
+ * Queues this member's proposal for a round, so that one PROPOSE can carry all proposals of the machine's current step.
+ * A PROPOSE covers consecutive rounds, so the queue is sent first if this round does not continue it.
+ */
+function queueProposal(state: MemberState, epoch: Epoch, sender: number, { round, proposal }: HeldRound): void {
   const debt = epoch.debts[sender] as Debt;
   if (debt.proposed !== undefined && debt.proposed.round + debt.proposed.counters.length !== round) {
-    propose(state, epoch, sender);
+    sendProposals(state, epoch, sender);
   }
   if (debt.proposed === undefined) {
     debt.proposed = { round, counters: [proposal] };
@@ -91,7 +119,7 @@ function offer(state: MemberState, epoch: Epoch, sender: number, { round, propos
   } else debt.proposed.counters.push(proposal);
 }
 
-function propose(state: MemberState, epoch: Epoch, sender: number): void {
+function sendProposals(state: MemberState, epoch: Epoch, sender: number): void {
   const debt = epoch.debts[sender] as Debt;
   const { proposed } = debt;
   if (proposed === undefined) return;
@@ -105,33 +133,37 @@ function addressOf({ view }: Epoch, rank: number): OrderingMember['address'] {
   return (view.members[rank] as OrderingMember).address;
 }
 
-/** At the end of a step, sends each sender all proposals for its rounds, with the marks. */
+/** Sends the queued proposals to their senders. It is called at the end of a step. */
 export function flushProposals(state: MemberState, epoch: Epoch): void {
   if (epoch.proposedTo.length === 0) return;
   const senders = epoch.proposedTo.toSorted((one, other) => one - other);
   epoch.proposedTo = [];
-  for (const sender of senders) propose(state, epoch, sender);
+  for (const sender of senders) sendProposals(state, epoch, sender);
 }
 
-// A duplicate means that the sender does not know that the round has arrived. Sends it the same proposal or the marks
-// again.
+/**
+ * Responds to a round that has arrived before. Its sender has probably missed the response, so this repeats the
+ * proposal if the sender may still need it, and otherwise the marks.
+ */
 function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: number): void {
   const { total, isPair, logs } = epoch;
   const log = logs[sender] as SenderLog;
   const held = log.get(round);
+  // In a view of two, this member decides on its own, so a decided round does not prove that the proposal has arrived.
   const isWanted = isPair || round > log.decided;
   if (total !== undefined && held !== undefined && isWanted && round <= log.proposed) {
-    return offer(state, epoch, sender, held);
+    return queueProposal(state, epoch, sender, held);
   }
   acknowledgeNow(state, epoch, sender);
 }
 
-/** Sends the marks to this sender at once. */
+/** Makes the `ack` timer fire in the current step, and send the marks to this sender. */
 function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
   (epoch.debts[sender] as Debt).unackedRounds = Infinity;
   state.timers.set('ack', state.now);
 }
 
+/** Handles the agreed keys of consecutive rounds. Each key waits in `debt.early` until `decide` can apply it. */
 export function onFinal(state: MemberState, epoch: Epoch, sender: number, message: MessageOf<'final'>): void {
   const log = epoch.logs[sender] as SenderLog;
   const { early } = epoch.debts[sender] as Debt;
@@ -141,7 +173,7 @@ export function onFinal(state: MemberState, epoch: Epoch, sender: number, messag
   let isRepeated = false;
   for (const [index, key] of message.keys.entries()) {
     const at = message.round + index;
-    if (at <= log.decided) isRepeated = true; // the sender has missed the mark
+    if (at <= log.decided) isRepeated = true; // the sender has missed an acknowledgement
     else if (key.proposer >= view.members.length) refuse(state, 'final-proposer');
     else if (key.counter > total.clock + clockLeapMax) refuse(state, 'final-leaps');
     else if (at > log.floor + holdBackRoundsMax) refuse(state, 'beyond-window');
@@ -152,6 +184,7 @@ export function onFinal(state: MemberState, epoch: Epoch, sender: number, messag
   if (isRepeated) acknowledgeNow(state, epoch, sender);
 }
 
+/** Applies the sender's agreed keys in the order of its rounds, and stops at the first missing round or key. */
 function decide(state: MemberState, { logs, debts, total }: Epoch, sender: number): void {
   const log = logs[sender] as SenderLog;
   const debt = debts[sender] as Debt;
@@ -160,7 +193,7 @@ function decide(state: MemberState, { logs, debts, total }: Epoch, sender: numbe
     const key = debt.early.get(round);
     if (key === undefined) return;
     debt.early.delete(round);
-    // An agreed number is at least as great as the proposal of this member, and greater than the sender's last one.
+    // A valid agreed key is at least as high as this member's proposal, and higher than the sender's previous key.
     const isTooLow = compareKeys(key, log.get(round)?.key ?? noKey) < 0 || compareKeys(key, debt.lastKey) <= 0;
     if (isTooLow) return refuse(state, 'final-too-low');
     debt.lastKey = key;
@@ -168,7 +201,7 @@ function decide(state: MemberState, { logs, debts, total }: Epoch, sender: numbe
   }
 }
 
-/** A round of this sender was delivered, so the next marks tell it. */
+/** Schedules the acknowledgement of a delivered round. It is delayed unless `ackRounds` rounds have accumulated. */
 export function onDelivered(state: MemberState, epoch: Epoch, sender: number): void {
   if (sender === epoch.rank) return;
   const debt = epoch.debts[sender] as Debt;
@@ -178,22 +211,23 @@ export function onDelivered(state: MemberState, epoch: Epoch, sender: number): v
   arm(state, 'floor', state.now + state.config.resendMs);
 }
 
-/** The link to this sender may have lost proposals or marks, so they are sent again. */
+/** Sends the pending proposals and the marks again, because the link to this sender may have lost or refused them. */
 export function resend(state: MemberState, epoch: Epoch, sender: number): void {
   const log = epoch.logs[sender] as SenderLog;
   for (let round = log.decided + 1; round <= log.proposed; round++) {
-    offer(state, epoch, sender, log.get(round) as HeldRound);
+    queueProposal(state, epoch, sender, log.get(round) as HeldRound);
   }
   if (log.have > 0 && epoch.rank !== sender) acknowledgeNow(state, epoch, sender);
 }
 
-/** The `ack` timer. */
+/** Handles the `ack` timer: sends the marks to every sender that is owed an acknowledgement. */
 export function acknowledge(state: MemberState, epoch: Epoch): void {
   for (const [sender, { unackedRounds, hasNews }] of epoch.debts.entries()) {
     if (unackedRounds > 0 || hasNews) sendMarks(state, epoch, sender, 0);
   }
 }
 
+/** Sends an ACK. To request a retransmission, `ask` is the last round of the gap. Otherwise it is 0. */
 function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number): void {
   const debt = epoch.debts[sender] as Debt;
   debt.unackedRounds = 0;
@@ -202,7 +236,10 @@ function sendMarks(state: MemberState, epoch: Epoch, sender: number, ask: number
   transmit(state, [addressOf(epoch, sender)], { type: 'ack', view: epoch.view.number, ...marks, ask });
 }
 
-/** The `floor` timer: tells senders again what was delivered here, if they have not confirmed that it is stable. */
+/**
+ * Handles the `floor` timer: repeats the ACK, with exponential backoff, to senders that have not declared all delivered
+ * rounds stable. Otherwise, a lost ACK or STABLE could leave those rounds in memory indefinitely.
+ */
 export function remind(state: MemberState, epoch: Epoch): void {
   const kept = [...epoch.logs.keys()].filter((sender) => {
     const { floor, delivered } = epoch.logs[sender] as SenderLog;
@@ -213,6 +250,7 @@ export function remind(state: MemberState, epoch: Epoch): void {
   if (kept.length > 0) state.timers.set('floor', state.now + state.config.resendMs * 2 ** epoch.floorAttempts);
 }
 
+/** Starts the `gap` timer if this sender's log has a gap, or clears the record of a gap that has been filled. */
 function watchGap(state: MemberState, epoch: Epoch, sender: number): void {
   const log = epoch.logs[sender] as SenderLog;
   const debt = epoch.debts[sender] as Debt;
@@ -228,7 +266,10 @@ function watchGap(state: MemberState, epoch: Epoch, sender: number): void {
   debt.isReported = false;
 }
 
-/** The `gap` timer: requests missing rounds, with growing delays. */
+/**
+ * Handles the `gap` timer: requests missing rounds when their gap is 1, 2, 4, … times `gapMs` old, and reports a gap to
+ * the application when it is `gapReportMs` old.
+ */
 export function askForGaps(state: MemberState, epoch: Epoch): void {
   const { config, now } = state;
   let next = Infinity;
@@ -251,7 +292,7 @@ export function askForGaps(state: MemberState, epoch: Epoch): void {
   if (next < Infinity) state.timers.set('gap', next);
 }
 
-/** Reports rounds behind a gap that no member can fill any more. They are dropped. */
+/** Reports the gaps that remain when the view ends. The rounds behind them are discarded together with the epoch. */
 export function dropAhead(state: MemberState, epoch: Epoch): void {
   for (const [sender, log] of epoch.logs.entries()) {
     if (log.ahead === 0) continue;

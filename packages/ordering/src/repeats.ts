@@ -1,33 +1,38 @@
+// Decides whether a message may be retransmitted. A timeout alone is not enough on a slow network: at 1 Mbit/s, a
+// message of 400 KB takes three seconds, so a retransmission every second would make the link's queue grow for ever.
+//
+// The code that retransmits therefore consults the links (`MemberState.lines`) through this file, and follows two
+// rules:
+// - It does not send a message while a copy is still in flight ("under way") to the same peer.
+// - A timer does not retransmit while the response may be queued behind other data that is arriving from the peer.
+//
+// If the links cannot provide this information, the timers alone decide.
 import type { Address, Millis } from '@grp/core';
 import type { Message } from './messages.ts';
 import { transmit, type MemberState, type Wait } from './state.ts';
 
-// When a message may be sent again.
-//
-// Invariant: the queue of a link never has two copies of a round, and no timer repeats a round while its response can
-// be behind another message that is still arriving.
-//
-// Example: at 1 Mbit/s, a round of 400 KB needs three seconds. With a copy after each second, the queue would grow for ever.
-
 /** Recognizes the copies of one message. */
 type IsCopy = (message: Message) => boolean;
 
-/** After so many times `resendMs` without a byte, a message no longer counts as arriving. */
+/** A partly received message is considered stalled if no byte has arrived for this many times `resendMs`. */
 const stalledPeriods = 4;
 
-/** Whether the link to this peer still has such a message, or gets one from this step. False if the links do not tell. */
+/**
+ * Whether a matching message is in flight to this peer, or is about to be sent by the machine's current step. Returns
+ * false if the links do not track their messages.
+ */
 export function isUnderWay({ lines, effects }: MemberState, peer: Address, isCopy: IsCopy): boolean {
   if (lines === undefined) return false;
   const isNew = effects.some((each) => each.type === 'transmit' && isCopy(each.message) && each.to.includes(peer));
   return isNew || lines.underWay(peer).some(isCopy);
 }
 
-/** For kinds of which a view has only one message. */
+/** Matches messages by kind and view. Use it for kinds such as READY, whose messages in one view are all the same. */
 export function isLike(message: Message): IsCopy {
   return ({ type, view }) => type === message.type && view === message.view;
 }
 
-/** Sends the message to the peers that have no copy under way. */
+/** Sends the message to those of the peers to which no copy is in flight. */
 export function transmitOnce(
   state: MemberState,
   to: readonly Address[],
@@ -39,8 +44,11 @@ export function transmitOnce(
 }
 
 /**
- * A response is overdue. Whether the peer seems to have dropped the message. If not, ask again after `recheckMs`. It takes
- * two quiet checks in a row, because the message may have arrived just before the first.
+ * Call this when a response is overdue. Returns true if the message or its response seems lost, so that the caller
+ * should retransmit. Otherwise the caller should check again later, for example after `recheckMs`.
+ *
+ * Two checks in a row must find nothing in flight, because the message may have arrived just before the first check.
+ * The function updates `wait` to remember what it has seen.
  */
 export function seemsLost(state: MemberState, peer: Address, wait: Wait, isCopy: IsCopy): boolean {
   if (state.lines === undefined) return true;
@@ -51,12 +59,16 @@ export function seemsLost(state: MemberState, peer: Address, wait: Wait, isCopy:
   return isLost;
 }
 
-/** Long enough for a delayed ack. */
+/** The delay between two calls of `seemsLost`. It leaves time for a delayed acknowledgement to arrive. */
 export function recheckMs({ config }: MemberState): Millis {
   return config.resendMs / 4;
 }
 
-/** Whether the response can be behind other messages of the peer. At most one window of them is ahead of it. */
+/**
+ * Whether the response may be queued behind a message that is still arriving from the peer. Records the progress in
+ * `wait`. Returns false once the transfer has stalled, or once more has arrived than could have been ahead of the
+ * response, which is one send window plus one message.
+ */
 function mayBeQueued({ lines, now, config }: MemberState, peer: Address, wait: Wait): boolean {
   const bytes = lines?.arrivedBytes(peer);
   if (bytes === undefined) return false;

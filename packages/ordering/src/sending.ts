@@ -1,3 +1,17 @@
+// The sending side of an installed view. views.ts and machine.ts call it, and receiving.ts is the other side.
+//
+// This member's messages go through these stages:
+// 1. `sendRounds` batches waiting messages into a "round", and sends it to all members as DATA.
+// 2. In total order without a sequencer (ISIS), each receiver proposes a "key", a place in the order. A "poll" collects
+//    the proposals for a round. When it is complete, `decide` announces the highest key in FINAL.
+// 3. Receivers acknowledge with their "marks": the last round that they have received, know the key of, and delivered.
+// 4. A round that all members have delivered is "stable". The sender announces this, and everybody discards the round.
+//
+// The send window limits the unstable rounds, and a full link pauses new rounds. Rounds are retransmitted when a
+// receiver asks for them, when it makes no progress for `resendMs`, or when its link has refused or lost them.
+//
+// `epoch` is this member's state for the view (state.ts). `epoch.own` is the log of the rounds that it has sent, and a
+// "rank" is an index into the view's members.
 import { invariant, type Address, type Millis } from '@grp/core';
 import { greaterKey, type Key, type Marks, type Message, type MessageOf } from './messages.ts';
 import { holdRound, type HeldRound } from './orders.ts';
@@ -5,20 +19,18 @@ import { isUnderWay, recheckMs, seemsLost, transmitOnce } from './repeats.ts';
 import { submitAgain, takeOrdered, takeOwn } from './sequencer.ts';
 import { arm, refuse, resendDoublingsMax, transmit, type Epoch, type MemberState, type Receiver } from './state.ts';
 
-// The sending side of a view: forms rounds, collects proposals, sends rounds again, and finds out which are stable.
-
-/** The most rounds that are sent again to one receiver at a time. */
+/** The most rounds, and the most keys, that are retransmitted to one receiver in one go. */
 const resentRoundsMax = 16;
 const resentKeysMax = 256;
 
-/** Sends rounds up to the limit of unfinished ones. Returns whether there were any. */
+/** Sends as many new rounds as flow control allows. Returns whether it has sent any. */
 export function sendRounds(state: MemberState, epoch: Epoch): boolean {
   const before = epoch.own.have;
   while (maySend(state, epoch)) sendRound(state, epoch);
   return epoch.own.have > before;
 }
 
-/** Messages that wait for a round. If the view has a sequencer, no other member sends rounds. */
+/** How many messages are waiting to be put into a round. In a view with a sequencer, only the sequencer has any. */
 function waitingCount(state: MemberState, { isSequenced, sequencer }: Epoch): number {
   return isSequenced ? (sequencer?.waiting.length ?? 0) : state.outbox.length;
 }
@@ -28,17 +40,21 @@ function maySend(state: MemberState, epoch: Epoch): boolean {
   const { own } = epoch;
   return (
     waitingCount(state, epoch) > 0 &&
+    // Backpressure: every link must have room, and must have accepted all earlier rounds.
     epoch.receivers.every(({ isFull, handed }) => !isFull && handed >= own.have) &&
     own.have - epoch.stable < windowRoundsMax &&
     epoch.unstableBytes < windowBytesMax &&
     epoch.polls.length < roundsInFlightMax &&
-    hasMajority(state, epoch)
+    checkMajority(state, epoch)
   );
 }
 
-// A sequencer stops when no majority has acknowledged a round within `resendMs`. In a minority, it would otherwise
-// order messages that the majority never delivers.
-function hasMajority({ now, config, isHeld }: MemberState, epoch: Epoch): boolean {
+/**
+ * Returns false if this member is a sequencer that must pause: it is on hold, or a round is `resendMs` old and no
+ * majority has received it. A sequencer in a minority would otherwise keep ordering messages that the majority never
+ * delivers. Also removes the rounds that need no further check from `epoch.doubtful`.
+ */
+function checkMajority({ now, config, isHeld }: MemberState, epoch: Epoch): boolean {
   const { doubtful, receivers } = epoch;
   if (epoch.isSequenced && isHeld) return false;
 
@@ -72,8 +88,8 @@ function sendRound(state: MemberState, epoch: Epoch): void {
     receiver.sentStable = epoch.stable;
     receiver.handed = round;
   }
-  state.timers.delete('stable'); // the round carries the stable mark
-  awaitProgress(state, epoch);
+  state.timers.delete('stable'); // DATA already tells the receivers which rounds are stable
+  armResendTimer(state, epoch);
 }
 
 function dataOf({ view, stable }: Epoch, held: HeldRound): MessageOf<'data'> {
@@ -81,7 +97,10 @@ function dataOf({ view, stable }: Epoch, held: HeldRound): MessageOf<'data'> {
   return { type: 'data', view: view.number, stable, round, firstSequence, counter, vector, payloads };
 }
 
-/** The link to this peer has refused a message. `round` is set if it was a round. */
+/**
+ * Records that the link to this peer has refused a message, so that rounds and submissions can be sent again when the
+ * link has room. `round` is set if the message was DATA.
+ */
 export function onFull(epoch: Epoch, peer: Address, round: number | undefined, message?: Message): void {
   const receiver = epoch.peers.get(peer);
   if (receiver === undefined) return;
@@ -89,6 +108,8 @@ export function onFull(epoch: Epoch, peer: Address, round: number | undefined, m
   if (round !== undefined) receiver.handed = Math.min(receiver.handed, round - 1);
   epoch.isBehind = true;
 
+  // If the peer is the sequencer (rank 0), note where to resume submitting. If the caller did not say which message was
+  // refused, all pending submissions are sent again.
   const { submissions } = epoch;
   if (receiver.rank > 0 || submissions === undefined) return;
   submissions.isFull = true;
@@ -97,7 +118,10 @@ export function onFull(epoch: Epoch, peer: Address, round: number | undefined, m
   }
 }
 
-/** The link to this receiver has room again. `isLost`: it may have lost messages. */
+/**
+ * Resumes sending when the link to this receiver has room again. `isLost` means that the link was reset, so everything
+ * that the receiver has not acknowledged must be sent again.
+ */
 export function onWritable(state: MemberState, epoch: Epoch, receiver: Receiver, isLost: boolean): void {
   receiver.isFull = false;
   if (isLost) receiver.handed = receiver.marks.have;
@@ -109,7 +133,7 @@ export function onWritable(state: MemberState, epoch: Epoch, receiver: Receiver,
   epoch.submissions.refusedFrom = Infinity;
 }
 
-/** Sends rounds for which links had no room before. */
+/** Sends the rounds that links have refused or lost. If a receiver needs more, the `catch-up` timer continues. */
 export function catchUp(state: MemberState, epoch: Epoch): void {
   if (!epoch.isBehind) return;
   epoch.isBehind = false;
@@ -128,20 +152,21 @@ export function catchUp(state: MemberState, epoch: Epoch): void {
   }
 }
 
-/** Sends some rounds to one receiver, and returns the last of them. */
+/** Retransmits up to `resentRoundsMax` rounds, except those in flight. Returns the last round that it has covered. */
 function sendAgain(state: MemberState, epoch: Epoch, to: Address, from: number): number {
   const last = Math.min(epoch.own.have, from + resentRoundsMax - 1);
   for (let round = from; round <= last; round++) {
-    transmitOnce(state, [to], dataOf(epoch, epoch.own.get(round) as HeldRound), isRound(epoch, round));
+    transmitOnce(state, [to], dataOf(epoch, epoch.own.get(round) as HeldRound), matchesRound(epoch, round));
   }
   return last;
 }
 
-function isRound({ view }: Epoch, round: number): (message: Message) => boolean {
+/** Returns a predicate that matches the DATA message of this round. */
+function matchesRound({ view }: Epoch, round: number): (message: Message) => boolean {
   return (message) => message.type === 'data' && message.view === view.number && message.round === round;
 }
 
-/** Handles proposals. Only the first one of each member for a round counts. */
+/** Adds a member's proposals to the polls of their rounds. A second proposal for the same round is ignored. */
 export function onProposal(state: MemberState, epoch: Epoch, proposer: number, message: MessageOf<'propose'>): void {
   const clockMax = (epoch.total?.clock ?? 0) + state.config.clockLeapMax;
   const first = epoch.polls[0]?.round ?? Infinity;
@@ -155,7 +180,10 @@ export function onProposal(state: MemberState, epoch: Epoch, proposer: number, m
   }
 }
 
-/** Decides the numbers of rounds for which all members have proposed, and sends them to all. */
+/**
+ * Fixes the keys of the oldest rounds for which all members have proposed, and announces them in FINAL. A view of two
+ * members needs no FINAL, because the receiver knows both proposals.
+ */
 export function decide(state: MemberState, epoch: Epoch): void {
   const { total, own, rank, view, isPair, stable } = epoch;
   const round = own.decided + 1;
@@ -169,11 +197,13 @@ export function decide(state: MemberState, epoch: Epoch): void {
   if (keys.length === 0 || isPair) return;
   transmit(state, epoch.others, { type: 'final', view: view.number, stable, round, keys });
   for (const receiver of epoch.receivers) receiver.sentStable = stable;
-  awaitProgress(state, epoch);
+  armResendTimer(state, epoch);
 }
 
+/** Records a receiver's acknowledgement, which comes in an ACK or a PROPOSE. */
 export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, marks: Marks): void {
   const { own, isPair } = epoch;
+  // A receiver cannot be ahead of the sender, except that in a view of two it learns the agreed key first.
   if (marks.have > own.have || (marks.decided > own.decided && !isPair)) return refuse(state, 'marks-beyond');
   const { have, decided, delivered, floor } = receiver.marks;
   if (marks.have > have || marks.decided > decided) {
@@ -181,32 +211,34 @@ export function onMarks(state: MemberState, epoch: Epoch, receiver: Receiver, ma
     receiver.attempts = 0;
     receiver.wait = undefined;
   }
-  // Marks only rise, but messages may arrive in another order.
+  // Acknowledgements can be reordered, so never lower a mark.
   receiver.marks = {
     have: Math.max(have, marks.have),
     decided: Math.max(decided, marks.decided),
     delivered: Math.max(delivered, marks.delivered),
     floor: Math.max(floor, marks.floor),
   };
+  // The receiver still keeps rounds that are stable, so it may have missed the announcement.
   if (marks.floor < epoch.stable) {
     receiver.sentStable = Math.min(receiver.sentStable, marks.floor);
     scheduleStable(state, epoch);
   }
-  if (delivered <= epoch.stable) settleRounds(state, epoch); // only a receiver at the stable mark can raise it
+  // More rounds can have become stable only if this receiver was one of the slowest.
+  if (delivered <= epoch.stable) settleRounds(state, epoch);
 }
 
 /**
- * The peer misses rounds up to this one. Handled at most once per `gapMs`, because a response costs far more than a
- * request.
+ * Handles a receiver's request for missing rounds. Responds at most once per `gapMs`, because a response costs far more
+ * than a request.
  */
 export function onAsk(state: MemberState, epoch: Epoch, receiver: Receiver): void {
   if (state.now - receiver.respondedAt < state.config.gapMs) return;
-  if (isUnderWay(state, receiver.address, isRound(epoch, firstMissing(epoch, receiver)))) return;
+  if (isUnderWay(state, receiver.address, matchesRound(epoch, firstMissing(epoch, receiver)))) return;
   receiver.respondedAt = state.now;
   resend(state, epoch, receiver);
 }
 
-/** Calculates which rounds are stable, and frees them. */
+/** Advances `epoch.stable` to the last round that all members have delivered, and discards the rounds up to it. */
 export function settleRounds(state: MemberState, epoch: Epoch): void {
   const { own } = epoch;
   let stable = own.delivered;
@@ -224,7 +256,7 @@ function scheduleStable(state: MemberState, { receivers, stable, ackDelayMs }: E
   if (receivers.some(({ sentStable }) => sentStable < stable)) arm(state, 'stable', state.now + ackDelayMs);
 }
 
-/** The `stable` timer. */
+/** Handles the `stable` timer: announces the last stable round to receivers that no DATA or FINAL has told yet. */
 export function sendStable(state: MemberState, { receivers, stable, view }: Epoch): void {
   const late = receivers.filter(({ sentStable }) => sentStable < stable);
   for (const receiver of late) receiver.sentStable = stable;
@@ -233,8 +265,9 @@ export function sendStable(state: MemberState, { receivers, stable, view }: Epoc
 }
 
 /**
- * The member closes, and waits for no more acks. It tells each receiver what all the others have delivered, because the
- * receiver knows its own part.
+ * Sends the last STABLE of a member that closes and cannot wait for further acknowledgements. Each receiver is told
+ * what all the other members have delivered. Its own acknowledgement is not needed, since it knows what it has
+ * delivered.
  */
 export function sendLastStable(state: MemberState, { receivers, own, view }: Epoch): void {
   for (const receiver of receivers) {
@@ -246,8 +279,11 @@ export function sendLastStable(state: MemberState, { receivers, own, view }: Epo
   }
 }
 
-// Restarts the resend timeout of the receivers that were up to date before this message.
-function awaitProgress(state: MemberState, { own, receivers }: Epoch): void {
+/**
+ * Starts the retransmission timeout after a new DATA or FINAL. The timeout restarts only for receivers that were up to
+ * date, so that new traffic does not keep postponing the retransmission to a receiver that is stuck.
+ */
+function armResendTimer(state: MemberState, { own, receivers }: Epoch): void {
   for (const receiver of receivers) {
     const { have, decided } = receiver.marks;
     if (have >= own.have - 1 && decided >= own.decided - 1) receiver.progressAt = state.now;
@@ -255,7 +291,7 @@ function awaitProgress(state: MemberState, { own, receivers }: Epoch): void {
   arm(state, 'resend', state.now + state.config.resendMs);
 }
 
-/** The `resend` timer. */
+/** Handles the `resend` timer: retransmits to receivers that have made no progress, with exponential backoff. */
 export function resendDue(state: MemberState, epoch: Epoch): void {
   const { now, config, timers } = state;
   const { own, receivers } = epoch;
@@ -263,28 +299,36 @@ export function resendDue(state: MemberState, epoch: Epoch): void {
   let next = Infinity;
   for (const receiver of receivers) {
     const { marks, rank } = receiver;
-    const hasAll = marks.have >= own.have && marks.decided >= own.decided && firstWithout(epoch, rank) === undefined;
+    const hasAll =
+      marks.have >= own.have && marks.decided >= own.decided && firstWithoutProposal(epoch, rank) === undefined;
     if (hasAll) continue;
     if (dueAt(receiver) <= now) {
-      if (seemsLost(state, receiver.address, (receiver.wait ??= {}), isRound(epoch, firstMissing(epoch, receiver)))) {
+      receiver.wait ??= {};
+      if (seemsLost(state, receiver.address, receiver.wait, matchesRound(epoch, firstMissing(epoch, receiver)))) {
         receiver.attempts = Math.min(receiver.attempts + 1, resendDoublingsMax);
         receiver.progressAt = now;
         resend(state, epoch, receiver);
-      } else receiver.progressAt += now + recheckMs(state) - dueAt(receiver);
+      } else {
+        // The round or its response may still be in flight. Move the deadline to `recheckMs` from now.
+        receiver.progressAt += now + recheckMs(state) - dueAt(receiver);
+      }
     }
     next = Math.min(next, dueAt(receiver));
   }
   if (next < Infinity) timers.set('resend', next);
 }
 
-/** The oldest own round for which the member with this rank has not proposed. */
-function firstWithout({ polls }: Epoch, rank: number): number | undefined {
+/** The oldest round that still lacks the proposal of the member with this rank. */
+function firstWithoutProposal({ polls }: Epoch, rank: number): number | undefined {
   return polls.find(({ heard }) => !heard.has(rank))?.round;
 }
 
-/** A round also counts as missing if its proposal is, even if later proposals have arrived. */
+/**
+ * The first round to retransmit to this receiver. That can be a round that it has received, if its proposal was lost:
+ * the duplicate makes it repeat the proposal.
+ */
 function firstMissing(epoch: Epoch, { marks, rank }: Receiver): number {
-  return Math.max(Math.min(marks.have + 1, firstWithout(epoch, rank) ?? Infinity), epoch.own.floor + 1);
+  return Math.max(Math.min(marks.have + 1, firstWithoutProposal(epoch, rank) ?? Infinity), epoch.own.floor + 1);
 }
 
 function resend(state: MemberState, epoch: Epoch, receiver: Receiver): void {
@@ -294,6 +338,7 @@ function resend(state: MemberState, epoch: Epoch, receiver: Receiver): void {
   resendKeys(state, epoch, receiver);
 }
 
+/** Retransmits the agreed keys that this receiver has not acknowledged. `agreedKeys` starts at round `stable + 1`. */
 function resendKeys(state: MemberState, { own, view, stable, agreedKeys }: Epoch, { address, marks }: Receiver): void {
   const first = Math.max(marks.decided, stable);
   const keys = marks.decided < own.decided ? agreedKeys.slice(first - stable, first - stable + resentKeysMax) : [];

@@ -1,13 +1,26 @@
+// Total order with a sequencer. The first member of the view (rank 0) chooses the order for everyone:
+//
+// 1. A member sends its messages to the sequencer in SUBMIT. It keeps and retransmits them until it has delivered them.
+// 2. The sequencer queues the messages of all members, including its own, in the order of their arrival.
+// 3. The sequencer sends them to all members in batches called "rounds" (sending.ts), which are delivered in FIFO
+//    order. A round's `vector` says which member each message came from.
+// 4. When the sequencer announces that all members have delivered a round, the messages in it are "settled".
+//
+// `epoch` is this member's state for the view (state.ts). `epoch.submissions` exists at every member of a view with a
+// sequencer, and `epoch.sequencer` only at the sequencer. See "Total order with a sequencer" in PROTOCOL.md.
+//
+// `hasRoom` and `takeOwn` manage the outbox of unsent messages, and are also used in views without a sequencer.
 import type { OrderingConfig } from './config.ts';
 import type { Message, MessageOf, RoundBody } from './messages.ts';
 import type { SenderLog } from './orders.ts';
 import { recheckMs, seemsLost, transmitOnce } from './repeats.ts';
 import { arm, refuse, resendDoublingsMax, transmit, type Epoch, type MemberState, type NewRound } from './state.ts';
 
-// Where rounds come from. Without a sequencer, each member sends its own messages. With one, the members submit them to it,
-// and it sends the messages of all.
-
-/** Whether one more message may wait, with which there are so many bytes. A single one always may. */
+/**
+ * Whether the outbox can take another message. An empty outbox takes a message of any size.
+ * @param messages the number of messages in the outbox, without the new message
+ * @param bytes their size, including the new message
+ */
 export function hasRoom(
   { outboxMessagesMax, outboxBytesMax }: OrderingConfig,
   messages: number,
@@ -16,7 +29,7 @@ export function hasRoom(
   return messages === 0 || (messages < outboxMessagesMax && bytes <= outboxBytesMax);
 }
 
-/** Removes the oldest own messages, as many as fit into one round. */
+/** Removes and returns the oldest messages of the outbox, as many as fit into one round. */
 export function takeOwn(state: MemberState): NewRound {
   const { roundMessagesMax, roundBytesMax } = state.config;
   const firstSequence = state.lastSequence - state.outbox.length + 1;
@@ -31,7 +44,10 @@ export function takeOwn(state: MemberState): NewRound {
   return { firstSequence, payloads: state.outbox.splice(0, count) };
 }
 
-/** Sends waiting messages to the sequencer. The next ones wait while four rounds are under way, and so share a round. */
+/**
+ * Submits the messages in the outbox to the sequencer. While `roundsInFlightMax` submissions are undelivered, further
+ * messages stay in the outbox, which batches them under load.
+ */
 export function submitWaiting(state: MemberState, epoch: Epoch): void {
   const { submissions } = epoch;
   if (submissions === undefined) return;
@@ -42,26 +58,31 @@ export function submitWaiting(state: MemberState, epoch: Epoch): void {
   }
 }
 
-/** Sends the messages again that have not come back, from this sequence on. */
+/** Retransmits the undelivered submissions that start at the sequence number `from` or later. */
 export function submitAgain(state: MemberState, epoch: Epoch, from: number): void {
   for (const round of epoch.submissions?.underWay ?? []) if (round.firstSequence >= from) submit(state, epoch, round);
 }
 
-/** The `submit` timer. */
+/** Handles the `submit` timer: retransmits all undelivered submissions, unless they may still be in flight. */
 export function submitDue(state: MemberState, epoch: Epoch): void {
   const { submissions, sequencer, others } = epoch;
   if (submissions === undefined) return;
 
   const peer = sequencer === undefined ? others[0] : undefined;
-  if (peer !== undefined && !seemsLost(state, peer, (submissions.wait ??= {}), ({ type }) => type === 'submit')) {
-    return arm(state, 'submit', state.now + recheckMs(state));
+  if (peer !== undefined) {
+    submissions.wait ??= {};
+    const isLost = seemsLost(state, peer, submissions.wait, ({ type }) => type === 'submit');
+    if (!isLost) return arm(state, 'submit', state.now + recheckMs(state));
   }
 
   submissions.attempts = Math.min(submissions.attempts + 1, resendDoublingsMax);
   submitAgain(state, epoch, 0);
 }
 
-// The sequencer can refuse its own messages like those of any member, so they need the timer, too.
+/**
+ * Sends one submission, and starts the retransmission timer. The sequencer submits to itself with a direct call. It
+ * needs the timer too, because it refuses its own messages like any others when its queue is full.
+ */
 function submit(state: MemberState, epoch: Epoch, { firstSequence: first, payloads }: NewRound): void {
   const { submissions, sequencer, view, others } = epoch;
   if (submissions === undefined) return;
@@ -75,7 +96,9 @@ function submit(state: MemberState, epoch: Epoch, { firstSequence: first, payloa
   else transmitOnce(state, others.slice(0, 1), message, isCopy);
 }
 
-/** An own message has come back from the sequencer. */
+/**
+ * Records that this member's messages up to `sequence` have come back in the sequencer's `round`, and are delivered.
+ */
 export function onOwnDelivered(
   { timers, now, config }: MemberState,
   epoch: Epoch,
@@ -95,7 +118,7 @@ export function onOwnDelivered(
   else timers.set('submit', now + config.resendMs);
 }
 
-/** Finds the own messages that all members have delivered. */
+/** Advances `submissions.settled` past this member's messages in rounds that all members have delivered. */
 export function settleOwn({ submissions, logs }: Epoch): void {
   if (submissions === undefined) return;
   const floor = Math.max(logs[0]?.floor ?? 0, submissions.stable);
@@ -105,12 +128,16 @@ export function settleOwn({ submissions, logs }: Epoch): void {
   }
 }
 
-// The sequencer collects the acks for all senders. If it closes, the members tell the senders themselves.
+// Normally, the sequencer collects the acknowledgements on behalf of all senders. If it closes, the members instead
+// acknowledge directly to the senders with DELIVERED, so that the last messages can still be settled.
 //
-// Example: Ann, the sequencer, delivers Cat's message and closes before Bob's ack arrives. Cat's message is settled when
-// both have sent her `delivered`. Bob does so when he gets that of Ann, or when he closes, which may come first.
+// For example, the sequencer Ann delivers Cat's message, and closes before Bob's acknowledgement arrives. The message
+// is settled when Cat has DELIVERED from both Ann and Bob. Bob sends his when he receives Ann's, or when he closes.
 
-/** Sends the last `delivered` of a member that closes. */
+/**
+ * Sends DELIVERED for a member that closes, if it has delivered rounds that not all members are known to have
+ * delivered. The sequencer tells all members, while any other member tells only the senders of the messages in them.
+ */
 export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
   const { submissions, sequencer, view, others } = epoch;
   const { delivered: round, floor } = epoch.logs[0] as SenderLog;
@@ -123,6 +150,10 @@ export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
   tellSenders(state, epoch);
 }
 
+/**
+ * Handles DELIVERED. If it comes from the sequencer, this member starts to acknowledge directly. Once all other members
+ * have sent it, the lowest round that they name has been delivered by all of them.
+ */
 export function onDeliveredBy({ submissions, logs, others }: Epoch, rank: number, round: number): void {
   if (submissions === undefined) return;
   const { deliveredBy } = submissions;
@@ -132,6 +163,10 @@ export function onDeliveredBy({ submissions, logs, others }: Epoch, rank: number
   submissions.stable = Math.max(submissions.stable, Math.min(...deliveredBy.values()));
 }
 
+/**
+ * Once the sequencer or this member closes, sends DELIVERED to the senders of the messages that were delivered after
+ * the round `submissions.told`. Does nothing before that.
+ */
 export function tellSenders(state: MemberState, { submissions, logs, receivers, view }: Epoch): void {
   if (submissions?.told === undefined) return;
   const { told, lastRounds } = submissions;
@@ -142,7 +177,10 @@ export function tellSenders(state: MemberState, { submissions, logs, receivers, 
   submissions.told = round;
 }
 
-/** The view ends: the next one sends the messages that this one did not deliver. */
+/**
+ * When the view ends, returns the submitted but undelivered messages to the front of the outbox for the next view. A
+ * submission may be partly delivered, because the sequencer can split it across rounds.
+ */
 export function putBack(state: MemberState, { submissions }: Epoch): void {
   const payloads = (submissions?.underWay ?? []).flatMap((round) =>
     round.payloads.slice(Math.max(0, (submissions?.delivered ?? 0) + 1 - round.firstSequence)),
@@ -151,7 +189,7 @@ export function putBack(state: MemberState, { submissions }: Epoch): void {
   for (const { length } of payloads) state.outboxBytes += length;
 }
 
-/** The sequencer takes the messages that are new. The sender repeats those that are refused. */
+/** At the sequencer, queues the submitted messages that it has not seen yet. The sender retransmits any it refuses. */
 export function onSubmit(state: MemberState, epoch: Epoch, sender: number, message: MessageOf<'submit'>): void {
   const { sequencer } = epoch;
   const { payloadBytesMax, holdBackBytesMax } = state.config;
@@ -168,10 +206,15 @@ export function onSubmit(state: MemberState, epoch: Epoch, sender: number, messa
   }
 }
 
-/** A round has at most this many runs of messages from one sender: a message lists at most 256 numbers here. */
+/**
+ * The most runs (see `Run`) in a round. Each takes three numbers in the vector, which the wire format limits to 256.
+ */
 const runsMax = 85;
 
-/** Removes the oldest messages that the sequencer has received, as many as fit into one round. */
+/**
+ * Removes the oldest messages from the sequencer's queue, as many as fit into one round. The returned `vector` has a
+ * triple (rank, first sequence number, count) for each run of messages from one sender.
+ */
 export function takeOrdered(
   { roundMessagesMax, roundBytesMax }: OrderingConfig,
   sequencer: NonNullable<Epoch['sequencer']>,
@@ -183,7 +226,7 @@ export function takeOrdered(
     const isFull = payloads.length === roundMessagesMax || size + payload.length > roundBytesMax;
     if (payloads.length > 0 && isFull) break;
     const run = vector.length - 3;
-    // The messages of one sender come without gaps, so a run needs only its first sequence.
+    // A sender's messages are queued without gaps, so a message from the same sender simply extends the last run.
     if (vector[run] === sender) (vector[run + 2] as number)++;
     else if (vector.length === 3 * runsMax) break;
     else vector.push(sender, sequence, 1);
@@ -197,7 +240,7 @@ export function takeOrdered(
   return { firstSequence, payloads, vector };
 }
 
-/** Consecutive messages of the member with this rank. `first` is the sequence of the first. */
+/** Consecutive messages from the member with this rank. `first` is the sequence number of the first payload. */
 export interface Run {
   readonly rank: number;
   readonly first: number;
@@ -215,7 +258,7 @@ export function runsOf({ vector, payloads }: RoundBody): Run[] {
   return runs;
 }
 
-/** Whether triples of rank, first sequence and number describe the senders of so many payloads. */
+/** Validates the vector of a sequencer's round: its triples must name members, and account for every payload. */
 export function areSenders(triples: readonly number[], memberCount: number, payloadCount: number): boolean {
   let count = 0;
   for (let at = 0; at < triples.length; at += 3) {
