@@ -168,7 +168,10 @@ export interface OrderingStatistics {
   readonly sent: number;
   readonly delivered: number;
   readonly position: number;
-  /** This member's messages that are waiting to be sent. */
+  /**
+   * This member's messages that are waiting to be sent. With a sequencer, `messages` also counts those that were sent
+   * to the sequencer but are not delivered yet.
+   */
   readonly outbox: { readonly messages: number; readonly bytes: number };
   /** This member's messages that not all members have acknowledged, including those in the outbox. */
   readonly unsettled: number;
@@ -186,7 +189,7 @@ export interface OrderingStatistics {
   };
   /** Rounds that this member has delivered, but keeps because other members may still need them. */
   readonly unstable: { readonly rounds: number; readonly bytes: number };
-  /** With ISIS, the highest number that this member has proposed or seen, and the highest agreed one. Otherwise 0. */
+  /** With ISIS, this member's logical clock and the highest agreed number of this view. Otherwise both are 0. */
   readonly numbers: { readonly proposed: number; readonly agreed: number };
   readonly rounds: { readonly sent: number; readonly received: number; readonly resent: number };
   readonly gaps: { readonly open: number; readonly filled: number; readonly unfilled: number };
@@ -198,7 +201,7 @@ export interface OrderingStatistics {
    * waiting for another member.
    */
   readonly waitingFor: readonly NodeId[];
-  /** How many messages were rejected, for example as corrupt, stale or forged, by reason. */
+  /** The number of rejected messages for each reason, such as being corrupt, stale or forged. */
   readonly refused: Readonly<Record<string, number>>;
 }
 
@@ -258,7 +261,7 @@ export interface Links {
   readonly self: Address;
   /** Queues a message. Returns false if the queue to this peer is full; `onWritable` reports when it has room again. */
   send(to: Address, message: Uint8Array): boolean;
-  /** Sets the listener for incoming messages, of which there is one at a time. The listener may keep the message. */
+  /** Sets the listener for incoming messages. There is only one listener at a time, and it may keep the message. */
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel;
   onWritable(listener: (peer: Address) => void): Cancel;
   /** Calls the listener when messages to or from a peer may have been lost. */

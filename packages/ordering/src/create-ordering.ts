@@ -168,7 +168,7 @@ export class OrderingNode implements Ordering {
    * `#sentCount`. The limits of the outbox and of the send window bound this list.
    */
   readonly #unsettled: Uint8Array[] = [];
-  /** The bytes of the accepted messages that the machine has not seen yet. `send` resets it before using it. */
+  /** The bytes of accepted messages that wait for the next step. `send` resets it once the machine has caught up. */
   #queuedBytes = 0;
   /** The highest-numbered view that was passed to `setView`. It may not be installed yet. */
   #latestView: OrderingView | undefined;

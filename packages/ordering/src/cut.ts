@@ -76,8 +76,8 @@ function cutSenders(
   );
   let clock = highestClock;
   for (const { keys } of drafts) for (const { counter } of keys) clock = Math.max(clock, counter);
-  // The drafts have no keys for rounds that some survivor has not proposed for. Such a round cannot have an agreed key,
-  // so nobody has delivered it. It is ordered last, with a new key above all clocks.
+  // The drafts have no key for a round that lacks the proposal of some survivor. Such a round cannot have an agreed
+  // key, so nobody has delivered it. It is ordered last, with a new key above all clocks.
   const senders = drafts.map(({ count, donor, firstKey, keys }): SenderCut => {
     if (!isTotal) return { count, donor, firstKey: 1, keys: [] };
     const missing = Math.max(0, count - (firstKey + keys.length - 1));

@@ -16,8 +16,8 @@ import type { Epoch, MemberState } from './state.ts';
 
 /**
  * Records the messages that might be ordered again when this member is separated from all members except `staying`.
- * These are the other members' messages that it has delivered, but that are not known to be delivered everywhere
- * ("stable"). The sequencer's send window limits their number.
+ * A message is recorded if its sender is not staying, and it has been delivered here but perhaps not everywhere (it is
+ * "unstable"). The sequencer's send window limits the number of such messages.
  * @param plan the rounds that this member delivers as the view ends
  */
 export function rememberUnstable(

@@ -64,7 +64,7 @@ function othersOf({ members }: OrderingView): readonly Address[] {
   return members.slice(1).map(({ address }) => address);
 }
 
-/** The members that this one is waiting for: at the leader, those that have not responded, and elsewhere the leader. */
+/** The leader is waiting for the members that have not responded. Every other member is waiting for the leader. */
 export function waitingFor(state: MemberState): readonly NodeId[] {
   const { target } = state.flush;
   return target === undefined ? [] : silentMembers(state, target).map(({ id }) => id);
@@ -76,7 +76,7 @@ function silentMembers(state: MemberState, target: OrderingView): readonly Order
   return target.members.filter((_, rank) => (leads(state, target) ? !heard.has(rank) : rank === 0));
 }
 
-/** The addresses of the other members that this one is waiting for. Except at the leader, that is just the leader. */
+/** Like `waitingFor`, but returns addresses and leaves out this member itself. */
 function awaitedAddresses(state: MemberState, target: OrderingView): readonly Address[] {
   return silentMembers(state, target).flatMap(({ id, address }) => (id === state.self.id ? [] : [address]));
 }
@@ -87,8 +87,8 @@ export function retryFlush(state: MemberState): void {
   if (target === undefined) return;
   state.timers.set('flush', state.now + state.config.flushRetryMs * Math.max(1, target.members.length / paceMembers));
   askAgain(state);
-  // On the 1st, 2nd, 4th, … retry, send this member's member list and settings (its "terms", see terms.ts). If members
-  // were given different lists and each believes that it is the leader, no other message would reveal that.
+  // On the 1st, 2nd, 4th, … retry, send a summary of the member list and the settings (see terms.ts). If members were
+  // given different lists and each believes that it is the leader, no other message would reveal that.
   const retries = state.flush.retryCount++;
   if (Number.isInteger(Math.log2(retries))) sendTerms(state, target, awaitedAddresses(state, target));
   if (stored?.view.number === target.number) sendReady(state, target, stored.position);
@@ -346,8 +346,8 @@ function onFetch(state: MemberState, from: Address, { view, base, sender, from: 
 
 /**
  * Keeps a REFILL for which the link had no room, so that `refillAgain` can send it. Waiting for the next FETCH would
- * not be enough: a large REFILL may fit only into an empty queue, and every FETCH might find a retransmitted READY in
- * it.
+ * not be enough: a large REFILL may fit only into an empty queue, and the queue might hold a retransmitted READY every
+ * time a FETCH arrives.
  */
 export function onRefillRefused({ flush }: MemberState, peer: Address, message: MessageOf<'refill'>): void {
   if (message.view === flush.target?.number) flush.refusedRefills.set(peer, message);

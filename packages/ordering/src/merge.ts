@@ -13,8 +13,8 @@ import type { MemberState } from './state.ts';
 import { digestOf } from './terms.ts';
 
 /**
- * For how many members the shared views are remembered. If a forgotten member returns, it is treated as coming from the
- * other side of a split.
+ * The most members that `MemberState.sharedViews` remembers. If a forgotten member returns, it is treated as coming
+ * from the other side of a split.
  */
 const knownMembersMax = 1_024;
 
@@ -37,14 +37,15 @@ export function isSurvivor({ state }: GivenState, base: number): boolean {
 
 /**
  * Returns a "tag", which identifies a view by its number and one of its members. The number alone is not enough,
- * because a tracker without a disk can reuse it after a restart. A tag is never 0, which stands for no view.
+ * because a server that issues views (@grp/tracker) can reuse numbers after a restart if it has no disk. A tag is never
+ * 0, which stands for no view.
  */
 export function tagOf(view: number, member: string): number {
   return digestOf([String(view), member]) + 1;
 }
 
 /**
- * Records that this member has shared a view with each of its members. The last two views are kept for each member,
+ * Records which members were in a view that this member has installed. The last two views are kept for each member,
  * because that member may not have got as far as installing the last one, and would then report the one before.
  */
 export function recordInstalled(state: MemberState, view: OrderingView): void {
@@ -113,7 +114,7 @@ function tagsWithSurvivor(
   return own.members.map(({ id }) => tagOf(own.number, id));
 }
 
-/** Whether the member that reported this state belongs to the first view. Its rank refers to `target`. */
+/** Whether `members` includes the member that has this rank in `target`. */
 function isIn({ members }: OrderingView, target: OrderingView, { rank }: GivenState): boolean {
   return members.some(({ id }) => id === target.members[rank]?.id);
 }

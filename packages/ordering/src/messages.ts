@@ -6,8 +6,8 @@
 //
 // - A "rank" is the index of a member in a view.
 // - A "round" is a batch of messages from one sender. It is "stable" once all members have delivered it.
-// - A "key" is a round's place in total order. Without a sequencer, all members propose one and the highest wins
-//   (ISIS).
+// - A "key" is a round's place in total order. Without a sequencer, every member proposes a key and the highest
+//   proposal wins (the ISIS algorithm).
 // - A "flush" is a view change (flush.ts). Its "cut" says which rounds the old view, the "base", delivers.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 
@@ -186,9 +186,9 @@ const bodies = {
   ready: record({ position: number }),
   /** The leader tells the members to deliver the cut and install the view. `position` is as in `ready`. */
   install: record({ position: number }),
-  /** The last of the sequencer's rounds that this member has delivered. Sent only if it or the sequencer closes. */
+  /** The last sequencer round that this member has delivered. Sent only when this member or the sequencer closes. */
   delivered: record({ round: number }),
-  /** A summary of this member's member list and settings, which lets peers detect a mismatch (see terms.ts). */
+  /** A summary of the member list and settings in use here, which lets peers detect a mismatch (see terms.ts). */
   terms: record({
     isAnswer: number,
     memberSet: number,
@@ -323,9 +323,7 @@ export function decodeMessage(encoded: Uint8Array): Message | Malformed {
   return encoded[1] === sequencedPrepare ? Object.assign(message, { isSequenced: true }) : message;
 }
 
-/**
- * Sanity checks that every message of a correct member passes, such as that rounds start at 1 and marks are in order.
- */
+/** Sanity checks, such as that rounds start at 1 and marks are in order. A correct member's messages pass them all. */
 const rules: { readonly [Type in Kind]?: (message: MessageOf<Type>) => boolean } = {
   data: (message) => isRound(message) && message.stable < message.round,
   propose: (message) => message.round > 0 && message.counters.length > 0 && areMarks(message),

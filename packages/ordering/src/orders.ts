@@ -51,9 +51,9 @@ export function roundBytes(payloads: readonly Uint8Array[]): number {
  * The rounds that this member has from one sender in one view. The log ignores duplicates, holds a round that arrives
  * out of order until the gap before it is filled, and keeps delivered rounds while another member may need them.
  *
- * Five "marks" record the progress. Each is the number of the last round that has reached a stage, and floor ≤
- * delivered ≤ decided ≤ proposed ≤ have. Only `TotalOrder` has proposals; the other rules move `proposed` and `decided`
- * along with `have`. The log stores the rounds from `floor + 1` to `have`, and any that follow a gap.
+ * Five "marks" record the progress: floor ≤ delivered ≤ decided ≤ proposed ≤ have. Each is the number of the last round
+ * that has reached that stage. Only `TotalOrder` has proposals; the other rules move `proposed` and `decided` along
+ * with `have`. The log stores the rounds from `floor + 1` to `have`, and any that follow a gap.
  */
 export class SenderLog {
   /** Known to be delivered by all members, and therefore discarded. */
@@ -177,7 +177,7 @@ export interface OrderRule {
 /**
  * Total order by agreed keys (ISIS ABCAST: Birman and Joseph 1987, §5.2, after Skeen).
  *
- * Each member proposes a key for a round that is above every key it has proposed or seen agreed. The sender picks the
+ * For each round, every member proposes a key above all those that it has proposed or seen agreed. The sender picks the
  * highest proposal as the agreed key, so a round can only move later in the order. The undelivered round with the
  * lowest key can therefore be delivered as soon as that key is agreed: no other round can overtake it.
  *

@@ -80,8 +80,8 @@ function reasonToRefuse(
 }
 
 /**
- * Whether a round's vector has the form that this view requires: a list of senders with a sequencer, a vector clock in
- * causal order, and otherwise empty.
+ * Whether a round's vector has the form that this view requires. With a sequencer, it lists the senders of the
+ * messages. In causal order, it is a vector clock. Otherwise it is empty.
  */
 export function fits({ isSequenced, logs, rule }: Epoch, { vector, payloads }: RoundBody): boolean {
   if (isSequenced) return areSenders(vector, logs.length, payloads.length);
@@ -157,7 +157,7 @@ function onDuplicate(state: MemberState, epoch: Epoch, sender: number, round: nu
   acknowledgeNow(state, epoch, sender);
 }
 
-/** Makes the `ack` timer fire in the current step, and send the marks to this sender. */
+/** Acknowledges to this sender without the usual delay, by making the `ack` timer fire in the current step. */
 function acknowledgeNow(state: MemberState, epoch: Epoch, sender: number): void {
   (epoch.debts[sender] as Debt).unackedRounds = Infinity;
   state.timers.set('ack', state.now);

@@ -1,12 +1,13 @@
 // Decides whether a message may be retransmitted. A timeout alone is not enough on a slow network: at 1 Mbit/s, a
 // message of 400 KB takes three seconds, so a retransmission every second would make the link's queue grow for ever.
 //
-// The code that retransmits therefore consults the links (`MemberState.lines`) through this file, and follows two
-// rules:
-// - It does not send a message while a copy is still in flight ("under way") to the same peer.
-// - A timer does not retransmit while the response may be queued behind other data that is arriving from the peer.
+// The code that retransmits therefore consults the links (`MemberState.lines`) through this file:
+// - `isUnderWay` and `transmitOnce` avoid sending a message while a copy is still in flight to the same peer.
+// - `seemsLost` also waits while the response may be queued behind other data that is arriving from the peer. The
+//   timers for DATA, SUBMIT and FETCH use it.
 //
-// If the links cannot provide this information, the timers alone decide.
+// Short, frequent messages such as PROPOSE and FINAL are repeated without these checks. If the links do not track their
+// messages, the timers alone decide.
 import type { Address, Millis } from '@grp/core';
 import type { Message } from './messages.ts';
 import { transmit, type MemberState, type Wait } from './state.ts';

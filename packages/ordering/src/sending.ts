@@ -7,8 +7,8 @@
 // 3. Receivers acknowledge with their "marks": the last round that they have received, know the key of, and delivered.
 // 4. A round that all members have delivered is "stable". The sender announces this, and everybody discards the round.
 //
-// The send window limits the unstable rounds, and a full link pauses new rounds. Rounds are retransmitted when a
-// receiver asks for them, when it makes no progress for `resendMs`, or when its link has refused or lost them.
+// The send window limits how many rounds are unstable, and a full link pauses new rounds. Rounds are retransmitted when
+// a receiver asks for them, when it makes no progress for `resendMs`, or when its link has refused or lost them.
 //
 // `epoch` is this member's state for the view (state.ts). `epoch.own` is the log of the rounds that it has sent, and a
 // "rank" is an index into the view's members.
@@ -133,7 +133,10 @@ export function onWritable(state: MemberState, epoch: Epoch, receiver: Receiver,
   epoch.submissions.refusedFrom = Infinity;
 }
 
-/** Sends the rounds that links have refused or lost. If a receiver needs more, the `catch-up` timer continues. */
+/**
+ * Sends the rounds that links have refused or lost, at most `resentRoundsMax` per receiver. If more are left, the
+ * `catch-up` timer calls this function again.
+ */
 export function catchUp(state: MemberState, epoch: Epoch): void {
   if (!epoch.isBehind) return;
   epoch.isBehind = false;
@@ -181,7 +184,7 @@ export function onProposal(state: MemberState, epoch: Epoch, proposer: number, m
 }
 
 /**
- * Fixes the keys of the oldest rounds for which all members have proposed, and announces them in FINAL. A view of two
+ * Decides the keys of the oldest rounds for which all members have proposed, and announces them in FINAL. A view of two
  * members needs no FINAL, because the receiver knows both proposals.
  */
 export function decide(state: MemberState, epoch: Epoch): void {
@@ -256,7 +259,7 @@ function scheduleStable(state: MemberState, { receivers, stable, ackDelayMs }: E
   if (receivers.some(({ sentStable }) => sentStable < stable)) arm(state, 'stable', state.now + ackDelayMs);
 }
 
-/** Handles the `stable` timer: announces the last stable round to receivers that no DATA or FINAL has told yet. */
+/** Handles the `stable` timer: announces the last stable round, unless a DATA or FINAL has already carried it. */
 export function sendStable(state: MemberState, { receivers, stable, view }: Epoch): void {
   const late = receivers.filter(({ sentStable }) => sentStable < stable);
   for (const receiver of late) receiver.sentStable = stable;

@@ -135,8 +135,8 @@ export function settleOwn({ submissions, logs }: Epoch): void {
 // is settled when Cat has DELIVERED from both Ann and Bob. Bob sends his when he receives Ann's, or when he closes.
 
 /**
- * Sends DELIVERED for a member that closes, if it has delivered rounds that not all members are known to have
- * delivered. The sequencer tells all members, while any other member tells only the senders of the messages in them.
+ * When this member closes, sends DELIVERED for the rounds that have been delivered here but perhaps not everywhere. The
+ * sequencer sends it to all members. Any other member sends it only to the senders of the messages in those rounds.
  */
 export function sendLastDelivered(state: MemberState, epoch: Epoch): void {
   const { submissions, sequencer, view, others } = epoch;
@@ -164,8 +164,8 @@ export function onDeliveredBy({ submissions, logs, others }: Epoch, rank: number
 }
 
 /**
- * Once the sequencer or this member closes, sends DELIVERED to the senders of the messages that were delivered after
- * the round `submissions.told`. Does nothing before that.
+ * Sends DELIVERED to the senders of the messages in the delivered rounds after `submissions.told`. Does nothing until
+ * the sequencer or this member closes.
  */
 export function tellSenders(state: MemberState, { submissions, logs, receivers, view }: Epoch): void {
   if (submissions?.told === undefined) return;
@@ -189,7 +189,7 @@ export function putBack(state: MemberState, { submissions }: Epoch): void {
   for (const { length } of payloads) state.outboxBytes += length;
 }
 
-/** At the sequencer, queues the submitted messages that it has not seen yet. The sender retransmits any it refuses. */
+/** At the sequencer, queues the submitted messages that are new. If any are refused, the sender retransmits them. */
 export function onSubmit(state: MemberState, epoch: Epoch, sender: number, message: MessageOf<'submit'>): void {
   const { sequencer } = epoch;
   const { payloadBytesMax, holdBackBytesMax } = state.config;
