@@ -1,25 +1,29 @@
+// Group membership. A configuration lists the voters and the learners, which receive the log but don't vote. This file
+// tracks the configurations in the log, computes quorums, works out membership changes, and defines the order in which
+// servers are preferred as leader.
+//
+// A change of more than one voter passes through a "joint" configuration (Raft paper, §6), in which `voters` are the
+// new voters and `outgoing` are the old ones. A quorum then needs a majority of both sets.
 import { invariant } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import type { MembershipStep, Refusal } from './effects.ts';
 import type { Configuration, Entry, LogIndex, ServerId } from './types.ts';
 
-// Who belongs to the group: the configurations of the log, majorities of them, changes, and the order of the servers.
-
-/** A configuration and the index of its log entry; 0: the first configuration of the cluster. */
+/** A configuration and the index of its log entry. The group's initial configuration has index 0. */
 export interface ConfigurationEntry {
   readonly index: LogIndex;
   readonly configuration: Configuration;
 }
 
-/** The configuration of a server that waits to be added. */
+/** The configuration of a server that is waiting to be added to a group. */
 export const emptyConfiguration: Configuration = { voters: [], outgoing: [], learners: [], addresses: {} };
 
 /**
- * The configurations of the log. The newest is in force, committed or not (§6). If it is truncated from the log, the
- * previous one is in force again.
+ * The configurations in the log. The newest one is in force, whether or not it is committed (§6). If its entry is
+ * truncated from the log, the previous configuration takes effect again.
  */
 export class Configurations {
-  // Ascending; the first one is committed.
+  /** Sorted by index, and never empty. The first configuration is committed. */
   #entries: ConfigurationEntry[];
 
   constructor(first: ConfigurationEntry, later: readonly ConfigurationEntry[] = []) {
@@ -47,14 +51,14 @@ export class Configurations {
     }
   }
 
-  /** The configuration that was in force right after this entry, with the index of its own entry. */
+  /** Returns the configuration that was in force right after the log entry at `index`. */
   entryAt(index: LogIndex): ConfigurationEntry {
     const entry = this.#entries.findLast((candidate) => candidate.index <= index) ?? this.#entries[0];
     invariant(entry !== undefined, 'there is always a configuration');
     return entry;
   }
 
-  /** Forgets the configurations before the one that is in force at this entry. */
+  /** Forgets the configurations that are older than the one in force at `index`. */
   compact(index: LogIndex): void {
     const at = this.#entries.findLastIndex((candidate) => candidate.index <= index);
     if (at > 0) this.#entries.splice(0, at);
@@ -65,16 +69,17 @@ export class Configurations {
   }
 }
 
-/** The smallest number of voters for which any two sets have a common member. */
+/** The size of a majority of `count` voters. */
 export function majority(count: number): number {
   return Math.floor(count / 2) + 1;
 }
 
-/** The greatest value that a majority has reached; the values need not be sorted. No voters: `none`. */
+/** Returns the greatest value that a majority has reached, for example 5 for [7, 3, 5], or `none` for an empty list. */
 export function majorityValue(values: readonly number[], none: number): number {
   const needed = majority(values.length);
   let greatest: number | undefined;
-  // Counting is faster than sorting for a few voters. A leader calls this several times for each write.
+  // With only a few voters, counting is faster than sorting. That matters because a leader calls this several times for
+  // each write.
   for (const value of values) {
     if (greatest !== undefined && value <= greatest) continue;
     let count = 0;
@@ -84,37 +89,45 @@ export function majorityValue(values: readonly number[], none: number): number {
   return greatest ?? none;
 }
 
-/** The greatest value that a quorum has reached: a majority of each side while a change is joint (§6). */
+/**
+ * Returns the greatest value that a quorum has reached, where `of` gives each voter's value, such as its match index.
+ * In a joint configuration, both the old and the new voters must have a majority that has reached it (§6).
+ */
 export function quorumValue({ voters, outgoing }: Configuration, of: (id: ServerId) => number): number {
   const incoming = majorityValue(voters.map(of), 0);
   return outgoing.length === 0 ? incoming : Math.min(incoming, majorityValue(outgoing.map(of), 0));
 }
 
-/** All voters, during a joint change of both configurations. */
+/** Returns all voters. During a joint change, these are both the old and the new voters. */
 export function allVoters({ voters, outgoing }: Configuration): ServerId[] {
   return outgoing.length === 0 ? [...voters] : [...new Set([...voters, ...outgoing])];
 }
 
-/** All servers of the configuration. */
 export function allServers(configuration: Omit<Configuration, 'addresses'>): ServerId[] {
   return [...new Set([...configuration.voters, ...configuration.outgoing, ...configuration.learners])];
 }
 
-/** A group with more servers is large. It saves messages from and to its learners, so that its leader keeps up. */
+/**
+ * A group with more servers than this is "large". It sends fewer heartbeats and keep-alives to and from its learners,
+ * so that the leader can keep up.
+ */
 export const smallGroupMax = 7;
 
 export function isVoter({ voters, outgoing }: Configuration, id: ServerId): boolean {
   return voters.includes(id) || outgoing.includes(id);
 }
 
-/** The server with this id, otherwise the only server of the node with this name. Without one, the name is returned. */
+/**
+ * Resolves a name that a caller has given, which may be a server's id or the name of its node. An exact id wins.
+ * Returns `name` unchanged if it matches no server or is ambiguous.
+ */
 export function serverNamed(configuration: Configuration, name: string): ServerId {
   const servers = allServers(configuration);
   const [only, ...others] = servers.includes(name) ? [] : servers.filter((id) => firstNodeOf(id) === name);
   return only !== undefined && others.length === 0 ? only : name;
 }
 
-/** The configuration after the steps, or the reason why they are refused. */
+/** Returns the configuration that results from the steps, or the reason why they are refused. */
 export function targetOf(configuration: Configuration, steps: readonly MembershipStep[]): Configuration | Refusal {
   const voters = new Set(configuration.voters);
   const learners = new Set(configuration.learners);
@@ -124,7 +137,7 @@ export function targetOf(configuration: Configuration, steps: readonly Membershi
     const id = type === 'add-learner' || type === 'add-voter' ? step.id : serverNamed(configuration, step.id);
     const isKnown = voters.has(id) || learners.has(id);
     if (type !== 'add-learner' && type !== 'add-voter' && !isKnown) return 'unknown-server';
-    // Adding an existing voter again only changes its address.
+    // `add-learner` does not demote an existing voter. It can only change the voter's address.
     const isVoterAlready = type === 'add-learner' && voters.has(id);
     if (!isVoterAlready) {
       voters.delete(id);
@@ -141,7 +154,10 @@ export function targetOf(configuration: Configuration, steps: readonly Membershi
   return isEqual(configuration, target) ? 'no-change' : target;
 }
 
-/** The next configuration on the way to the target: the target if at most one voter differs, otherwise a joint one. */
+/**
+ * Returns the next configuration on the way to `target`. That is the target itself if at most one voter is added or
+ * removed, and otherwise a joint configuration.
+ */
 export function transition(current: Configuration, target: Configuration): Configuration {
   const added = target.voters.filter((id) => !current.voters.includes(id)).length;
   const removed = current.voters.filter((id) => !target.voters.includes(id)).length;
@@ -156,13 +172,13 @@ function isEqual(a: Configuration, b: Configuration): boolean {
   return same(a.voters, b.voters) && same(a.learners, b.learners) && same(addresses(a), addresses(b));
 }
 
-/** Decides which of several servers should lead if all are up to date: the higher priority, then the higher id. */
+/** What `comparePriorities` needs to know about a server. */
 export interface PrioritizedServer {
   readonly id: ServerId;
   readonly priority: number;
 }
 
-/** Compares ids as people count: `n10` comes after `n9`. A total order. */
+/** Compares ids in natural order, so that `n10` comes after `n9`. This is a total order. */
 export function compareIds(a: ServerId, b: ServerId): number {
   const partsA = parts(a);
   const partsB = parts(b);
@@ -179,11 +195,12 @@ export function compareIds(a: ServerId, b: ServerId): number {
   return partsA.length - partsB.length;
 }
 
+/** Splits an id into runs of digits and runs of other characters. */
 function parts(id: ServerId): string[] {
   return id.match(/\d+|\D+/g) ?? [];
 }
 
-/** Negative: `a` should lead before `b`. */
+/** Returns a negative number if `a` is preferred to `b` as leader. The higher priority wins, and then the higher id. */
 export function comparePriorities(a: PrioritizedServer, b: PrioritizedServer): number {
   return b.priority - a.priority || compareIds(b.id, a.id);
 }

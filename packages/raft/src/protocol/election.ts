@@ -1,3 +1,20 @@
+// Leader election (Raft paper, §5.2 and §5.4.1), for both the candidate and the voter. machine.ts calls these functions
+// for vote messages and when the election timer fires. "Ongaro 2014" is the Raft dissertation.
+//
+// 1. A follower's election timer fires. It becomes a pre-candidate and asks the voters whether they would vote for it.
+//    This pre-vote changes no term, so a server that cannot win does not disrupt the group (Ongaro 2014, §9.6).
+// 2. With a quorum of pre-votes, it becomes a candidate. It increments its term, votes for itself, and requests real
+//    votes once that is on disk.
+// 3. Each voter writes its vote to disk before it responds. With a quorum of votes, the candidate becomes the leader.
+//
+// Each attempt to collect votes or pre-votes is a "round". If the timer fires again before a round succeeds, the server
+// starts over. A server that receives `timeout-now` from a leader that is handing over skips the pre-vote.
+//
+// There are three further rules:
+// - A server that has recently heard from a leader votes for nobody, except in a handover. The leader's lease relies on
+//   this.
+// - Servers with a higher priority are preferred: see `objectToLowerPriority`.
+// - Timeouts adapt to slow disks, late votes and process pauses, so that an overloaded group still elects a leader.
 import { below, type Millis } from '@grp/core';
 import type { VoteRequest, VoteResponse } from './messages.ts';
 import type { ServerId, Term } from './types.ts';
@@ -8,17 +25,21 @@ import { becomeFollower, electionTimeoutMs, wantsSlowBeats, stepDown, waitForEle
 import { reportedPriority } from './slowness.ts';
 import { drop, send, setTerm, setVote, type RaftState } from './state.ts';
 
-// Elections: terms, votes and timeouts (§5.2, §5.4.1), with pre-votes and priorities.
-
-/** The writes of the candidate and of the voter, one after the other, and as much time again as one of them takes. */
+/** How many disk writes a round allows time for: the candidate's, then the voter's, and one more as a margin. */
 const writesPerVote = 3;
-/** One very slow write must not delay elections for long. After failed rounds, this is up to four times as much. */
+/**
+ * Caps the extra time for a slow disk, so that one very slow write does not delay elections for long. After failed
+ * rounds, the cap grows to at most four times this value.
+ */
 const slowDiskMsMax = 3_000;
-/** Later votes count as this late, because the network closes a stream that is silent for so long. */
+/** Caps the measured delay of a vote. The network closes a connection that has been silent for this long. */
 const lateVoteMsMax = 1_500;
 
+/** Starts the election timer when the server starts. */
 export function startElections(state: RaftState): void {
   const { now, configuration, id, election } = state;
+  // We may have heard from a leader just before a restart, and its lease may rely on our not voting yet. So treat the
+  // start as a heartbeat.
   election.leaderHeardAt = now;
   // A single voter need not wait for others.
   const isAlone = allVoters(configuration).length === 1 && configuration.voters[0] === id;
@@ -26,7 +47,8 @@ export function startElections(state: RaftState): void {
 }
 
 /**
- * The connection to the leader was closed, so it has probably crashed. An election starts as soon as others may vote.
+ * Handles a closed connection. If it led to our leader, the leader has probably crashed. We then drop the extra
+ * patience that an open connection earns, and start an election as soon as the other servers are allowed to vote.
  */
 export function onDisconnected(state: RaftState, peer: ServerId): void {
   const { leader, role, now, deadlines, election } = state;
@@ -37,7 +59,10 @@ export function onDisconnected(state: RaftState, peer: ServerId): void {
   if (at < (deadlines.get('election') ?? -Infinity)) waitForElection(state, at);
 }
 
-/** If a message arrives from a peer that counted as failed, and over the same connection, the peer was only late. */
+/**
+ * Detects a false alarm. A peer is "doubted" if we timed out on it while its connection was open. If a message then
+ * arrives over that same connection, the peer was only late, so we lengthen our timeouts.
+ */
 export function trustAgain({ election: { doubted }, peerBackoff, now }: RaftState, from: ServerId): void {
   if (!doubted.has(from)) return;
   doubted.clear();
@@ -45,26 +70,28 @@ export function trustAgain({ election: { doubted }, peerBackoff, now }: RaftStat
 }
 
 /**
- * This process was paused. It first reads the messages that arrived meanwhile. A leader on the same busy machine may
- * have been paused, too, so it gets as much additional time. The total is limited to the election timeout, because
- * there must also be an election on a machine that is always late.
+ * Postpones an election that became due while this process was paused, so that we first read the messages that arrived
+ * in the meantime. We wait as long as the pause lasted, because a leader on the same busy machine may have been paused
+ * too. The postponements add up to at most one election timeout. Otherwise, a machine whose timers are always late
+ * would never hold an election.
  */
-export function postponeElection(state: RaftState, stillMs: Millis): void {
+export function postponeElection(state: RaftState, pausedMs: Millis): void {
   const { deadlines, now, config, election } = state;
   if ((deadlines.get('election') ?? Infinity) > now || election.postponedMs >= config.electionTimeoutMs) return;
-  const leastMs = stillMs > config.heartbeatMs ? config.heartbeatMs : 0;
-  const waitMs = Math.min(Math.max(stillMs, leastMs), config.electionTimeoutMs - election.postponedMs);
+  const leastMs = pausedMs > config.heartbeatMs ? config.heartbeatMs : 0;
+  const waitMs = Math.min(Math.max(pausedMs, leastMs), config.electionTimeoutMs - election.postponedMs);
   election.postponedMs += waitMs;
   waitForElection(state, now + waitMs);
 }
 
-/** The leader was silent for too long, or a round of votes has failed. */
+/** Handles the election timer: either the leader has been silent for too long, or a round has failed. */
 export function onElectionTimeout(state: RaftState): void {
   const { election, leader, role } = state;
   if (role === 'leader') return;
   if (!isElectable(state)) {
     if (leader !== undefined && election.connected.has(leader) && wantsSlowBeats(state)) election.doubted.add(leader);
-    // A learner starts no election, but must not report a leader that it no longer hears.
+    // This server starts no election. A candidate gives up, and a learner or a quarantined or recovering server forgets
+    // its leader, so that it does not report a leader that it no longer hears.
     if (role !== 'follower' || !state.isVoter || state.isQuarantined || state.recovery.isNeeded) stepDown(state);
     return waitForElection(state, state.now + electionTimeoutMs(state));
   }
@@ -72,10 +99,10 @@ export function onElectionTimeout(state: RaftState): void {
   if (leader !== undefined && election.connected.has(leader)) election.doubted.add(leader);
   state.leader = undefined;
   if (state.config.preVote) preCampaign(state);
-  else campaign(state, false);
+  else campaign(state, { isTransfer: false });
 }
 
-/** Whether this server can lead: it is a voter, its log is complete, and its disk works. */
+/** Whether this server may stand for election: it is a voter, its log and state are sound, and its disk works. */
 function isElectable(state: RaftState): boolean {
   return (
     state.isVoter &&
@@ -87,10 +114,11 @@ function isElectable(state: RaftState): boolean {
   );
 }
 
+/** The leader is handing over to this server, so start an election immediately, without a pre-vote. */
 export function onTimeoutNow(state: RaftState, from: ServerId, term: Term): void {
   if (term < state.term || state.role === 'leader') return drop(state, 'stale-timeout-now');
   if (term > state.term) becomeFollower(state, term, from);
-  if (isElectable(state)) campaign(state, true);
+  if (isElectable(state)) campaign(state, { isTransfer: true });
 }
 
 export function onVoteRequest(state: RaftState, from: ServerId, request: VoteRequest): void {
@@ -99,10 +127,12 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
   const refuse = (): void =>
     send(state, from, { type: 'vote-response', term: state.term, isPreVote: false, isGranted: false });
   if (request.term < state.term) return refuse();
-  // The term is not adopted either. Otherwise, a removed server could end the leader's term again and again (§6).
+  // Ignore the request while we have a live leader, and don't adopt its term either. Otherwise, a removed server could
+  // depose the leader again and again (§6).
   if (!request.isTransfer && heedsLeader(state)) return drop(state, 'vote-against-living-leader');
   if (request.term > state.term) becomeFollower(state, request.term, undefined);
   const isFree = state.vote === undefined || state.vote === from;
+  // `mayVoteFor` only restricts a server that may have lost entries to corruption (recovery.ts).
   if (!isFree || !mayVoteFor(state, request.last, from) || !rules.isUpToDate(request.last, log.last)) return refuse();
   setVote(state, from);
   waitForElection(state, state.now + electionTimeoutMs(state) + slowVoteMs(state));
@@ -111,6 +141,10 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
   else send(state, from, response);
 }
 
+/**
+ * Says whether we would vote for the sender, without changing our term or vote. We also refuse while a long message
+ * from our leader is still arriving (`leaderMovesUntil`).
+ */
 function onPreVoteRequest(state: RaftState, from: ServerId, request: VoteRequest): void {
   const isWelcome =
     state.now >= state.election.leaderMovesUntil &&
@@ -118,20 +152,24 @@ function onPreVoteRequest(state: RaftState, from: ServerId, request: VoteRequest
     !heedsLeader(state) &&
     mayVoteFor(state, request.last, from) &&
     state.rules.isUpToDate(request.last, state.log.last);
-  const isGranted = isWelcome && !objects(state, from, request);
+  const isGranted = isWelcome && !objectToLowerPriority(state, from, request);
   const term = isGranted ? request.term : state.term;
   send(state, from, { type: 'vote-response', term, isPreVote: true, isGranted });
 }
 
+/** Whether this server is the leader, or has heard from one too recently to vote for anybody else. */
 function heedsLeader({ role, rules, now, election, config }: RaftState): boolean {
   return role === 'leader' || rules.heedsLeader(now, election.leaderHeardAt, config.electionTimeoutMs);
 }
 
 /**
- * Refuses the pre-vote of a server with a lower priority, at most once, and starts an election itself. The other server
- * soon asks again and then gets the vote, so priorities hardly delay an election.
+ * Objects to the pre-vote of a server with a lower priority if this server could win instead, and starts our own
+ * election. Returns true if the pre-vote should be refused.
+ *
+ * We object only once until there is a leader again. If we don't win, the other server soon asks again and gets the
+ * pre-vote, so priorities hardly delay an election.
  */
-function objects(state: RaftState, from: ServerId, { priority, last }: VoteRequest): boolean {
+function objectToLowerPriority(state: RaftState, from: ServerId, { priority, last }: VoteRequest): boolean {
   const { election, config, rules, log } = state;
   if (!config.priorityElections || election.hasObjected) return false;
   const self = { id: state.id, priority: reportedPriority(state) };
@@ -144,8 +182,9 @@ function objects(state: RaftState, from: ServerId, { priority, last }: VoteReque
 
 export function onVoteResponse(state: RaftState, from: ServerId, response: VoteResponse): void {
   const { term, isPreVote, isGranted } = response;
-  if (!isPreVote && term === state.term) timeVote(state);
+  if (!isPreVote && term === state.term) recordVoteDelay(state);
   if (isPreVote && isGranted) {
+    // A granted pre-vote carries the term that we asked for, which is one above ours. We must not adopt it.
     if (state.role !== 'pre-candidate' || term !== state.term + 1) return drop(state, 'stale-vote');
   } else {
     if (term > state.term) return becomeFollower(state, term, undefined);
@@ -157,30 +196,38 @@ export function onVoteResponse(state: RaftState, from: ServerId, response: VoteR
 }
 
 /**
- * Invariant: rounds become longer than votes take. Example: on an overloaded host, a vote arrives after 1 s, when its round
- * has ended. The next round gets 2 s more, and its random part grows, too, so that candidates do not keep colliding.
+ * Measures how long a response to our vote request took, so that later rounds last longer than votes take.
+ *
+ * For example, on an overloaded host a vote arrives after 1 s, when its round is already over. The next round gets 2 s
+ * more. Its random part grows too, so that candidates don't keep colliding.
  */
-function timeVote({ election, vote, id, leader, now, config }: RaftState): void {
+function recordVoteDelay({ election, vote, id, leader, now, config }: RaftState): void {
   if (vote !== id || leader !== undefined) return;
   const tookMs = Math.floor(now - election.campaignedAt);
   election.lateVoteMs = tookMs > config.electionTimeoutMs ? Math.min(tookMs, lateVoteMsMax) : 0;
 }
 
-/** Counts the votes again, after a vote has arrived or this server's own vote is on disk. */
+/**
+ * Checks whether the round is won or lost. Called when a vote arrives, and when our own vote may have reached the disk.
+ */
 export function countVotes(state: RaftState): void {
   const { rules, configuration, id, election, disk, config, now } = state;
   const { votes } = election;
   if (state.role !== 'candidate' && state.role !== 'pre-candidate') return;
   const isCandidate = state.role === 'candidate';
+  // Our own vote only counts once it is on disk. A pre-vote is never stored.
   const isOwnVoteKept = !isCandidate || !rules.votesWaitForDisk || disk.isConfirmed(election.ownVoteNumber);
   const granted = (voter: ServerId): boolean =>
     voter === id ? isOwnVoteKept && state.isVoter : votes.get(voter) === true;
-  if (rules.isElected(configuration, granted)) return isCandidate ? lead(state) : campaign(state, false);
+  if (rules.isElected(configuration, granted)) {
+    return isCandidate ? lead(state) : campaign(state, { isTransfer: false });
+  }
   const isLost = [configuration.voters, configuration.outgoing].some((side) => {
     const refusals = side.filter((voter) => votes.get(voter) === false).length;
     return side.length > 0 && side.length - refusals < majority(side.length);
   });
-  // A lost round ends at once. The next one starts after a random time, so that two candidates do not collide again.
+  // Too many voters have refused, so don't wait for the round to time out. Retry after a short random delay, which
+  // keeps two candidates from colliding again.
   if (isLost && (state.deadlines.get('election') ?? 0) > now + config.heartbeatMs * 3) {
     waitForElection(
       state,
@@ -193,11 +240,11 @@ function preCampaign(state: RaftState): void {
   state.role = 'pre-candidate';
   state.election.votes = new Map();
   waitForElection(state, state.now + roundMs(state));
-  for (const [to, request] of voteRequests(state, true)) send(state, to, request);
+  for (const [to, request] of voteRequests(state, { isPreVote: true })) send(state, to, request);
   countVotes(state);
 }
 
-function campaign(state: RaftState, isTransfer: boolean): void {
+function campaign(state: RaftState, { isTransfer }: { isTransfer: boolean }): void {
   const { election, disk, rules } = state;
   setTerm(state, state.term + 1, state.id);
   state.role = 'candidate';
@@ -207,16 +254,16 @@ function campaign(state: RaftState, isTransfer: boolean): void {
   election.votes = new Map();
   election.ownVoteNumber = disk.number;
   waitForElection(state, state.now + roundMs(state) + slowVoteMs(state));
-  // The term must be on disk first. A candidate that forgot it could start a second election in the same term, with a
-  // shorter log and the old votes.
-  for (const [to, request] of voteRequests(state, false)) {
+  // Hold the requests until the new term is on disk. A candidate that forgot the term in a crash could run a second
+  // election in it, with a shorter log, and count the votes from the first election.
+  for (const [to, request] of voteRequests(state, { isPreVote: false })) {
     if (rules.votesWaitForDisk) disk.hold(to, request);
     else send(state, to, request);
   }
   countVotes(state);
 }
 
-function voteRequests(state: RaftState, isPreVote: boolean): (readonly [ServerId, VoteRequest])[] {
+function voteRequests(state: RaftState, { isPreVote }: { isPreVote: boolean }): (readonly [ServerId, VoteRequest])[] {
   const { configuration, id, log, election } = state;
   const priority = reportedPriority(state);
   const term = isPreVote ? state.term + 1 : state.term;
@@ -238,15 +285,15 @@ function lead(state: RaftState): void {
   beginLeading(state);
 }
 
-/** Longest time for one round of votes. It grows with each failure, so that candidates stop colliding. */
+/** Picks a random timeout for a round. The range grows with failed rounds, so that candidates stop colliding. */
 function roundMs({ config, random, election }: RaftState): Millis {
   const spreadMs = config.electionTimeoutMs * Math.min(1 + election.failedRounds, 4) + election.lateVoteMs;
   return config.electionTimeoutMs / 2 + below(random, Math.ceil(spreadMs));
 }
 
 /**
- * Additional time for votes, which must be on the disks of the candidate and of the voter. If all rounds were shorter
- * than that, there would never be a leader. 0 if the disk and the last vote were fast enough for the usual time.
+ * Returns the extra time that a round needs because disk writes are slow or the last vote was late, or 0 if the usual
+ * timeout is enough. If every round timed out before its votes were written and delivered, no leader would be elected.
  */
 function slowVoteMs({ config, disk, now, election }: RaftState): Millis {
   const neededMs = Math.max(0, writesPerVote * disk.writeMs(now) - config.electionTimeoutMs / 2);

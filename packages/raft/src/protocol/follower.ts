@@ -1,4 +1,15 @@
-// A follower receives entries (§5.3) and snapshots (§7) from the leader, and acknowledges what is on disk.
+// The follower's side of replication: it receives entries (Raft paper, §5.3) and snapshots (§7) from the leader.
+//
+// `onAppend` does not answer the current leader directly. It updates the log and `state.following`, and `acknowledge`
+// sends at most one response at the end of the step. Entries are acknowledged only once they are on disk, which is
+// usually a later step. These fields of `state.following` drive that:
+// - `verified`: our log is known to match the current leader's up to this index, although it may not be on disk yet.
+// - `acknowledged`: the match index that we last reported.
+// - `round`: the leader's latest heartbeat round. We echo it, which lets the leader renew its lease and confirm reads.
+// - `mustRespond`: a response is due even if the match index has not advanced.
+//
+// A snapshot arrives one chunk at a time. We store each chunk (`following.staging` tracks the progress), and then ask
+// for the next. After the last chunk, the host installs the snapshot, and we acknowledge its index like an entry's.
 import { invariant } from '@grp/core';
 import { graceAfter } from '@grp/core/internal';
 import type { AppendRequest, SnapshotRequest } from './messages.ts';
@@ -9,7 +20,7 @@ import { reportedPriority } from './slowness.ts';
 import { appendToLog, drop, emit, installed, type RaftState, send, setCommit, truncateFrom } from './state.ts';
 
 export function onAppend(state: RaftState, from: ServerId, request: AppendRequest): void {
-  if (!follow(state, from, request.term)) return sendTerm(state, from);
+  if (!follow(state, from, request.term)) return rejectStaleLeader(state, from);
   hearLeader(state, from, request.rank);
   heedSetBack(state, from, request);
   learnGoal(state, request);
@@ -20,18 +31,18 @@ export function onAppend(state: RaftState, from: ServerId, request: AppendReques
 }
 
 /**
- * A long message of the leader is arriving, and its heartbeats wait behind it. This server starts no election, and
- * repeats its last response, so that the leader does not step down.
+ * Handles the report that a long message from the leader is still arriving, with the heartbeats stuck behind it. We
+ * postpone our election, and repeat our last response so that the leader does not step down (ADR 38).
  *
- * Invariant: progress only delays suspicion. The response has the round of the last whole message, so it renews no lease
- * and confirms no read. Example: 1 MB takes 8 s at 1 Mbit/s. The leader stays, its lease ends after 162 ms, and its
- * reads wait for the round behind that message.
+ * That response carries the round of the last complete message, so it renews no lease and confirms no new read. For
+ * example, 1 MB takes 8 s at 1 Mbit/s. The leader stays in office, but its lease ends after 162 ms, and its reads wait
+ * for the round that is queued behind the long message.
  */
 export function onReceiving(state: RaftState, from: ServerId): void {
   const { following, election, term, now } = state;
   const lagMs = now - election.leaderHeardAt;
   if (following.verifiedTerm !== term || following.source !== from || lagMs > lagMsMax) return;
-  // The message had stalled for so long that this server has begun to ask for pre-votes.
+  // The message stalled for long enough that we gave up on the leader. It is moving again, so resume following.
   if (election.doubted.has(from)) becomeFollower(state, term, from);
   if (state.leader !== from) return;
 
@@ -40,7 +51,10 @@ export function onReceiving(state: RaftState, from: ServerId): void {
   following.mustRespond = true;
 }
 
-/** Follows the leader of this term or a later one. False: the message is from an earlier term. */
+/**
+ * Accepts `from` as the leader of `term`, and forgets what we knew about the log of any earlier leader. Returns false
+ * if the message is from an earlier term.
+ */
 function follow(state: RaftState, from: ServerId, term: Term): boolean {
   const { following } = state;
   if (term < state.term) return false;
@@ -58,29 +72,34 @@ function follow(state: RaftState, from: ServerId, term: Term): boolean {
   return true;
 }
 
+/** Checks that the request's entries connect to our log, stores them, and advances the commit index. */
 function takeEntries(state: RaftState, { previous, entries, commit }: AppendRequest): void {
   const { log, rules, following } = state;
-  // Entries below the base are committed, so they equal the leader's.
-  const isAfterBase = previous.index >= log.base.index;
-  const news = isAfterBase ? entries : entries.filter(({ index }) => index > log.base.index);
-  const before = isAfterBase ? previous : log.base;
+  // The entries up to `log.base` have been compacted. They were committed, so they match the leader's. If the request
+  // starts before the base, skip that part.
+  const startsInLog = previous.index >= log.base.index;
+  const afterBase = startsInLog ? entries : entries.filter(({ index }) => index > log.base.index);
+  const before = startsInLog ? previous : log.base;
   if (log.term(before.index) !== before.term) {
+    // The logs differ. The hint tells the leader where to try next: see `onMismatch` in leader.ts.
     const hint = log.lastPlace({ index: Math.min(previous.index, log.lastIndex), term: previous.term });
     following.mismatch = { previous: previous.index, hint };
     following.mustRespond = true;
     return;
   }
   let verified = before.index;
-  if (news.length > 0) {
+  if (afterBase.length > 0) {
     if (state.isLowOnSpace) following.mustRespond = true;
-    else verified = storeEntries(state, news);
+    else verified = storeEntries(state, afterBase);
   }
   following.verified = Math.max(following.verified, verified);
-  if (verified <= log.durable && entries.length > 0) following.mustRespond = true; // the first response was lost
+  // If the entries are already on disk, this is a retransmission, and our first response may have been lost.
+  if (verified <= log.durable && entries.length > 0) following.mustRespond = true;
   const through = Math.min(rules.followerCommit(commit, following.verified), log.lastIndex);
   if (through > state.commit) setCommit(state, through);
 }
 
+/** Truncates our log at the first conflict, and appends the entries that it lacks. Returns the last entry's index. */
 function storeEntries(state: RaftState, entries: AppendRequest['entries']): LogIndex {
   const { log, rules, following } = state;
   const conflict = rules.firstConflict(entries, (index) => log.term(index));
@@ -94,21 +113,23 @@ function storeEntries(state: RaftState, entries: AppendRequest['entries']): LogI
   return (entries.at(-1) as { index: LogIndex }).index;
 }
 
+/** Handles one chunk of a snapshot. If it is not the chunk that we expect, tells the leader which offset we need. */
 export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRequest): void {
   const { following, rules } = state;
-  if (!follow(state, from, request.term)) return sendTerm(state, from);
+  if (!follow(state, from, request.term)) return rejectStaleLeader(state, from);
   hearLeader(state, from);
   hearRound(state, request.round);
   const { snapshot, offset, bytes } = request;
   if (state.installing?.id === snapshot.id) return sendOffset(state, from, snapshot.id, snapshot.sizeBytes);
   if (state.installing !== undefined) return;
-  // This server already has these entries: its committed entries equal the leader's.
+  // We have already committed everything in the snapshot. Committed entries match the leader's, so acknowledge those.
   if (!rules.isSnapshotNews(snapshot.index, state.commit)) return verifyThrough(state, state.commit);
   if (following.staging?.snapshot.id !== snapshot.id) {
     if (offset !== 0) return sendOffset(state, from, snapshot.id, 0);
     following.staging = { snapshot, offset: 0 };
   }
-  if (following.staging.saving !== undefined) return; // the response follows when the current chunk is stored
+  // A chunk is still being stored, and `onChunkSaved` will respond.
+  if (following.staging.saving !== undefined) return;
   if (following.staging.offset !== offset) return sendOffset(state, from, snapshot.id, following.staging.offset);
   const saving = offset + bytes.length;
   if (saving > snapshot.sizeBytes || (bytes.length === 0 && saving < snapshot.sizeBytes)) {
@@ -119,22 +140,25 @@ export function onSnapshot(state: RaftState, from: ServerId, request: SnapshotRe
 }
 
 /**
- * Responds to the leader, which only then sends the next chunk. So chunks never arrive faster than the disk stores
- * them.
+ * Asks the leader for the next chunk, and installs the snapshot after the last one. The leader waits for this response,
+ * so chunks never arrive faster than the disk stores them.
  */
 export function onChunkSaved(state: RaftState, id: string, isSaved: boolean): void {
   const { following, rules } = state;
   const { snapshot, saving } = following.staging ?? {};
   if (snapshot?.id !== id || saving === undefined) return;
   if (!isSaved) {
-    following.staging = undefined; // the response to the next chunk asks for the first one
+    // Start over. When the leader sends a chunk again, `onSnapshot` asks for offset 0.
+    following.staging = undefined;
     return drop(state, 'snapshot-chunk-not-kept');
   }
   following.staging = { snapshot, offset: saving };
   if (state.role === 'follower' && state.leader !== undefined) sendOffset(state, state.leader, id, saving);
   if (saving < snapshot.sizeBytes) return;
   following.staging = undefined;
-  if (!rules.isSnapshotNews(snapshot.index, state.commit)) return; // meanwhile, it has received these entries
+  // Our commit index may have passed the snapshot during the transfer. Installing it could then remove committed
+  // entries.
+  if (!rules.isSnapshotNews(snapshot.index, state.commit)) return;
   state.installing = snapshot;
   emit(state, { type: 'install-snapshot', snapshot });
 }
@@ -143,19 +167,21 @@ export function onInstalled(state: RaftState, id: string, isWhole: boolean): voi
   const snapshot = state.installing;
   invariant(snapshot?.id === id, 'what is installed was asked for');
   state.installing = undefined;
-  if (!isWhole) return drop(state, 'snapshot-damaged'); // the leader sends it again from the start
+  if (!isWhole) return drop(state, 'snapshot-damaged'); // The leader will send it again from the start.
   installed(state, snapshot);
   verifyThrough(state, snapshot.index);
 }
 
-/** Acknowledges what is on disk, once per step. */
+/** Responds to the leader if more entries are on disk or a response is due. Called at the end of every step. */
 export function acknowledge(state: RaftState): void {
   const { leader, log, rules, disk, following, term, recovery, isLowOnSpace } = state;
   const priority = reportedPriority(state);
   if (state.role !== 'follower' || leader === undefined || following.verifiedTerm !== term) return;
   const verified = Math.min(following.verified, log.lastIndex);
   const stored = rules.appendsWaitForDisk ? Math.min(verified, log.durable) : verified;
-  // Leaders up to 0.4.0 commit only when a match rises. So it must rise with the response that ends a recovery.
+  // While we recover from a corrupt log, report 0 until the leader has told us at which index the recovery ends (the
+  // goal). Leaders up to 0.4.0 only try to commit when a match index rises, so ours has to rise in the same response
+  // that ends the recovery.
   const match = recovery.isNeeded && recovery.goal?.term !== term ? 0 : stored;
   checkGoal(state, match);
   if (!following.mustRespond && match <= following.acknowledged) return;
@@ -189,11 +215,13 @@ function hearRound({ following }: RaftState, round: number): void {
   following.mustRespond = true;
 }
 
-function sendTerm(state: RaftState, to: ServerId): void {
+/** Sends our term to the leader of an earlier term, which makes it step down. */
+function rejectStaleLeader(state: RaftState, to: ServerId): void {
   const { term, isLowOnSpace, priority } = state;
   send(state, to, { type: 'append-response', term, match: 0, round: 0, isLowOnSpace, priority });
 }
 
+/** Tells the leader which offset of the snapshot `id` we need next. */
 function sendOffset(state: RaftState, to: ServerId, id: string, nextOffset: number): void {
   const { term, following } = state;
   send(state, to, { type: 'snapshot-response', term, id, nextOffset, round: following.round });

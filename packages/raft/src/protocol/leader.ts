@@ -1,5 +1,20 @@
-// The leader (§5.3): it replicates its log and its snapshots, commits entries, proves with rounds of heartbeats that it
-// still leads, and changes the configuration.
+// Everything that a Raft leader does: replicating and committing entries (Raft paper, §5.3), sending snapshots (§7),
+// changing the configuration (§6), and handing over the leadership. "Ongaro 2014" is the Raft dissertation.
+//
+// A write normally takes this path:
+// 1. `propose` appends the entry to the leader's log.
+// 2. At the end of the step, machine.ts calls `replicate`, which sends each follower what it lacks. The leader writes
+//    to its own disk in parallel. A `Progress` (progress.ts) tracks each follower; `onMismatch` lists its modes.
+// 3. Followers acknowledge the entry once it is on their disks, and `advanceCommit` commits it when a quorum has it.
+// 4. The new commit index travels with the next entries, or on its own after `commitNewsMs`.
+//
+// Heartbeats are numbered in "rounds". Each append or snapshot request carries the current round, and followers echo
+// the latest round that they have seen. Once a quorum has echoed a round, it is "confirmed": this server was still the
+// leader when the round began. That releases waiting reads (reads.ts), and renews the "lease", the time during which no
+// other leader can be elected.
+//
+// A follower that may have lost acknowledged entries is "recovering" (recovery.ts). It still receives entries, but
+// counts towards neither commits nor rounds. Its "life" is a random number that identifies one such recovery.
 import { invariant, type Millis } from '@grp/core';
 import { graceAfter } from '@grp/core/internal';
 import type { ClientPayload, MembershipStep, Ticket } from './effects.ts';
@@ -22,24 +37,25 @@ import {
 } from './state.ts';
 
 /**
- * The most unconfirmed rounds that are kept. Beyond this, the older half is dropped, and can no longer renew the lease.
+ * The maximum number of unconfirmed rounds whose start times we remember. Beyond this, the older half is forgotten, and
+ * those rounds can no longer renew the lease.
  */
 const roundsMax = 4_096;
-/** A probe may be rejected, so it carries only a few entries, such as the first one of a new leader. */
+/** A probe may well be rejected, so it carries entries only if they are this small, such as a new leader's no-op. */
 const probeBytesMax = 4_096;
-/** The wait before a further copy of a chunk doubles up to this factor. */
+/** The wait before each retransmission of a snapshot chunk doubles, up to this multiple of the election timeout. */
 const chunkBackOffMax = 16;
 
 export function beginLeading(state: RaftState): void {
   state.leading = new LeadingState(state.now);
   reconfigure(state);
-  // §8: when an entry of its own term is committed, the leader knows the commit index.
+  // A new leader only knows the true commit index once it has committed an entry of its own term (§8).
   append(state, { type: 'no-op' });
   beat(state);
   advanceCommit(state);
 }
 
-/** Adds and removes followers after a change of the configuration. */
+/** Makes the tracked followers match the current configuration. */
 function reconfigure({ leading: { ranks, followers }, peers, log, now }: RaftState): void {
   ranks.clear();
   for (const id of followers.keys()) if (!peers.includes(id)) followers.delete(id);
@@ -64,7 +80,7 @@ function append(state: RaftState, payload: Payload): LogIndex {
   return entry.index;
 }
 
-/** Commits the entries that are on the disks of a majority, including this server's disk. */
+/** Commits the entries that a quorum has on disk. The leader's own disk counts like that of any other voter. */
 export function advanceCommit(state: RaftState): void {
   if (state.role !== 'leader') return;
   const { log, rules, configuration, leading } = state;
@@ -83,7 +99,10 @@ export function advanceCommit(state: RaftState): void {
   if (state.configurations.newest.index <= index) onConfigurationCommitted(state);
 }
 
-/** If the configuration is joint, the leader now ends it. A leader that is not a voter any more steps down. */
+/**
+ * Called whenever the commit index advances and the newest configuration is committed. Moves on from a joint
+ * configuration to the final one, or steps down if this leader is no longer a voter.
+ */
 function onConfigurationCommitted(state: RaftState): void {
   const { configuration, id } = state;
   if (configuration.outgoing.length > 0) putConfiguration(state, { ...configuration, outgoing: [] });
@@ -101,9 +120,9 @@ function putConfiguration(state: RaftState, configuration: Configuration): LogIn
 }
 
 /**
- * Changes the configuration (§6; Ongaro 2014, §4). Adding or removing one voter is a single-server change, because each
- * majority of the old voters overlaps each majority of the new ones. Other changes use joint consensus: majorities of
- * both must agree, until the leader ends the change.
+ * Starts a configuration change (§6; Ongaro 2014, §4). Adding or removing one voter takes a single entry, because every
+ * majority of the old voters overlaps every majority of the new voters. Larger changes use joint consensus: both
+ * majorities must agree until `onConfigurationCommitted` appends the final configuration.
  */
 export function changeConfiguration(state: RaftState, ticket: Ticket, steps: readonly MembershipStep[]): void {
   const { configuration, configurations, commit, commitTerm, term } = state;
@@ -122,8 +141,9 @@ export function changeConfiguration(state: RaftState, ticket: Ticket, steps: rea
 }
 
 /**
- * Whether a server lacks at most `caughtUpEntries` entries. Then a learner may get a vote. For a voter, only committed entries
- * count: otherwise, a burst of proposals would make all voters seem behind at once.
+ * Whether a server is at most `caughtUpEntries` entries behind, which a learner must be to become a voter. A voter is
+ * measured against the commit index instead of the end of the log. Otherwise, a burst of proposals would make all
+ * voters appear to lag at the same time.
  */
 export function isCaughtUp(state: RaftState, id: ServerId): boolean {
   const { id: self, config, configuration, log, leading } = state;
@@ -134,7 +154,10 @@ export function isCaughtUp(state: RaftState, id: ServerId): boolean {
   return progress.mode === 'replicate' && wantedIndex - progress.match <= config.caughtUpEntries;
 }
 
-/** Voters that could lead at once, the best first: they are up to date and have responded recently. */
+/**
+ * Returns the voters that could take over now, best first. They have responded recently, are accepting entries, and are
+ * neither quarantined nor recovering. Slow servers come last, and a complete log matters more than the priority.
+ */
 function successors({ configuration, log, now, config, leading }: RaftState): Progress[] {
   return allVoters(configuration)
     .flatMap((id) => leading.followers.get(id) ?? [])
@@ -149,29 +172,33 @@ function successors({ configuration, log, now, config, leading }: RaftState): Pr
     );
 }
 
-/** This server stops, so it hands over to the best of the others. */
+/**
+ * Tells the best successor to start an election, without waiting for it to catch up. This is for a leader that has to
+ * quit immediately, because it is no longer a voter or its disk has failed.
+ */
 export function handOver(state: RaftState): void {
   const successor = successors(state)[0];
   if (successor !== undefined) send(state, successor.id, { type: 'timeout-now', term: state.term });
 }
 
-/** Starts a new round. Responses to it prove that this server leads at this moment. */
+/** Starts a new round of heartbeats, which `replicate` sends at the end of the step. */
 export function beat(state: RaftState): void {
   const { now, deadlines, config, leading } = state;
   leading.rounds.push({ round: ++leading.round, at: now });
   if (leading.rounds.length > roundsMax) leading.rounds.splice(0, roundsMax / 2);
   leading.mustBeat = true;
   deadlines.set('heartbeat', now + config.heartbeatMs * (isQuiet(state) ? 2 : 1));
+  // A sole voter confirms the round by itself.
   confirmRounds(state);
 }
 
-/** After this time without proposals and reads, heartbeats are half as frequent. */
+/** After this long without a new entry or a read that needs a round, the group is considered idle. */
 const quietAfterMs = 5_000;
 
 /**
- * Whether heartbeats may be half as frequent: nobody uses the group, all followers are connected, and three such
- * heartbeats still fit into their election timeout. If responses take less than `heartbeatMs / 2`, the lease does not
- * end between them.
+ * Whether heartbeats may be sent at half the rate. The group must be idle, all followers must be connected, and three
+ * of the longer intervals must still fit into their timeout. With the default settings, the lease does not lapse
+ * between such heartbeats as long as responses take less than `heartbeatMs / 2`.
  */
 function isQuiet({ now, config, leading, election: { connected } }: RaftState): boolean {
   const { heartbeatMs, electionTimeoutMs, leaderPatienceMs } = config;
@@ -179,12 +206,16 @@ function isQuiet({ now, config, leading, election: { connected } }: RaftState): 
   return [...leading.followers.keys()].every((id) => connected.has(id));
 }
 
-/** A follower has responded to this round as a follower of this server. */
+/** Records that a follower has echoed `round`. */
 function confirmRound(state: RaftState, progress: Progress, round: number): void {
   progress.round = Math.max(progress.round, round);
   confirmRounds(state);
 }
 
+/**
+ * Finds the latest round that a quorum has echoed. `confirmedAt` is when that round began, not when the responses
+ * arrived, because the followers may have heard it, and started their timeouts, at any time since then.
+ */
 function confirmRounds({ configuration, id, leading }: RaftState): void {
   const round = quorumValue(configuration, (voter) =>
     voter === id ? leading.round : (leading.followers.get(voter)?.round ?? 0),
@@ -195,27 +226,32 @@ function confirmRounds({ configuration, id, leading }: RaftState): void {
   leading.rounds = leading.rounds.filter((begun) => begun.round > round);
 }
 
-/** The end of the lease. Until then, a quorum votes for no other server (Ongaro 2014, §6.4.1). */
+/** Returns when the lease ends. Until then, a quorum refuses to vote for any other server (Ongaro 2014, §6.4.1). */
 export function leaseUntil({ leading, config }: RaftState): Millis {
   if (leading.confirmedRound === 0 || leading.hasAbdicated) return -Infinity;
   return leading.confirmedAt + config.electionTimeoutMs * (1 - config.clockDriftMax);
 }
 
-/** This process was paused, and has not read the followers' responses yet. */
-export function postponeStepDown(state: RaftState, stillMs: Millis): void {
+/**
+ * Gives the leader a grace period after this process was paused, because the followers' responses may be waiting
+ * unread. Grace periods are at least `quorumTimeoutMs` apart, so that repeated pauses cannot keep an isolated leader in
+ * office.
+ */
+export function postponeStepDown(state: RaftState, pausedMs: Millis): void {
   const { now, config } = state;
   if (now < state.graceUntil + config.quorumTimeoutMs) return;
-  state.graceUntil = now + Math.min(stillMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
+  state.graceUntil = now + Math.min(pausedMs + 2 * config.heartbeatMs, config.quorumTimeoutMs);
 }
 
-/** A sole voter has no successor, so it gains nothing by stepping down when it is slow. */
+/** Whether this server is the only voter. It then has no successor, and gains nothing by stepping down when slow. */
 function isSoleVoter({ configuration, id }: RaftState): boolean {
   return allVoters(configuration).every((voter) => voter === id);
 }
 
 /**
- * Whether a quorum has been silent for too long. Any response counts, also one to an old round: on a slow link, newer
- * rounds wait behind entries.
+ * Whether we have not heard from a quorum for too long. Any response is a sign of life, even one that echoes an old
+ * round, because on a slow link the newer rounds are queued behind entries. But if such responses confirm no round for
+ * `lagMsMax`, we give up anyway.
  */
 function lacksQuorum({ configuration, id, now, config, peerBackoff, leading }: RaftState): boolean {
   const { followers, confirmedAt } = leading;
@@ -233,9 +269,9 @@ function lacksQuorum({ configuration, id, now, config, peerBackoff, leading }: R
 
 export function onHeartbeat(state: RaftState): void {
   const { now, config, peerBackoff, leading, election } = state;
-  const isAlone = lacksQuorum(state) && now >= state.graceUntil;
-  if (config.checkQuorum && isAlone && !isSoleVoter(state)) {
-    // It has heard from no quorum for too long.
+  const isCutOff = lacksQuorum(state) && now >= state.graceUntil;
+  if (config.checkQuorum && isCutOff && !isSoleVoter(state)) {
+    // If one of these peers turns out to have been merely late, `trustAgain` in election.ts lengthens our timeouts.
     for (const peer of election.connected) election.doubted.add(peer);
     return stepDown(state);
   }
@@ -252,6 +288,7 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   if (progress === undefined) return drop(state, 'response-of-stranger');
   progress.heardAt = now;
   const { transfer } = progress;
+  // The follower has answered a heartbeat that was sent after the current snapshot chunk: see `continueSnapshot`.
   if (transfer?.sentRound !== undefined && response.round > transfer.sentRound) transfer.overtakenAt ??= now;
   if (progress.priority !== response.priority) leading.ranks.clear();
   progress.priority = response.priority;
@@ -259,42 +296,50 @@ export function onAppendResponse(state: RaftState, from: ServerId, response: App
   progress.wantsSlowBeats = response.isPatient === true;
   const { recoveringLife: life, mismatch, match } = response;
   const wasRecovering = progress.recovery !== undefined;
+  // Only a follower that is not recovering confirms rounds. One that has lost data may also have forgotten its promise
+  // not to vote, on which the lease relies.
   if (life !== undefined) {
     if (progress.recovery?.life !== life) return onFollowerLoss(state, from, life);
-  } else if (!isSetBack(state, progress, response)) {
+  } else if (!detectSetBack(state, progress, response)) {
     progress.recovery = undefined;
     confirmRound(state, progress, response.round);
   }
   if (mismatch !== undefined) onMismatch(state, progress, mismatch, response.round);
   else onMatch(state, progress, match);
-  // What it has acknowledged during its recovery counts from now on.
+  // The entries that the follower acknowledged during its recovery now count towards commits.
   if (wasRecovering && progress.recovery === undefined) advanceCommit(state);
 }
 
 /**
- * Whether a follower has lost acknowledged entries without noticing, because its disk is an old copy. Such a follower
- * is marked as recovering, and counts for no quorum until it has the log again. The next message tells it to recover;
- * older releases only catch up.
+ * Detects a follower that has lost acknowledged entries without noticing, because its disk was restored from an old
+ * copy. The sign is that it rejects a position that it had acknowledged. The rejection must echo a later round than
+ * `matchRound`, or it could just be an old message that was reordered.
+ *
+ * Marks such a follower as recovering, and returns true until it has caught up. Our next request tells it to start a
+ * recovery. Followers of older releases ignore that, and simply catch up.
  */
-function isSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
+function detectSetBack({ log }: RaftState, progress: Progress, { mismatch, match, round }: AppendResponse): boolean {
   if (mismatch !== undefined && mismatch.previous <= progress.match && round > progress.matchRound) {
     progress.lost(unnoticedLife, log.lastIndex);
   }
   return progress.recovery?.life === unnoticedLife && match < progress.recovery.through;
 }
 
-/** After a restart, a follower has lost a part of its log. */
+/**
+ * A follower reports that it may have lost part of its log. On the first report of each life, we forget what it had
+ * acknowledged, and make the current end of our log the goal of its recovery.
+ */
 export function onFollowerLoss({ leading, log }: RaftState, id: ServerId, life: number): void {
   const progress = leading.followers.get(id);
   if (progress?.recovery?.life !== life) progress?.lost(life, log.lastIndex);
 }
 
-/** The connection was closed, so in-flight messages are lost. */
+/** The connection has closed and the messages in flight are lost, so probe again or resend the snapshot chunk. */
 export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): void {
   const progress = leading.followers.get(id);
   if (progress?.transfer === undefined) return progress?.probe(progress.match + 1);
   progress.transfer.sentRound = undefined;
-  // Copies lengthen the wait for a slow disk. Those that a partition has swallowed say nothing about the disk.
+  // Reset the backoff. It is meant for a slow disk, and chunks lost in a partition say nothing about the disk.
   progress.transfer.copies = 0;
 }
 
@@ -302,17 +347,17 @@ export function onFollowerDisconnected({ leading }: RaftState, id: ServerId): vo
  * Backtracking: a follower has rejected entries because it lacks the one before them, at the index `previous`. The
  * leader searches backwards for the last entry that both logs have.
  *
- * | Mode of the follower | The leader sends                | Until                                                       |
- * | -------------------- | ------------------------------- | ----------------------------------------------------------- |
- * | `probe`              | one short message; heartbeats   | the follower accepts one: `replicate`                       |
- * | `replicate`          | entries, without waiting        | a rejection or a closed connection: `probe`                 |
- * | `snapshot`           | a snapshot, for deleted entries | the follower has it: `replicate`                            |
+ * | Mode of the follower | The leader sends                | Until                                       |
+ * | -------------------- | ------------------------------- | ------------------------------------------- |
+ * | `probe`              | one short message; heartbeats   | the follower accepts one: `replicate`       |
+ * | `replicate`          | entries, without waiting        | a rejection or a closed connection: `probe` |
+ * | `snapshot`           | a snapshot, for deleted entries | the follower has it: `replicate`            |
  *
  * Invariants:
  * - `match < next`. The logs agree up to `match`, so the search never goes below it. A follower that has lost entries
- *   gets a new `match` first: see `isSetBack`.
- * - Each rejection that counts lowers `next`, so the search ends.
- * - A hint only chooses the next probe. The follower checks that one too, so a wrong hint cannot corrupt a log.
+ *   gets a new `match` first: see `detectSetBack`.
+ * - Each rejection that is not ignored as stale lowers `next`, so the search ends.
+ * - A hint only chooses the next probe. The follower checks that probe too, so a wrong hint cannot corrupt a log.
  *
  * Both sides skip whole terms with `lastPlace`. For example, a leader of term 5 begins with these terms in the logs:
  *
@@ -335,7 +380,7 @@ function onMismatch(
   round: number,
 ): void {
   if (progress.mode === 'snapshot' || previous <= progress.match) return;
-  // In the mode `probe`, only the response to the last message counts.
+  // Ignore stale rejections: those of an earlier probe, and those from before the follower entered `replicate`.
   if (progress.mode === 'probe' && previous !== progress.next - 1) return;
   if (progress.mode === 'replicate' && round < progress.replicateRound) return;
 
@@ -343,21 +388,22 @@ function onMismatch(
   progress.probe(Math.max(progress.match, mayAgreeAt) + 1);
 }
 
+/** Handles an acknowledgement, and switches the follower to `replicate` once its log is known to connect to ours. */
 function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {
   const { log, now } = state;
   if (match > log.lastIndex) return drop(state, 'match-beyond-log');
   const isNews = progress.acknowledge(match);
   if (isNews) progress.matchRound = state.leading.round;
   const { transfer } = progress;
-  const fits = progress.mode === 'probe' && match >= progress.next - 1;
-  // The follower has the snapshot, or does not need one.
+  const isProbeAccepted = progress.mode === 'probe' && match >= progress.next - 1;
+  // The follower has installed the snapshot, or turns out not to need it.
   const hasSnapshot = transfer !== undefined && match >= Math.min(transfer.snapshot.index, log.base.index);
-  if (fits || hasSnapshot || (isNews && progress.mode === 'probe')) progress.replicate(state.leading.round);
+  if (isProbeAccepted || hasSnapshot || (isNews && progress.mode === 'probe')) progress.replicate(state.leading.round);
   if (progress.mode === 'replicate') progress.stableSince ??= now;
   if (isNews) advanceCommit(state);
 }
 
-/** Sends the entries and the commit index that each follower does not have yet. */
+/** Sends each follower the entries, heartbeat or commit index that it is due. Called at the end of every step. */
 export function replicate(state: RaftState): void {
   const { deadlines, now, config, leading } = state;
   const isBeat = leading.mustBeat;
@@ -368,13 +414,15 @@ export function replicate(state: RaftState): void {
   for (const progress of leading.followers.values()) {
     isBehind = feed(state, progress, isBeat, mustSendCommit) || isBehind;
   }
-  // The next entries usually follow at once and carry the new commit index. This saves a message to each follower.
+  // Delay sending a new commit index on its own (the `news` timer). More entries usually follow soon and carry it,
+  // which saves a message to each follower.
   if (!isBehind) deadlines.delete('news');
   else if (deadlines.get('news') === undefined) deadlines.set('news', now + config.commitNewsMs);
 }
 
 /**
- * Sends a follower its next entries, snapshot chunk or heartbeat. True: it still has to learn the newest commit index.
+ * Sends one follower its next entries, snapshot chunk or heartbeat. Returns true if the follower has yet to be sent the
+ * newest commit index.
  */
 function feed(state: RaftState, progress: Progress, isBeat: boolean, mustSendCommit: boolean): boolean {
   const { log, config, commit, snapshot } = state;
@@ -386,6 +434,7 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustSendCom
     while (mayFeed(state, progress) && progress.hasRoom(config.inflightMax, config.inflightBytesMax)) {
       const entries = log.slice(progress.next, config.appendBytesMax);
       if (entries === undefined) {
+        // The entries are no longer in memory. Read them from disk, unless a read has just failed.
         if (state.now < state.noReadBefore) break;
         const ticket = ++state.lastTicket;
         progress.reading = ticket;
@@ -399,32 +448,37 @@ function feed(state: RaftState, progress: Progress, isBeat: boolean, mustSendCom
       isSent = true;
     }
   }
-  const isNews = (): boolean =>
+  const lacksCommit = (): boolean =>
     progress.mode === 'replicate' && progress.sentCommit < Math.min(commit, progress.next - 1);
-  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustSendCommit && isNews()))) {
+  if (!isSent && ((isBeat && needsBeat(state, progress)) || (mustSendCommit && lacksCommit()))) {
     sendEntries(state, progress, []);
   }
-  return isNews();
+  return lacksCommit();
 }
 
-/** A learner that has asked for fewer heartbeats is left out of most rounds, unless it has become a voter meanwhile. */
+/**
+ * Whether a follower gets this round's heartbeat. A learner in a large group may ask for fewer heartbeats. It is then
+ * left out of most rounds, unless it has since become a voter.
+ */
 function needsBeat({ configuration, config, now }: RaftState, { id, wantsSlowBeats, mode, sentAt }: Progress): boolean {
   const isDue = now - sentAt >= Math.min(slowBeatMs, config.quorumTimeoutMs);
   return !wantsSlowBeats || mode !== 'replicate' || isDue || isVoter(configuration, id);
 }
 
+/** Whether there are entries to send, and no disk read, full disk or unanswered probe holds them up. */
 function mayFeed({ log }: RaftState, progress: Progress): boolean {
   if (progress.next > log.lastIndex || progress.reading !== undefined) return false;
   return !progress.isLowOnSpace && !(progress.mode === 'probe' && progress.isProbeSent);
 }
 
-/** Entries from disk, asked for by `feed`. */
+/** Sends the entries that `feed` has had read from disk. */
 export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonly Entry[] | undefined): void {
   const { log, leading } = state;
   const progress = [...leading.followers.values()].find(({ reading }) => reading === ticket);
   if (progress === undefined) return;
   progress.reading = undefined;
-  // The log may have been compacted meanwhile; a leader's own entries never change.
+  // The follower may have moved on, or the log may have been compacted, during the read. The entries themselves are
+  // still valid, because a leader never changes its log.
   if (entries === undefined || entries[0]?.index !== progress.next || progress.mode === 'snapshot') return;
   invariant(
     entries.every(({ index, term }) => log.term(index) === term || index <= log.base.index),
@@ -433,11 +487,12 @@ export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonl
   if (log.term(progress.next - 1) !== undefined) sendEntries(state, progress, entries);
 }
 
+/** Sends one append request. Without entries, it serves as a heartbeat or as an empty probe. */
 function sendEntries(state: RaftState, progress: Progress, next: readonly Entry[]): void {
   const { log, term, commit, leading, handover } = state;
   const entries = progress.mode === 'probe' && bytesOf(next) > probeBytesMax ? [] : next;
   progress.sentAt = state.now;
-  // During a snapshot transfer, the follower's log is not known. The heartbeat can contain any position.
+  // During a snapshot transfer, we don't know where the follower's log ends, so any position will do for a heartbeat.
   const index = progress.mode === 'snapshot' ? log.base.index : progress.next - 1;
   const previousTerm = log.term(index);
   invariant(previousTerm !== undefined, 'the entry before is in the log, or its position is the base');
@@ -463,7 +518,10 @@ export function bytesOf(entries: readonly Entry[]): number {
   return entries.reduce((bytes, entry) => bytes + entryBytes(entry), 0);
 }
 
-/** How many other voters should start an election before this one. */
+/**
+ * Returns the follower's rank: the number of other voting followers that are preferred to it as the next leader. Each
+ * rank lengthens its election timeout, so that usually only the best follower starts an election.
+ */
 function rankOf({ leading: { ranks, followers }, configuration }: RaftState, progress: Progress): number {
   const known = ranks.get(progress.id);
   if (known !== undefined) return known;
@@ -477,10 +535,11 @@ function rankOf({ leading: { ranks, followers }, configuration }: RaftState, pro
 }
 
 /**
- * Sends one chunk of a snapshot at a time (§7).
+ * Reads the snapshot chunk that the follower needs, unless it is already in flight (§7). `onSnapshotRead` sends it.
  *
- * Invariant: a link never holds two copies of a chunk. Only a closed connection shows a loss, or a heartbeat that was
- * sent behind the chunk and got its response first. The follower's disk then still gets some time to store the chunk.
+ * A chunk is not retransmitted on a mere timeout, because duplicates would clog a slow link (ADR 38). We need evidence
+ * that it has left the link: either the connection closed, or the follower answered a heartbeat that was sent after the
+ * chunk (`overtakenAt`). In the second case, we still give the follower's disk some time to store the chunk.
  */
 function continueSnapshot(state: RaftState, { transfer }: Progress): void {
   const { now, config } = state;
@@ -504,7 +563,8 @@ export function onSnapshotRead(state: RaftState, ticket: Ticket, bytes: Uint8Arr
   transfer.sentRound = leading.round;
   transfer.overtakenAt = undefined;
   if (bytes === undefined) {
-    // Either a newer snapshot has replaced it, or its file is corrupt and the next one will.
+    // If the unreadable snapshot is still the current one, its file is corrupt, so take a new one. Otherwise, a newer
+    // snapshot has replaced it, and the transfer has to start over.
     if (state.snapshot?.id === transfer.snapshot.id) state.applier.isSnapshotWanted ||= !state.applier.isTakingSnapshot;
     else progress.probe(progress.match + 1);
     return;
@@ -528,12 +588,21 @@ export function onSnapshotResponse(state: RaftState, from: ServerId, response: S
   transfer.copies = 0;
 }
 
-// Hands over the leadership (Ongaro 2014, §3.10): on request, to a voter of higher priority, or because of a failing
-// disk.
+// Leadership handover (Ongaro 2014, §3.10). It begins on request (`requestHandover`), because this server is unfit to
+// lead (`escape`), or because a voter with a higher priority is ready (`considerTakeover`). The leader then refuses
+// proposals, waits until the target has its whole log, and sends it `timeout-now`. The handover ends when this server
+// stops leading, or fails after `transferTimeoutMs`.
 
-// After each handover to a higher priority that does not last, the next one waits twice as long, up to this factor.
+/**
+ * Each handover to a higher priority doubles the time that this server waits before it tries another, up to this
+ * factor. That limits the disruption if the handovers fail, or if the leadership keeps coming back.
+ */
 const backOffMax = 32;
 
+/**
+ * Starts a handover to `to`, or by default to the best successor. With `isLasting`, the target becomes a "chosen"
+ * leader, which does not pass the leadership on merely because another server has a higher id.
+ */
 export function requestHandover(state: RaftState, ticket: Ticket, to: ServerId | undefined, isLasting: boolean): void {
   if (state.role !== 'leader') return refuse(state, ticket, 'not-leader');
   if (state.handover.target !== undefined) return refuse(state, ticket, 'transferring');
@@ -542,17 +611,20 @@ export function requestHandover(state: RaftState, ticket: Ticket, to: ServerId |
     return emit(state, { type: 'transferred', ticket, isDone: true });
   }
   const target = successors(state).find(({ id }) => to === undefined || id === to);
-  if (target !== undefined) return begin(state, target.id, { ticket, isLasting });
+  if (target !== undefined) return beginHandover(state, target.id, { ticket, isLasting });
   refuse(state, ticket, to === undefined || state.peers.includes(to) ? 'not-caught-up' : 'unknown-server');
 }
 
-/** The disk has failed or does not respond, so another server should lead at once. */
+/**
+ * Gives up the leadership because the disk is stalled or nearly full, or because this server is quarantined. Hands over
+ * if there is a successor, and otherwise steps down. A sole voter whose disk is merely stalled carries on.
+ */
 export function escape(state: RaftState): void {
   if (state.role !== 'leader') return;
   if (isSoleVoter(state) && !state.isLowOnSpace && !state.isQuarantined) return;
   const target = successors(state)[0];
   if (target === undefined) stepDown(state);
-  else if (state.handover.target === undefined) begin(state, target.id, { isUrgent: true });
+  else if (state.handover.target === undefined) beginHandover(state, target.id, { isUrgent: true });
 }
 
 export function onHandoverTimeout(state: RaftState): void {
@@ -562,27 +634,29 @@ export function onHandoverTimeout(state: RaftState): void {
   if (state.isStalled || state.isQuarantined) stepDown(state);
 }
 
-/** Tells the next leader to start an election, as soon as it has all entries. */
+/** Tells the handover's target to start an election as soon as it has all entries. Called at the end of every step. */
 export function continueHandover(state: RaftState): void {
   const { configuration, configurations, commit, handover, leading, log, now } = state;
   const isChanging = configurations.newest.index > commit || configuration.outgoing.length > 0;
   if (!isChanging && now >= handover.handoverCheckAt) considerTakeover(state);
   const { target } = handover;
   if (target === undefined || target.isNotified) return;
-  // The entry that ends the joint configuration follows soon. A server without this entry could not win an election.
+  // Wait for a configuration change to finish. The entry that ends a joint configuration follows soon, and a target
+  // without that entry could not win the election.
   if (isChanging && !target.isUrgent) return;
   const progress = leading.followers.get(target.id);
   if (progress === undefined) return endHandover(state, false);
   if (progress.match !== log.lastIndex) return;
   target.isNotified = true;
-  // From now on, another leader can be elected before this leader's lease has ended.
+  // Give up the lease. Voters don't wait for it to expire in an election that we have asked for.
   leading.hasAbdicated = true;
-  // A heartbeat tells the next leader that it is chosen. Older releases would refuse a `timeout-now` with a flag.
+  // A heartbeat with `isChosen` tells the target that it is chosen. The flag cannot go into `timeout-now`, because
+  // older releases would reject that message.
   if (target.isLasting) sendEntries(state, progress, []);
   send(state, target.id, { type: 'timeout-now', term: state.term });
 }
 
-function begin(
+function beginHandover(
   { handover, deadlines, now, config }: RaftState,
   id: ServerId,
   { ticket, isUrgent = false, isLasting = false }: { ticket?: Ticket; isUrgent?: boolean; isLasting?: boolean } = {},
@@ -592,17 +666,17 @@ function begin(
 }
 
 /**
- * Hands over to a voter of higher priority that was up to date for some time. Among equal priorities, the higher id counts,
- * unless a transfer has chosen this leader.
+ * Starts a handover to a voter with a higher priority that has kept up for `takeoverStableMs`. Between equal
+ * priorities, the higher id wins, unless this leader was chosen by a lasting transfer.
  */
 function considerTakeover(state: RaftState): void {
   const { config, now, log, handover, leading } = state;
-  // Checks only once per heartbeat, because comparing the voters takes as long as the rest of a small write.
+  // Check only once per heartbeat interval, because comparing the voters costs as much as the rest of a small write.
   handover.handoverCheckAt = now + config.heartbeatMs;
   for (const progress of leading.followers.values()) updateLag(state, progress);
   if (!config.priorityElections || handover.target !== undefined) return;
   if (now - Math.max(handover.ledSince, handover.failedAt) < config.takeoverStableMs * handover.backOff) return;
-  // No successor would get the queued entries before the handover times out.
+  // With a backlog this old, no successor would receive all entries before the handover times out.
   if (now - (leading.uncommitted[0]?.at ?? now) > config.transferTimeoutMs) return;
 
   const self = { id: state.id, priority: reportedPriority(state) };
@@ -615,5 +689,5 @@ function considerTakeover(state: RaftState): void {
   const successor = successors(state).filter(isDue).toSorted(comparePriorities)[0];
   if (successor === undefined) return;
   handover.backOff = Math.min(handover.backOff * 2, backOffMax);
-  begin(state, successor.id);
+  beginHandover(state, successor.id);
 }

@@ -1,3 +1,13 @@
+// The protocol's in-memory view of the Raft log, and of its writes to disk. Nothing here does I/O.
+//
+// `LogView` knows the term of every entry, caches the newest entries, and tracks how much of the log is durable.
+// `DiskQueue` collects the changes that one step of the protocol makes to the log and to the hard state (the term and
+// vote). machine.ts flushes them as a single numbered write, and reports back when that write is synced.
+//
+//     base           cacheFrom            durable              lastIndex
+//     | on disk only | on disk and cached | cached, not synced |
+//
+// `base` is the position just before the first entry. Everything up to it has been replaced by a snapshot.
 import { invariant, type Millis } from '@grp/core';
 import type { Effect } from './effects.ts';
 import type { Message } from './messages.ts';
@@ -12,7 +22,7 @@ import {
 } from './types.ts';
 import type { OpenWrite, Rules } from './rules.ts';
 
-/** Consecutive entries of one term: from `from` up to the next run. */
+/** Consecutive entries with the same term. The run starts at `from`, and extends to the next run or the log's end. */
 export interface TermRun {
   readonly from: LogIndex;
   readonly term: Term;
@@ -28,22 +38,25 @@ export interface LogContents {
   readonly tail?: readonly Entry[];
 }
 
-/**
- * The part of the log that is in memory: the terms of all entries (a few bytes per election), the newest entries, and
- * the index up to which the disk has them. Other entries are only on disk.
- */
+/** The part of the log that is kept in memory. Entries before `cacheFrom` have to be read from disk. */
 export class LogView {
   readonly #rules: Pick<Rules, 'durableThrough'>;
-  // The position before the first entry.
+  /** The position before the first entry. */
   base: LogPosition;
+  /** The terms of all entries, which takes only a few bytes per election. */
   runs: TermRun[];
   lastIndex: LogIndex;
+  /** The newest entries, ending at `lastIndex`. */
   #cache: Entry[] = [];
   cacheBytes = 0;
+  /** The writes of entries that the disk has not confirmed yet, oldest first. */
   #writes: OpenWrite[] = [];
   /** The last entry that is on disk and still in the log. */
   durable: LogIndex;
-  // Followers that are up to date get the same entries, so these are selected and encoded only once.
+  /**
+   * The last result of `slice`. Followers that are up to date thus get the very same array, which lets `EntriesCodec`
+   * encode it only once. It must be cleared whenever the cache changes.
+   */
   #sliced: { readonly from: LogIndex; readonly bytesMax: number; readonly entries: readonly Entry[] } | undefined;
 
   constructor({ base, runs, last, tail = [] }: LogContents, rules: Pick<Rules, 'durableThrough'>) {
@@ -65,20 +78,23 @@ export class LogView {
     return this.runs.at(-1)?.term ?? this.base.term;
   }
 
+  /** The index of the first cached entry, or `lastIndex + 1` if the cache is empty. */
   get cacheFrom(): LogIndex {
     return this.lastIndex - this.#cache.length + 1;
   }
 
-  /** The term of an entry, or of the position before the first one; undefined outside the log. */
+  /** Returns the term at `index`, which may also be the base. Returns undefined outside the log. */
   term(index: LogIndex): Term | undefined {
     if (index > this.lastIndex || index < this.base.index) return undefined;
     return index === this.base.index ? this.base.term : this.runs[this.#runOf(index)]?.term;
   }
 
   /**
-   * The last position at which this log may agree with another one, which has `term` at `index`. Terms in a log never
-   * fall, so the other log has no greater term up to there, and each entry of this log with a greater term differs.
-   * The result is only an upper bound. It is the base if no entry is left. `onMismatch` in `leader.ts` has an example.
+   * Returns the last position at which this log could agree with another log that has `term` at `index`.
+   *
+   * Terms never decrease within a log, so the other log has no greater term up to `index`, and we can skip all of our
+   * entries that do. The result is only an upper bound, and is the base if no entry qualifies. `onMismatch` in
+   * leader.ts has an example.
    */
   lastPlace({ index, term }: LogPosition): LogPosition {
     const at = Math.min(index, this.lastIndex);
@@ -104,7 +120,7 @@ export class LogView {
     }
   }
 
-  /** Removes all entries from here on. */
+  /** Removes the entry at `index` and all later entries. */
   truncateFrom(index: LogIndex): void {
     invariant(index > this.base.index && index <= this.lastIndex, 'only entries of the log are removed');
     this.#sliced = undefined;
@@ -113,10 +129,14 @@ export class LogView {
     while ((this.runs.at(-1)?.from ?? 0) >= index) this.runs.pop();
     this.lastIndex = index - 1;
     this.durable = Math.min(this.durable, this.lastIndex);
+    // When a write in flight is confirmed, it must not vouch for the entries that replace the removed ones.
     for (const write of this.#writes) write.last = Math.min(write.last, this.lastIndex);
   }
 
-  /** Entries from `from` on, at least one; undefined when they are on disk only. */
+  /**
+   * Returns the entries that start at `from` and fit into `bytesMax`. The first entry is included even if it is larger.
+   * Returns undefined if that entry is not in the cache.
+   */
   slice(from: LogIndex, bytesMax: number): readonly Entry[] | undefined {
     const start = from - this.cacheFrom;
     if (start < 0) return undefined;
@@ -134,12 +154,12 @@ export class LogView {
     return entries;
   }
 
-  /** A write of these entries has been handed to the disk. */
+  /** Records that a write of entries has been handed to the disk. */
   wrote(write: OpenWrite): void {
     this.#writes.push({ ...write });
   }
 
-  /** The disk has everything up to this write. */
+  /** Advances `durable`, because the writes up to this number are synced. */
   confirm(number: number): void {
     const count = this.#writes.findIndex((write) => write.number > number);
     const confirmed = this.#writes.splice(0, count < 0 ? this.#writes.length : count);
@@ -147,7 +167,7 @@ export class LogView {
     invariant(this.durable <= this.lastIndex, 'what is durable is in the log');
   }
 
-  /** Forgets the entries up to here, because a snapshot replaces them. */
+  /** Forgets the entries up to `through`, which a snapshot has replaced. */
   compact(through: LogIndex): void {
     const term = this.term(through);
     invariant(term !== undefined && through <= this.durable, 'what is compacted is in the log and durable');
@@ -158,7 +178,7 @@ export class LogView {
     this.#dropCache(through);
   }
 
-  /** The log is empty and begins after this position. */
+  /** Empties the log, which then starts after `base`. */
   reset(base: LogPosition): void {
     this.#sliced = undefined;
     this.base = base;
@@ -170,9 +190,10 @@ export class LogView {
     this.#writes = [];
   }
 
-  /** If the entries use too much memory, forgets those that are on disk and not needed soon. */
+  /** Shrinks the cache towards `bytesMax`, oldest entries first. Only evicts durable entries up to `through`. */
   evict(through: LogIndex, bytesMax: number): void {
-    if (this.cacheBytes <= bytesMax * 1.25) return; // removing a few at a time would move the others each time
+    // Allow 25% of slack, because each eviction has to shift all remaining entries in the array.
+    if (this.cacheBytes <= bytesMax * 1.25) return;
     let count = 0;
     let bytes = this.cacheBytes;
     const countMax = Math.min(through, this.durable) - this.cacheFrom + 1;
@@ -187,6 +208,7 @@ export class LogView {
     for (const entry of this.#cache.splice(0, count)) this.cacheBytes -= entryBytes(entry);
   }
 
+  /** Returns the position in `runs` of the last run that starts at or before `index`, or -1 if there is none. */
   #runOf(index: LogIndex): number {
     let low = 0;
     let high = this.runs.length - 1;
@@ -199,29 +221,36 @@ export class LogView {
   }
 }
 
-/** The part of `writeMs` that remains after a fast write. */
+/** With each confirmed write, the remembered duration of a slow write decays by this factor. */
 const slownessKept = 0.8;
 
 /**
- * Writes that the disk has not confirmed, and messages that must wait for them. Each step makes at most one write. The
- * disk confirms the numbers of writes, not indices of entries, because an entry can be replaced by another one with the
- * same index.
+ * Tracks the writes that the disk has not confirmed, and the messages that have to wait for them. Each step makes at
+ * most one write. The disk confirms writes by number instead of by log index, because an entry can be replaced by a
+ * different entry with the same index while it is being written.
  */
 export class DiskQueue {
   readonly #log: LogView;
+  /** The number of the last write that was handed to the disk. */
   #issued = 0;
   #confirmed = 0;
+  /** The unconfirmed writes and their start times, oldest first. */
   readonly #open: { readonly number: number; readonly at: Millis }[] = [];
-  // Entries up to here have been handed to the disk.
+  /** The entries up to this index have been handed to the disk. */
   #written: LogIndex;
-  /** The longest time of recent writes. */
+  /** The duration of the slowest recent write. */
   #slowestMs: Millis = 0;
   #isHardStateDirty = false;
+  /** The number of the last write that contained the hard state. */
   #hardStateNumber = 0;
+  // The next write passes these three on as the fields of the same names in its `persist` effect.
   #truncateFrom: LogIndex | undefined;
   #reset: LogPosition | undefined;
   #repairThrough: LogIndex | undefined;
-  // Only the newest message for each peer. An older one may be lost, like any message.
+  /**
+   * Messages that wait for a write. Only the newest is kept for each peer, which is safe because any message may be
+   * lost.
+   */
   readonly #held = new Map<ServerId, { readonly number: number; readonly message: Message }>();
 
   constructor(log: LogView) {
@@ -229,25 +258,27 @@ export class DiskQueue {
     this.#written = log.lastIndex;
   }
 
+  /** Records that the term or vote has changed, so that the next write includes them. */
   touchHardState(): void {
     this.#isHardStateDirty = true;
   }
 
-  /** As `repairThrough` of the next write. It never covers entries that are appended after this call. */
+  /** Sets `repairThrough` for the next write, capped so that it does not cover entries appended after this call. */
   repaired(through: LogIndex): void {
     this.#repairThrough = Math.min(through, this.#log.lastIndex);
   }
 
+  /** Records that the entries starting at `from` were removed from the log. */
   truncated(from: LogIndex): void {
     this.#repairThrough = undefined;
-    if (from > this.#written) return; // these entries were never written
+    if (from > this.#written) return; // These entries were never written.
     this.#truncateFrom = Math.min(this.#truncateFrom ?? from, from);
     this.#written = from - 1;
   }
 
   /**
-   * The log was emptied by a snapshot. `isOnDisk`: the log on disk is already empty; otherwise, the next write empties
-   * it.
+   * Records that a snapshot has emptied the log. `isOnDisk` says whether the log on disk is already empty. If it is
+   * not, the next write empties it.
    */
   emptied(base: LogPosition, isOnDisk: boolean): void {
     this.#truncateFrom = undefined;
@@ -255,7 +286,7 @@ export class DiskQueue {
     if (!isOnDisk) this.#reset = base;
   }
 
-  /** The number of the write after which everything decided so far is on disk. */
+  /** The number of the write that makes all changes so far durable. That write may not have been issued yet. */
   get number(): number {
     return this.#isDirty() ? this.#issued + 1 : this.#issued;
   }
@@ -268,17 +299,17 @@ export class DiskQueue {
     return number <= this.#confirmed;
   }
 
-  /** The start of the oldest write that the disk has not confirmed. */
+  /** When the oldest unconfirmed write was issued, or undefined if there is none. */
   get waitingSince(): Millis | undefined {
     return this.#open[0]?.at;
   }
 
-  /** How long a write may take now, judged by recent writes and by the one that is under way. */
+  /** Estimates how long a write may take, from recent writes and from the oldest write in flight. */
   writeMs(now: Millis): Millis {
     return Math.max(this.#slowestMs, now - (this.waitingSince ?? now));
   }
 
-  /** Keeps a message until everything decided so far is on disk. */
+  /** Holds a message back until all changes so far are on disk. */
   hold(to: ServerId, message: Message): void {
     this.#held.set(to, { number: this.number, message });
   }
@@ -291,7 +322,7 @@ export class DiskQueue {
     this.#log.confirm(number);
   }
 
-  /** Messages that may be sent now. */
+  /** Removes and returns the held messages whose writes have been confirmed. */
   release(): readonly { readonly to: ServerId; readonly message: Message }[] {
     const released: { readonly to: ServerId; readonly message: Message }[] = [];
     if (this.#held.size === 0 || this.#isDirty()) return released;
@@ -303,7 +334,7 @@ export class DiskQueue {
     return released;
   }
 
-  /** One write for everything that changed in this step. */
+  /** Returns one write with everything that has changed in this step, or undefined if nothing has. */
   flush(hardState: HardState, commit: LogIndex, now: Millis): Extract<Effect, { type: 'persist' }> | undefined {
     if (!this.#isDirty()) return undefined;
     const number = ++this.#issued;

@@ -1,3 +1,17 @@
+// The entry point of the Raft protocol for one server. `RaftMachine` does no I/O and reads no clock, so the same code
+// runs in production and in simulations. Its "host", normally `Replica` in server/replica.ts, calls `step` with a batch
+// of inputs and performs the effects that come back. Both are defined in effects.ts.
+//
+// A step has three phases:
+// 1. Each input is dispatched through `inputHandlers`, and each message through `messageHandlers`.
+// 2. `runDeadlines` fires the timers that are due.
+// 3. `endStep` sends, writes and applies what has changed. Doing this once per step batches the work of many inputs.
+//
+// This file only dispatches and reports the status. All state is in `RaftState` (state.ts), and the rules are functions
+// in the modules imported below.
+//
+// A bare section number such as §8 refers to the Raft paper (Ongaro and Ousterhout, 2014). "Ongaro 2014" is the
+// dissertation.
 import { invariant, type Machine, type Millis, type Wake } from '@grp/core';
 import type { Effect, Input, Ticket } from './effects.ts';
 import type { Message } from './messages.ts';
@@ -14,10 +28,10 @@ import { becomeFollower } from './roles.ts';
 import { considerYielding, recordStall, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
-/** If a timer fires this much too late, the process or the machine was paused. */
+/** If a timer fires more than this much too late, we assume that the process or its computer was paused. */
 const lateMs = 3;
 
-/** The status of a server: role, term and indexes. */
+/** The status of a server at one moment: its role, its term, and how far its log has got. */
 export interface RaftStatus extends recovery.RecoveryStatus {
   readonly id: ServerId;
   readonly role: RoleName;
@@ -27,74 +41,89 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly commitIndex: LogIndex;
   readonly appliedIndex: LogIndex;
   readonly lastIndex: LogIndex;
-  /** The last applied command, or the snapshot if that is newer; 0: the state machine has no data. */
+  /**
+   * The index of the last applied command, or of the snapshot if that is newer. 0 means that the state machine has no
+   * data.
+   */
   readonly commandIndex?: LogIndex;
+  /** The last entry that is synced to this server's disk. */
   readonly durableIndex: LogIndex;
+  /** The first entry that has not been compacted away. */
   readonly firstIndex: LogIndex;
-  /** The last entry that the newest snapshot contains; 0: there is no snapshot. */
+  /** The last entry that the newest snapshot covers, or 0 if there is no snapshot. */
   readonly snapshotIndex: LogIndex;
   readonly configuration: Configuration;
-  /** The index of its log entry; 0: the first configuration of the group. */
+  /** The index of the log entry that holds `configuration`, or 0 for the group's initial configuration. */
   readonly configurationIndex: LogIndex;
-  /** The newest one that is known to be committed. */
+  /** The newest configuration that is known to be committed. */
   readonly committedConfiguration: ConfigurationEntry;
   /**
    * Whether this server has applied the commands that were acknowledged before it started, is not far behind now, and
    * knows the voters of its group. It may still lack the latest commands, so use `read` if you need them.
    */
   readonly isCaughtUp: boolean;
+  /** True while this server recovers from a possible loss of log entries, or of its term and vote. */
   readonly isRecovering: boolean;
-  /** True while its disk is full. Then it does not lead. */
+  /** True while this server's disk is nearly full, which keeps it from leading. */
   readonly isLowOnSpace?: boolean;
-  /** True if it has led within the last minute, and its network, disk or CPU was too slow for the load. */
+  /**
+   * True if, within the last minute, this server was the leader and its network, disk or CPU was too slow for the load.
+   */
   readonly isSlow?: boolean;
   /**
-   * The corruption that it has found on its disk within the last day: while it was running, or as the only voter at its
-   * start.
+   * Describes any corruption that this server has found on its disk within the last day. Corruption found at startup
+   * appears here only if the server is the sole voter.
    */
   readonly damage?: string;
+  /** Why the server has stopped, or undefined while it is running. */
   readonly stoppedFor: string | undefined;
-  /** Only on the leader: the progress of each follower. */
+  /** The progress of each follower. Empty unless this server is the leader. */
   readonly followers: Readonly<Record<string, FollowerStatus>>;
-  /** Only on a candidate: the servers that have granted a vote or pre-vote. */
+  /**
+   * The other servers that granted a vote or pre-vote in this server's latest attempt to be elected. Only meaningful on
+   * a candidate or pre-candidate.
+   */
   readonly votes: readonly ServerId[];
 }
 
 /** The part of the status that each request needs. */
 export type RaftSummary = Pick<RaftStatus, 'role' | 'term' | 'leader' | 'appliedIndex' | 'isRecovering'>;
 
+/** What the leader knows about one follower. */
 export interface FollowerStatus {
+  /** The follower's log on disk is known to match the leader's up to this index. */
   readonly match: LogIndex;
+  /** The next entry that the leader will send. */
   readonly next: LogIndex;
+  /** Whether the leader is searching for the point where the logs agree, streaming entries, or sending a snapshot. */
   readonly mode: 'probe' | 'replicate' | 'snapshot';
-  /** The time since its last response. */
+  /** The time since the follower's last response. */
   readonly silentMs?: Millis;
-  /** Set while it lacks too many entries to count as caught up: see the setting `caughtUpEntries`. */
+  /** True while the follower is not caught up: see the setting `caughtUpEntries`. */
   readonly isBehind?: boolean;
-  /** Set while its disk has no room for more entries. */
+  /** True while the follower's disk has no room for more entries. */
   readonly isLowOnSpace?: boolean;
-  /** Set while it responds, but stores entries seconds later than a quorum. */
+  /** True while the follower responds, but stores entries seconds later than a quorum does. */
   readonly isSlow?: boolean;
 }
 
 /**
- * Raft (Ongaro, Ousterhout 2014; sections without a name are that paper's, "Ongaro 2014" is the dissertation) as a
- * machine: its inputs are messages, proposals and finished writes; its effects are messages, writes and entries to
- * apply.
+ * The Raft protocol for one server, without any I/O. Its inputs are messages, proposals and completed writes. Its
+ * effects are messages to send, writes to perform and entries to apply.
  *
- * The host performs the effects in order, especially `persist` and `install-snapshot`, and returns each result as an
- * input. The machine sends no message that depends on a write before the input `durable` for this write.
- *
- * `inputHandlers` lists what each input does, and `messageHandlers` the same for messages.
+ * The host must perform the effects in order, especially `persist` and `install-snapshot`, and pass each result back as
+ * an input. A message that depends on a write is only sent after the input `durable` has confirmed that write.
  */
 export class RaftMachine implements Machine<Input, Effect> {
   readonly #state: RaftState;
+  /** The contents of the last `role` effect, so that only changes are emitted. */
   #reported: { readonly role: RoleName; readonly term: Term; readonly leader: ServerId | undefined } | undefined;
 
   constructor(options: RaftMachineOptions) {
     this.#state = new RaftState(options);
   }
 
+  /** Processes the inputs and any timers that are due, and returns the effects for the host to perform. */
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
     const state = this.#state;
     const pausedMs = now - (this.nextDeadline() ?? now);
@@ -118,11 +147,12 @@ export class RaftMachine implements Machine<Input, Effect> {
     return effects;
   }
 
+  /** When the host must call `step` again even if there is no input, or undefined if no timer is running. */
   nextDeadline(): Millis | undefined {
     return this.#state.stoppedFor === undefined ? this.#state.deadlines.earliest() : undefined;
   }
 
-  /** Whether a linearizable read of the state machine needs no message now (Ongaro 2014, §6.4.1). */
+  /** Whether the leader's lease allows a linearizable read right now, without any message (Ongaro 2014, §6.4.1). */
   isLeased(now: Millis): boolean {
     return this.#state.stoppedFor === undefined && reads.isLeased(this.#state, now);
   }
@@ -177,7 +207,7 @@ export class RaftMachine implements Machine<Input, Effect> {
     };
   }
 
-  /** The term of an entry; undefined if it is not in the log. For checkers. */
+  /** Returns the term of an entry, or undefined if it is not in the log. Meant for tests that check invariants. */
   termAt(index: LogIndex): Term | undefined {
     return this.#state.log.term(index);
   }
@@ -198,8 +228,8 @@ export class RaftMachine implements Machine<Input, Effect> {
 /**
  * Decides, once after each start, how far this server must apply its log before it counts as caught up.
  *
- * A new leader's commit index may be out of date until it has committed an entry of its own term (§8). After a restart of
- * all servers, for example, it can be far below the last acknowledged command. So this waits for such an entry.
+ * A new leader's commit index may be stale until it has committed an entry of its own term (§8). After a restart of all
+ * servers, for example, it can be far below the last acknowledged command. So this waits for such an entry.
  */
 function setCatchUpIndex(state: RaftState): void {
   const { role, catchUpIndex, commit } = state;
@@ -233,12 +263,12 @@ const inputHandlers: {
   },
   'slow-requests': () => {},
   propose(state, { ticket, payload }) {
-    if (isServing(state, ticket)) leader.propose(state, ticket, payload);
+    if (admitOrRefuse(state, ticket)) leader.propose(state, ticket, payload);
   },
   read: (state, { ticket, mode }) => reads.askToRead(state, ticket, mode),
   'read-done': (state, { ticket }) => reads.onReadDone(state, ticket),
   change(state, { ticket, steps }) {
-    if (isServing(state, ticket)) leader.changeConfiguration(state, ticket, steps);
+    if (admitOrRefuse(state, ticket)) leader.changeConfiguration(state, ticket, steps);
   },
   transfer: (state, { ticket, to, isLasting = true }) =>
     leader.requestHandover(state, ticket, to && serverNamed(state.configuration, to), isLasting),
@@ -265,6 +295,7 @@ const inputHandlers: {
     election.onDisconnected(state, peer);
   },
   'log-read'(state, { ticket, entries }) {
+    // The read may belong to a repair, the applier or the leader. Each of them recognizes its own tickets.
     if (repair.onRepairRead(state, ticket, entries)) return;
     if (entries === undefined) state.noReadBefore = state.now + state.config.heartbeatMs;
     if (!applier.onCommittedRead(state, ticket, entries)) leader.onEntriesRead(state, ticket, entries);
@@ -273,7 +304,7 @@ const inputHandlers: {
   'snapshot-read': (state, { ticket, bytes }) => leader.onSnapshotRead(state, ticket, bytes),
   'chunk-saved': (state, { id, isSaved }) => follower.onChunkSaved(state, id, isSaved),
   'snapshot-installed'(state, { id, isWhole }) {
-    if (isWhole) applier.forgetOpen(state);
+    if (isWhole) applier.resetAfterInstall(state);
     follower.onInstalled(state, id, isWhole);
   },
 };
@@ -283,6 +314,7 @@ function receive(state: RaftState, from: ServerId, message: Message): void {
   if (message.type === 'append-response' || message.type === 'snapshot-response') {
     if (message.term > state.term) return becomeFollower(state, message.term, undefined);
     if (message.term < state.term || state.role !== 'leader') {
+      // If we stepped down for being slow, each late response from a former follower postpones our next election.
       sitOutElection(state);
       return drop(state, 'stale-response');
     }
@@ -311,8 +343,8 @@ const messageHandlers: { readonly [Type in Message['type']]: MessageHandler<Extr
   'repair-response': repair.onRepairResponse,
 };
 
-/** Whether this server accepts proposals. */
-function isServing(state: RaftState, ticket: Ticket): boolean {
+/** Returns true if this server can accept a proposal or a configuration change. Otherwise, refuses the request. */
+function admitOrRefuse(state: RaftState, ticket: Ticket): boolean {
   if (state.role === 'leader' && state.handover.target === undefined) return true;
   refuse(state, ticket, state.role === 'leader' ? 'transferring' : 'not-leader');
   return false;
@@ -337,6 +369,7 @@ function runDeadlines(state: RaftState, pausedMs: Millis): void {
       recovery.askForRecovery(state);
       if (recovery.lacksEntries(state)) repair.pollRepair(state);
     } else {
+      // The `stall` timer, set by `watchDisk`: a write has been in flight for too long.
       state.isStalled = state.disk.waitingSince !== undefined;
       if (!state.isStalled) continue;
       recordStall(state, pausedMs);
@@ -362,13 +395,17 @@ function endStep(state: RaftState): void {
   reads.releaseReads(state);
   applier.evictEntries(state);
   checkInvariants(state);
-  // Messages come first, because the peers must write to their disks and respond. This server's own write follows,
-  // before entries are applied.
+  // Insert our own write right after the last message. Messages go first, because the peers still have to write to
+  // their disks and respond. The write normally precedes `apply`, so that the disk works while entries are applied.
   if (write !== undefined) {
     state.effects.splice(state.effects.findLastIndex(({ type }) => type === 'send') + 1, 0, write);
   }
 }
 
+/**
+ * Keeps the `stall` timer running for the oldest unconfirmed write. If a stalled disk catches up after all, that was a
+ * false alarm, and the timeout grows.
+ */
 function watchDisk(state: RaftState): void {
   const { disk, diskBackoff, deadlines, config, now } = state;
   const since = disk.waitingSince;
@@ -380,7 +417,7 @@ function watchDisk(state: RaftState): void {
   } else if (!state.isStalled) deadlines.set('stall', since + config.storageStallMs + diskBackoff.extraMs);
 }
 
-/** Checks what must be true after every step, also in production. A server on which it is not true stops. */
+/** Checks what must hold after every step. This also runs in production, where a violation stops the server. */
 function checkInvariants(state: RaftState): void {
   const { log, commit, applying, applied, snapshot, role, term, vote, leader, id } = state;
   invariant(log.base.index <= (snapshot?.index ?? 0), 'what is compacted is in a snapshot');

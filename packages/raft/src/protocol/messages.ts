@@ -1,17 +1,28 @@
+// The messages that Raft servers exchange, and their binary encoding.
+//
+// Besides the three RPCs of the Raft paper (votes, appends and snapshots), there are messages for leadership handover,
+// for reads on followers (reads.ts), and for servers with a corrupt log (recovery.ts and repair.ts). Section numbers
+// refer to the paper, and "Ongaro 2014" is the dissertation.
+//
+// On the wire, a message is its kind and the sender's term, followed by the fields that `formats` writes. Numbers are
+// varints, and booleans are packed into one varint of flags. Different releases have to understand each other: a
+// decoder ignores flags that it does not know, but rejects a message with an unknown kind or with extra bytes.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Entry, LogIndex, LogPosition, SnapshotInfo, Term } from './types.ts';
 import type { History, TermSpan } from './history.ts';
 import { type PayloadCodec, readSnapshotInfo, writeSnapshotInfo } from './payload.ts';
 
-/** RequestVote (§5.2), or a pre-vote (Ongaro 2014, §9.6), which asks the same but changes nothing. */
+/** RequestVote (§5.2), or a pre-vote (Ongaro 2014, §9.6), which asks the same question but changes no term or vote. */
 export interface VoteRequest {
   readonly type: 'vote-request';
   /** The candidate's term. For a pre-vote, the term that it would start. */
   readonly term: Term;
   readonly isPreVote: boolean;
-  /** The leader has asked for this election, so its lease does not prevent a vote (Ongaro 2014, §3.10). */
+  /** The leader asked for this election, so voters need not wait for its lease to expire (Ongaro 2014, §3.10). */
   readonly isTransfer: boolean;
+  /** The end of the candidate's log. */
   readonly last: LogPosition;
+  /** The candidate's election priority. A voter with a higher priority may refuse a pre-vote and stand itself. */
   readonly priority: number;
 }
 
@@ -27,38 +38,55 @@ export interface VoteResponse {
 export interface AppendRequest {
   readonly type: 'append-request';
   readonly term: Term;
+  /** The position just before `entries`. The receiver rejects the request unless its log contains it. */
   readonly previous: LogPosition;
   readonly entries: readonly Entry[];
   readonly commit: LogIndex;
-  /** The number of the heartbeat round. A response proves that the sender still led when the round began. */
+  /**
+   * The leader's current round of heartbeats. A response that echoes it shows that the follower still accepted this
+   * leader after the round began.
+   */
   readonly round: number;
-  /** How many other voters start an election before the receiver. */
+  /** How many other voters should start an election before the receiver does, if the leader fails. */
   readonly rank: number;
-  /** For a receiver that has lost a part of its log: it is complete when it has everything up to here. */
+  /**
+   * Set if the receiver may have lost part of its log. It has recovered once it has all entries up to `through`. `life`
+   * is that of its `RecoveryRequest`, or `unnoticedLife` if only the leader has noticed the loss.
+   */
   readonly recovery?: { readonly life: number; readonly through: LogIndex };
-  /** A lasting transfer to the receiver is under way. Releases up to 0.3.0 ignore this flag. */
+  /**
+   * The leader is handing over to the receiver, which should keep the leadership even if another server has a higher
+   * id. Releases up to 0.3.0 ignore this flag.
+   */
   readonly isChosen?: boolean;
 }
 
 export interface AppendResponse {
   readonly type: 'append-response';
   readonly term: Term;
-  /** Up to here, the sender's log on disk equals the leader's. */
+  /** The sender's log on disk matches the leader's up to this index. */
   readonly match: LogIndex;
   /** The latest round that the sender has received in this term. */
   readonly round: number;
-  /** The logs differ at `previous`. `hint` is the last position at which they may agree. */
+  /**
+   * Set if the sender rejected a request, because the logs differ at the index `previous`. `hint` is the last position
+   * at which they could agree.
+   */
   readonly mismatch?: { readonly previous: LogIndex; readonly hint: LogPosition };
-  /** The sender has lost a part of its log, so `match` must not count for commits. */
+  /**
+   * Set while the sender recovers from a possible loss of data, to the `life` of its `RecoveryRequest`. Its `match`
+   * must then not count towards commits.
+   */
   readonly recoveringLife?: number;
   /** The sender's disk is nearly full, so it accepts no entries. */
   readonly isLowOnSpace: boolean;
-  /** The sender is a learner of a large group, and needs a heartbeat only once in `slowBeatMs`. */
+  /** The sender is a learner in a large group, and needs only one heartbeat every `slowBeatMs`. */
   readonly isPatient?: boolean;
+  /** The sender's election priority, by which the leader ranks its possible successors. */
   readonly priority: number;
 }
 
-/** One piece of a snapshot (§7). */
+/** InstallSnapshot (§7), with one chunk of the snapshot. */
 export interface SnapshotRequest {
   readonly type: 'snapshot-request';
   readonly term: Term;
@@ -73,14 +101,14 @@ export interface SnapshotResponse {
   readonly term: Term;
   readonly id: string;
   /**
-   * The next offset that the receiver needs. The transfer continues here after a pause, a loss, or a change to another
-   * leader with the same snapshot.
+   * The offset that the follower needs next. The transfer resumes here after a pause, a lost chunk, or a change to
+   * another leader that has the same snapshot.
    */
   readonly nextOffset: number;
   readonly round: number;
 }
 
-/** Asks the receiver to start an election at once (Ongaro 2014, §3.10). */
+/** Asks the receiver to start an election immediately, to take over from the sender (Ongaro 2014, §3.10). */
 interface TimeoutNow {
   readonly type: 'timeout-now';
   readonly term: Term;
@@ -97,14 +125,15 @@ export interface ReadIndexResponse {
   readonly type: 'read-index-response';
   readonly term: Term;
   readonly ticket: number;
-  /** Absent: the sender does not lead, or cannot prove it. */
+  /** Absent if the sender is not the leader, cannot prove that it is, or has too many reads waiting. */
   readonly index?: LogIndex;
 }
 
-/** A server that has lost a part of its log asks for the positions of the other logs. */
+/** A server that may have lost part of its log, or its term and vote, asks where the other servers' logs end. */
 interface RecoveryRequest {
   readonly type: 'recovery-request';
   readonly term: Term;
+  /** A random number that identifies this recovery. Responses echo it, so that stale ones can be ignored. */
   readonly life: number;
 }
 
@@ -112,34 +141,38 @@ export interface RecoveryResponse {
   readonly type: 'recovery-response';
   readonly term: Term;
   readonly life: number;
+  /** The last entry that the sender is known to have held, even if it has since lost it to corruption. */
   readonly last: LogPosition;
   readonly isLeader: boolean;
 }
 
-/** A server without a leader asks for the terms of another log, and for entries. Releases up to 0.4.0 drop it. */
+/**
+ * A server that has no leader asks for the terms in the receiver's log, and for good copies of entries. Releases up to
+ * 0.4.0 drop this message.
+ */
 export interface RepairRequest {
   readonly type: 'repair-request';
   readonly term: Term;
-  /** The sender has held entries that it cannot use, so the receiver looks for good copies, too. */
+  /** The sender has lost entries to corruption. This prompts the receiver to look for good copies too. */
   readonly lacksEntries: boolean;
-  /** The first entry to send. */
+  /** The first entry to send back. If absent, the response has no entries. */
   readonly wanted?: LogPosition;
 }
 
 /** What a server knows about its log. */
 export interface LogReport {
-  /** The last entry that it is known to have held. */
+  /** The last entry that the server is known to have held, even if it has since lost it to corruption. */
   readonly held: LogPosition;
-  /** It has certainly held no later one. */
+  /** True if the server is certain that it never held an entry after `held`. */
   readonly isEndKnown: boolean;
-  /** Those of its usable log, and of the corrupt log that its start has found. */
+  /** The terms in the server's usable log, and the terms in the corrupt log that it found at startup, if any. */
   readonly histories: readonly [History, History];
 }
 
 export interface RepairResponse extends LogReport {
   readonly type: 'repair-response';
   readonly term: Term;
-  /** Empty: the sender has no good copy of the wanted entry. */
+  /** Empty if none were wanted, or if the sender cannot supply a good copy of the wanted entry. */
   readonly entries: readonly Entry[];
 }
 
@@ -161,17 +194,17 @@ export type Message =
 
 type Fields<Type extends Message['type']> = Omit<Extract<Message, { type: Type }>, 'type' | 'term'>;
 
-/** What follows the kind and the term on the wire. */
+/** Encodes and decodes the fields that follow the kind and the term. `read` returns undefined if they are invalid. */
 interface Format<Type extends Message['type']> {
   write(writer: ByteWriter, message: Fields<Type>, entriesCodec: EntriesCodec): void;
   read(reader: ByteReader, term: Term, payloads: PayloadCodec): Fields<Type> | undefined;
 }
 
-// The order gives the numbers on the wire, so it must not change. Add new kinds at the end.
+// A message's kind on the wire is its position in this object. Never reorder the keys, and add new kinds at the end.
 const formats: { readonly [Type in Message['type']]: Format<Type> } = {
   'vote-request': {
     write(writer, { isPreVote, isTransfer, priority, last }) {
-      position(flags(writer, isPreVote, isTransfer).varint(zigzag(priority)), last);
+      writePosition(writeFlags(writer, isPreVote, isTransfer).varint(zigzag(priority)), last);
     },
     read(reader) {
       const [isPreVote, isTransfer] = readFlags(reader);
@@ -179,7 +212,7 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
     },
   },
   'vote-response': {
-    write: (writer, { isPreVote, isGranted }) => flags(writer, isPreVote, isGranted),
+    write: (writer, { isPreVote, isGranted }) => writeFlags(writer, isPreVote, isGranted),
     read(reader) {
       const [isPreVote, isGranted] = readFlags(reader);
       return { isPreVote, isGranted };
@@ -187,9 +220,9 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
   },
   'append-request': {
     write(writer, { previous, entries, commit, round, rank, recovery, isChosen = false }, entriesCodec) {
-      flags(writer, recovery !== undefined, isChosen);
+      writeFlags(writer, recovery !== undefined, isChosen);
       if (recovery !== undefined) writer.varint(recovery.life).varint(recovery.through);
-      position(writer, previous);
+      writePosition(writer, previous);
       entriesCodec.write(writer.varint(commit).varint(round).varint(rank), entries);
     },
     read(reader, term, payloads) {
@@ -206,9 +239,9 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
   },
   'append-response': {
     write(writer, { match, round, mismatch, recoveringLife, isLowOnSpace, isPatient = false, priority }) {
-      flags(writer, isLowOnSpace, mismatch !== undefined, recoveringLife !== undefined, isPatient);
+      writeFlags(writer, isLowOnSpace, mismatch !== undefined, recoveringLife !== undefined, isPatient);
       writer.varint(match).varint(round).varint(zigzag(priority));
-      if (mismatch !== undefined) position(writer.varint(mismatch.previous), mismatch.hint);
+      if (mismatch !== undefined) writePosition(writer.varint(mismatch.previous), mismatch.hint);
       if (recoveringLife !== undefined) writer.varint(recoveringLife);
     },
     read(reader) {
@@ -250,7 +283,7 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
     read: (reader) => ({ ticket: reader.varint() }),
   },
   'read-index-response': {
-    write: (writer, { ticket, index }) => flags(writer.varint(ticket), index !== undefined).varint(index ?? 0),
+    write: (writer, { ticket, index }) => writeFlags(writer.varint(ticket), index !== undefined).varint(index ?? 0),
     read(reader) {
       const ticket = reader.varint();
       const [isKnown] = readFlags(reader);
@@ -263,18 +296,19 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
     read: (reader) => ({ life: reader.varint() }),
   },
   'recovery-response': {
-    write: (writer, { life, isLeader, last }) => position(flags(writer.varint(life), isLeader), last),
+    write: (writer, { life, isLeader, last }) => writePosition(writeFlags(writer.varint(life), isLeader), last),
     read(reader) {
       const life = reader.varint();
       const [isLeader] = readFlags(reader);
       return { life, isLeader, last: readPosition(reader) };
     },
   },
-  // Its kind is also the one byte of a keep-alive, but a message is always longer.
+  // This kind is number 11, which is also the single byte of a keep-alive (network/frames.ts). The two cannot be
+  // confused, because a message is always longer than one byte.
   'repair-request': {
     write(writer, { lacksEntries, wanted }) {
-      flags(writer, lacksEntries, wanted !== undefined);
-      if (wanted !== undefined) position(writer, wanted);
+      writeFlags(writer, lacksEntries, wanted !== undefined);
+      if (wanted !== undefined) writePosition(writer, wanted);
     },
     read(reader) {
       const [lacksEntries, isWanted] = readFlags(reader);
@@ -283,7 +317,7 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
   },
   'repair-response': {
     write(writer, { isEndKnown, held, histories, entries }, entriesCodec) {
-      position(flags(writer, isEndKnown), held);
+      writePosition(writeFlags(writer, isEndKnown), held);
       for (const history of histories) {
         writer.varint(history.length);
         for (const { term, from, to } of history) writer.varint(term).varint(from).varint(to);
@@ -301,18 +335,22 @@ const formats: { readonly [Type in Message['type']]: Format<Type> } = {
 };
 const kinds = Object.keys(formats) as Message['type'][];
 
-/** Encodes a message. `decodeMessage` returns an equal one. */
+/** Encodes a message for the network. `decodeMessage` is the inverse. */
 export function encodeMessage(message: Message, payloads: PayloadCodec): Uint8Array {
   const writer = new ByteWriter(message.type === 'append-request' ? 512 : 64);
   writeMessage(writer, message, new EntriesCodec(payloads));
   return writer.finish();
 }
 
-/** Encodes the entries of append requests. If several followers get the same entries, they are encoded once. */
+/**
+ * Encodes lists of entries. It caches the bytes of the last array, so that entries which go to several followers are
+ * encoded only once.
+ */
 export class EntriesCodec {
   readonly #payloads: PayloadCodec;
   #entries: readonly Entry[] | undefined;
   #bytes: Uint8Array = new Uint8Array(0);
+  /** The initial buffer size for the next list. It follows the recent sizes, to avoid growing the buffer. */
   #sizeHint = 512;
 
   constructor(payloads: PayloadCodec) {
@@ -339,7 +377,10 @@ export function writeMessage(writer: ByteWriter, message: Message, entriesCodec:
   (formats[message.type] as Format<never>).write(writer, message as never, entriesCodec);
 }
 
-/** Decodes a message; undefined if the bytes are invalid. Never throws. The message shares their memory. */
+/**
+ * Decodes a message, or returns undefined if the bytes are invalid. Never throws. The message shares memory with
+ * `bytes`, so don't modify them afterwards.
+ */
 export function decodeMessage(bytes: Uint8Array, payloads: PayloadCodec): Message | undefined {
   const reader = new ByteReader(bytes);
   const type = kinds[reader.varint()];
@@ -350,7 +391,10 @@ export function decodeMessage(bytes: Uint8Array, payloads: PayloadCodec): Messag
     : ({ type, term, ...fields } as Message);
 }
 
-/** Undefined: a payload is invalid, or the terms fall or rise above `termMax`. */
+/**
+ * Reads the entries that follow `previous`. Their indexes are not on the wire, because they are consecutive. Returns
+ * undefined if a payload is invalid, or if a term decreases or exceeds `termMax`.
+ */
 function readEntries(
   reader: ByteReader,
   previous: LogPosition,
@@ -368,7 +412,7 @@ function readEntries(
   return entries;
 }
 
-/** Undefined: the spans do not ascend. */
+/** Returns undefined unless the spans are in ascending order and don't overlap. */
 function readHistory(reader: ByteReader): History | undefined {
   const history: TermSpan[] = [];
   for (let count = reader.count(); count > 0; count--) {
@@ -380,7 +424,7 @@ function readHistory(reader: ByteReader): History | undefined {
   return history;
 }
 
-function position(writer: ByteWriter, { index, term }: LogPosition): void {
+function writePosition(writer: ByteWriter, { index, term }: LogPosition): void {
   writer.varint(index).varint(term);
 }
 
@@ -388,7 +432,7 @@ function readPosition(reader: ByteReader): LogPosition {
   return { index: reader.varint(), term: reader.varint() };
 }
 
-function flags(writer: ByteWriter, ...values: readonly boolean[]): ByteWriter {
+function writeFlags(writer: ByteWriter, ...values: readonly boolean[]): ByteWriter {
   return writer.varint(values.reduce((bits, value, index) => bits + (value ? 2 ** index : 0), 0));
 }
 
@@ -397,7 +441,7 @@ function readFlags(reader: ByteReader): readonly [boolean, boolean, boolean, boo
   return [(bits & 1) !== 0, (bits & 2) !== 0, (bits & 4) !== 0, (bits & 8) !== 0];
 }
 
-// Priorities may be negative.
+/** Maps 0, -1, 1, -2, … to 0, 1, 2, 3, …, because priorities may be negative and varints are unsigned. */
 function zigzag(value: number): number {
   return value < 0 ? -2 * value - 1 : 2 * value;
 }

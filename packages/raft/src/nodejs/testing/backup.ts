@@ -1,4 +1,5 @@
-// Reads the data of a real cluster for the test kit.
+// Implements the option `backup` of `checkStateMachine`: loads the data of a real cluster, so that the simulated
+// servers can start from a production state instead of an empty one.
 import { cp, mkdtemp, readFile, rm, stat } from 'node:fs/promises';
 import { tmpdir } from 'node:os';
 import { basename, join } from 'node:path';
@@ -13,14 +14,16 @@ import { sessionRules } from '../../state/sessions.ts';
 import type { Entry } from '../../protocol/types.ts';
 import type { Server } from './server.ts';
 
-/** A snapshot, and the entries after it. */
+/** A snapshot, and the log entries that follow it. */
 export interface Backup {
+  /** The bytes of the snapshot. Empty if there is none. */
   readonly pieces: readonly Uint8Array[];
+  /** The last entry that the snapshot covers. */
   readonly index: number;
   readonly entries: readonly Entry[];
 }
 
-/** @param path a file of `grp raft backup`, or the directory of a stopped server, which is not changed */
+/** Reads a file written by `grp raft backup`, or the data directory of a stopped server. Does not modify either. */
 export async function readBackup(path: string): Promise<Backup> {
   if ((await stat(path)).isDirectory()) return readFolder(path);
   const decoder = new BackupDecoder(path);
@@ -30,13 +33,15 @@ export async function readBackup(path: string): Promise<Backup> {
   return { pieces: parts.flatMap((part) => (part.type === 'bytes' ? [part.bytes] : [])), index, entries: [] };
 }
 
+/** Reads a server's data directory. Works on a temporary copy, because opening a log may write to it. */
 async function readFolder(path: string): Promise<Backup> {
   const copy = await mkdtemp(join(tmpdir(), 'grp-replay-'));
   const disk = nodeDisk(copy);
   try {
     await cp(path, copy, {
       recursive: true,
-      dereference: true, // otherwise, the copy would write into a linked log
+      // Copy the targets of symbolic links. Otherwise, we could write to the original log through a link.
+      dereference: true,
       filter: async (file) =>
         !isReservedName(basename(file)) && (await stat(file).catch(() => undefined))?.isSocket() === false,
     });
@@ -69,7 +74,10 @@ async function readFolder(path: string): Promise<Backup> {
   }
 }
 
-/** Starts a server from a backup, as a real one would. */
+/**
+ * Restores the backup's snapshot on a server and applies its entries, as a real server does at startup. Records the
+ * outcome of each command in `server.replayed`.
+ */
 export async function replay(server: Server, { pieces, index, entries }: Backup): Promise<void> {
   const machine = new SessionedStateMachine(
     {

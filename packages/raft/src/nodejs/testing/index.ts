@@ -1,7 +1,10 @@
 /**
  * Tests a state machine on simulated servers, without sockets, in any test runner.
  *
- * {@link checkStateMachine} runs a {@link MachineTest}.
+ * {@link checkStateMachine} runs a {@link MachineTest}. It generates random sequences of commands, and applies each
+ * sequence to several instances of the machine, under conditions that must not affect the result: a different clock,
+ * a restored snapshot, a restart, or the previous release of the code. If the instances disagree, it shrinks the
+ * sequence and throws an error that describes the mistake.
  *
  * @module
  */
@@ -21,36 +24,45 @@ import { isMember, raise, Server, show, type ClockName, type TestedMachine } fro
 
 export type { GroupMember, TestedMachine } from './server.ts';
 
-/** A state machine, and what to try with it. */
+/** Describes a state machine, and the commands and queries to test it with. */
 export interface MachineTest<Command> {
-  /** Returns a new machine with a state of its own. */
+  /** Creates a new machine. It must not share any state with the machines created before. */
   readonly machine: () => TestedMachine<Command>;
-  /** Commands to choose from, or a function that makes one. `random` returns a number from 0 to below 1. */
+  /** The commands to choose from, or a function that generates one. `random` returns a number in [0, 1). */
   readonly commands: readonly Command[] | ((random: () => number) => Command);
-  /** They show what commands do not, such as a field that no response contains (default: none). */
+  /**
+   * Queries whose results must be the same on all servers (default: none). They can reveal differences that the
+   * commands don't, such as a field that appears in no command's response.
+   */
   readonly queries?: readonly unknown[];
-  /** The code that runs in production now. It must agree with `machine` until the version rises. */
+  /**
+   * Creates the machine that currently runs in production, to test a rolling upgrade. It must behave like `machine`
+   * until the group's version is raised.
+   */
   readonly previous?: () => TestedMachine<never>;
-  /** A backup, or the `dataDir` of a stopped server. The servers start from it, and replay its log. */
+  /** The path of a backup, or the `dataDir` of a stopped server. The servers start from its snapshot and log. */
   readonly backup?: string;
-  /** Default JSON. */
+  /** Encodes commands, responses and snapshots (default: JSON). */
   readonly codec?: Codec;
-  /** The number of sequences (default 50; with `onDisk`, 5; with `backup`, 1). */
+  /** How many sequences of commands to try (default 50, or 5 with `onDisk`, or 1 with `backup`). */
   readonly runs?: number;
-  /** The most commands in a sequence (default 20). */
+  /** The maximum number of commands in a sequence (default 20). */
   readonly commandsMax?: number;
-  /** Default 1. */
+  /** The seed from which the sequences are generated (default 1). */
   readonly seed?: number;
-  /** See `DatabaseTest`. */
+  /** For a machine that keeps its state on disk, see `DatabaseTest`. */
   readonly onDisk?: false;
 }
 
-/** A `MachineTest` for a state in files. The kit also restarts such machines, and closes them with `Symbol.dispose`. */
+/**
+ * A `MachineTest` for a machine that keeps its state in files. The test also restarts such machines, and closes them by
+ * calling their `Symbol.dispose` method.
+ */
 export interface DatabaseTest<Command> extends Omit<MachineTest<Command>, 'machine' | 'previous' | 'onDisk'> {
   readonly onDisk: true;
-  /** Returns a machine whose state is in this temporary directory. */
+  /** Creates a machine that keeps its state in the given temporary directory. */
   readonly machine: (directory: string) => TestedMachine<Command>;
-  /** The same for the code that runs in production now. */
+  /** Like `machine`, but for the code that currently runs in production. */
   readonly previous?: (directory: string) => TestedMachine<never>;
 }
 
@@ -75,8 +87,8 @@ const optionChecks: OptionChecks<AnyTest> = {
 };
 
 /**
- * Runs a state machine on simulated servers that have different clocks, crash, and restore snapshots. It needs no sockets,
- * and works with every test runner.
+ * Runs a state machine on simulated servers that have different clocks, crash, and restore snapshots. Resolves if it
+ * finds no mistake. It needs no sockets, and works with every test runner.
  * @throws GrpError RAFT_MACHINE_FAULTY with the mistake and the shortest sequence of commands that shows it
  * @example
  * const machine = () => ({
@@ -92,12 +104,14 @@ export async function checkStateMachine<Command>(test: MachineTest<Command> | Da
   await search(bench, options).finally(() => bench.clear());
 }
 
+/** Creates the `Bench` through which the probes (probes.ts) start and close their servers. */
 function createBench(options: AnyTest, backup: Backup | undefined): Bench {
   const { machine, previous, onDisk = false, queries = [], codec = jsonCodec } = options;
-  /** Only servers with a database, which must be closed. */
+  /** The servers that have to be closed, which are those that keep their state on disk. */
   const opened = new Map<Server, { readonly made: Partial<Disposable>; readonly directory: string }>();
   let root: string | undefined;
 
+  /** Creates a server from the test's `machine` or `previous`. A restart passes the old directory as `given`. */
   function open(name: 'machine' | 'previous', clock: ClockName, given?: string): Server {
     if (onDisk) root ??= mkdtempSync(join(tmpdir(), 'grp-machines-'));
     const directory = given ?? (root === undefined ? '' : mkdtempSync(join(root, 'server-')));
@@ -114,7 +128,7 @@ function createBench(options: AnyTest, backup: Backup | undefined): Bench {
     return server;
   }
 
-  /** Returns its directory. */
+  /** Closes a server's machine, and returns its directory. */
   function close(server: Server): string | undefined {
     const { made, directory } = opened.get(server) ?? {};
     opened.delete(server);
@@ -143,7 +157,10 @@ function createBench(options: AnyTest, backup: Backup | undefined): Bench {
   };
 }
 
-/** Plays random sequences. @throws GrpError RAFT_MACHINE_FAULTY */
+/**
+ * Runs all probes on random sequences of steps, and throws for the first mistake.
+ * @throws GrpError RAFT_MACHINE_FAULTY
+ */
 async function search(bench: Bench, options: AnyTest): Promise<void> {
   const { commands, backup, onDisk = false, commandsMax = 20, seed = 1 } = options;
   const { runs = backup !== undefined ? 1 : onDisk ? 5 : 50 } = options;
@@ -154,10 +171,11 @@ async function search(bench: Bench, options: AnyTest): Promise<void> {
       ? callNow('The function commands', () => commands(random))
       : commands[Math.floor(random() * commands.length)];
   const hasVersions = (await bench.start({ isEmpty: true })).values.versioned.known > 1;
-  // A failure that all servers share is a finding if no run is without it.
+  // If every command is refused or every query fails, the servers agree, but nothing has been tested. We report that
+  // only if it happens in every run.
   let [refused, failed]: [Finding?, Finding?] = [];
   for (let run = 1; run <= runs; run++) {
-    // Short sequences come first.
+    // The sequences grow with each run, up to `commandsMax`.
     const steps = Array.from({ length: Math.ceil((commandsMax * run) / runs) }, draw);
     if (hasVersions) steps.splice(Math.floor(random() * (steps.length + 1)), 0, raise);
     const found = await probe(bench, steps);

@@ -1,8 +1,15 @@
-// Each probe plays one sequence of steps on some servers, and looks for one kind of mistake.
+// The checks that `checkStateMachine` (index.ts) runs on a user's state machine.
+//
+// Each "probe" looks for one kind of mistake. It takes a sequence of "steps", which are the user's commands and
+// possibly a `raise` of the group's version, and plays them on fresh simulated servers (server.ts). Most probes treat
+// two servers differently in a way that must not matter, such as giving one a different clock, and then compare their
+// responses and states.
+//
+// `probe` runs all probes on one sequence, and `shortest` shrinks a sequence that has revealed a mistake.
 import { causeText } from '@grp/core';
 import { raise, show, type ClockName, type Seen, type Server } from './server.ts';
 
-/** The kinds of mistakes that the kit finds. */
+/** The kinds of mistakes that the probes find. */
 export type Mistake =
   | 'not-deterministic'
   | 'changes-before-throw'
@@ -13,43 +20,51 @@ export type Mistake =
   | 'digest'
   | 'fails';
 
-/** The servers of a test. */
+/** Creates and closes the servers of a test. */
 export interface Bench {
-  /** `empty`: without the backup. `previous`: with the old code. */
+  /**
+   * Starts a server, from the test's backup if it has one. `isEmpty` skips the backup, and `isPrevious` uses the
+   * previous release of the user's code.
+   */
   start(how?: {
     readonly isEmpty?: boolean;
     readonly isPrevious?: boolean;
     readonly clock?: ClockName;
   }): Promise<Server>;
-  /** Closes a server, and opens its directory with a new machine. Undefined: machines get no directory. */
+  /** Simulates a restart: closes a server, and opens its directory with a new machine. Only defined with `onDisk`. */
   readonly reopen: ((server: Server) => Promise<Server>) | undefined;
   /** Closes all servers. */
   clear(): void;
   readonly hasPrevious: boolean;
   readonly queries: readonly unknown[];
-  /** After how many of so many steps snapshots are taken. */
+  /**
+   * Returns the points at which to take snapshots in a sequence of `count` steps. A cut of 2 is after the second step.
+   */
   cuts(count: number): readonly number[];
 }
 
 type Steps = readonly unknown[];
-/** Says what is wrong; undefined: nothing. */
+/** Returns a description of the mistake, or undefined if it finds none. */
 type Probe = (bench: Bench, steps: Steps) => Promise<string | undefined>;
 
-/** Applies steps, and returns their outcomes and the responses to all queries after them. */
+/** Applies the steps, and then runs all queries. Returns the outcomes of the steps and the responses to the queries. */
 function play(server: Server, steps: Steps, { queries }: Pick<Bench, 'queries'>): Seen[] {
   return [...steps.map((step) => server.apply(step)), ...queries.map((query) => server.query(query))];
 }
 
+/** Like `play`, but also returns the digest of the final state. */
 async function playAll(server: Server, steps: Steps, bench: Pick<Bench, 'queries'>): Promise<Seen[]> {
   return [...play(server, steps, bench), await server.state()];
 }
 
+/** Describes the first observation on which two servers differ, prefixed by `says`. Returns undefined if they agree. */
 function difference(one: readonly Seen[], other: readonly Seen[], says: string): string | undefined {
   const at = one.findIndex(({ digest }, index) => digest !== other[index]?.digest);
   const [first, second] = [one[at], other[at]];
   return first && `${says}: ${first.what} is ${first.shown()} on one server, and ${second?.shown()} on the other.`;
 }
 
+/** Two snapshots or digests of the same state must be equal, even if they are taken at different times. */
 const clockInSnapshot: Probe = async (bench, steps) => {
   const server = await bench.start();
   play(server, steps, { queries: [] });
@@ -60,6 +75,7 @@ const clockInSnapshot: Probe = async (bench, steps) => {
   return 'Two snapshots of the same state differ, so snapshot contains a timestamp or something random. Leave it out, because servers compare their snapshots.';
 };
 
+/** Servers with different clocks must produce the same outcomes and the same state. */
 const notDeterministic: Probe = async (bench, steps) => {
   const seen = async (clock: ClockName): Promise<Seen[]> => {
     const server = await bench.start({ clock });
@@ -67,10 +83,11 @@ const notDeterministic: Probe = async (bench, steps) => {
   };
   const says = 'The machine uses a clock, chance or something else outside its state';
   const real = await seen('real');
-  // A deadline in a command may have passed already, or may lie far ahead.
+  // Try both directions, because a deadline in a command may already have passed, or may lie far in the future.
   return difference(real, await seen('ahead'), says) ?? difference(real, await seen('past'), says);
 };
 
+/** A command for which `apply` throws must leave the state unchanged. */
 const changesBeforeThrow: Probe = async (bench, steps) => {
   const server = await bench.start();
   for (const step of steps) {
@@ -83,16 +100,24 @@ const changesBeforeThrow: Probe = async (bench, steps) => {
   return undefined;
 };
 
+/** A server that answers queries between the steps must behave like one that is never queried. */
 const queryWrites: Probe = async (bench, steps) => {
   if (bench.queries.length === 0) return undefined;
-  const asked = await bench.start();
-  const seen = steps.map((step) => (play(asked, [], bench), asked.apply(step)));
-  play(asked, [], bench);
-  const calm = await playAll(await bench.start(), steps, { queries: [] });
-  return difference(calm, [...seen, await asked.state()], 'query changes the state');
+  const queried = await bench.start();
+  const seen = steps.map((step) => {
+    play(queried, [], bench);
+    return queried.apply(step);
+  });
+  play(queried, [], bench);
+  const unqueried = await playAll(await bench.start(), steps, { queries: [] });
+  return difference(unqueried, [...seen, await queried.state()], 'query changes the state');
 };
 
-/** Restores a snapshot of `from` on `to`, and lets both continue. */
+/**
+ * Takes a snapshot of `from` after `cut` steps, restores it on `to`, and returns what both servers produce for the
+ * remaining steps. The snapshot is only read after `from` has applied those steps, which exposes a snapshot that lets
+ * later commands leak in.
+ */
 async function handOver(from: Server, to: Server, steps: Steps, cut: number, bench: Bench): Promise<[Seen[], Seen[]]> {
   play(from, steps.slice(0, cut), { queries: [] });
   const read = from.snapshot();
@@ -101,10 +126,12 @@ async function handOver(from: Server, to: Server, steps: Steps, cut: number, ben
   return [seen, play(to, steps.slice(cut), bench)];
 }
 
+/** A server that restores a snapshot must continue exactly like the server that took it. */
 const snapshot: Probe = async (bench, steps) => {
   for (const cut of bench.cuts(steps.length)) {
     for (const behind of new Set([0, Math.floor(cut / 2), Math.max(0, cut - 1)])) {
-      // After a crash, a server is empty. One that was only away has an older state.
+      // `behind` is how many steps the receiver has applied. It is empty after a crash, but has an older state if it
+      // was only disconnected, and `restore` must replace that state.
       const [from, to] = [await bench.start(), await bench.start({ isEmpty: behind === 0 })];
       play(to, steps.slice(0, behind), { queries: [] });
       const [one, other] = await handOver(from, to, steps, cut, bench);
@@ -121,6 +148,10 @@ const snapshot: Probe = async (bench, steps) => {
   return undefined;
 };
 
+/**
+ * During a rolling upgrade, the previous and the new code run side by side. They must agree on all steps that the
+ * previous code knows, and each must be able to restore the other's snapshots.
+ */
 const versions: Probe = async (bench, all) => {
   if (!bench.hasPrevious) return undefined;
   const [old, next] = [await bench.start({ isPrevious: true }), await bench.start()];
@@ -149,7 +180,10 @@ const versions: Probe = async (bench, all) => {
   return undefined;
 };
 
-/** A leader with the previous code stores each command, and the new code refuses those that need a newer version. */
+/**
+ * A leader that runs the previous code may store a command that needs a newer version. Servers with the new code refuse
+ * that command, so the previous code must refuse it too, without changing its state.
+ */
 const previousRefuses: Probe = async (bench, steps) => {
   if (!bench.hasPrevious) return undefined;
   const [old, next] = [await bench.start({ isPrevious: true }), await bench.start({ isEmpty: true })];
@@ -167,6 +201,7 @@ const previousRefuses: Probe = async (bench, steps) => {
   return undefined;
 };
 
+/** A machine that keeps its state on disk must store the entry's index together with each change. */
 const storesIndex: Probe = async (bench, steps) => {
   const server = await bench.start({ isEmpty: true });
   const { onDisk } = server.values;
@@ -181,6 +216,8 @@ const storesIndex: Probe = async (bench, steps) => {
       if (name === 'migrate') server.prepare(step);
       else server.apply(step);
       const now = onDisk.appliedIndex();
+      // Either the stored index now names an entry that was just applied, or neither the index nor the state has
+      // changed.
       const isRight =
         (now > last && now <= server.index) || (now === reported && (await server.state()).digest === before.digest);
       if (!isRight) {
@@ -191,6 +228,7 @@ const storesIndex: Probe = async (bench, steps) => {
   return undefined;
 };
 
+/** After a restore, a machine on disk must report the applied index that it had when the snapshot began. */
 const restoresIndex: Probe = async (bench, steps) => {
   const [from, to] = [await bench.start({ isEmpty: true }), await bench.start({ isEmpty: true })];
   if (from.values.onDisk === undefined) return undefined;
@@ -205,6 +243,7 @@ const restoresIndex: Probe = async (bench, steps) => {
   return `appliedIndex was ${wanted} when the snapshot began, but is ${found} after its restore. The snapshot must contain the index, and no later commands.`;
 };
 
+/** A machine on disk must have the same state after a restart, although the log is then replayed. */
 const restarts: Probe = async (bench, steps) => {
   if (bench.reopen === undefined) return undefined;
   const server = await bench.start({ isEmpty: true });
@@ -218,12 +257,17 @@ const restarts: Probe = async (bench, steps) => {
   return difference(before, await playAll(restarted, [], bench), says);
 };
 
+/**
+ * If the machine has its own `digest`, it must describe the state at the moment of the call, and must change whenever
+ * the response to a query does.
+ */
 const ownDigest: Probe = async (bench, steps) => {
   const server = await bench.start();
   if (server.values.checked.hasOwnDigest !== true) return undefined;
 
   for (const step of steps) {
     server.prepare(step);
+    // `begun` is deliberately not awaited until the step has been applied.
     const [results, before, begun] = [play(server, [], bench), await server.state(), server.state()];
     server.apply(step);
     if ((await begun).digest !== before.digest) return `digest shows ${show(step)}, which was applied after it began.`;
@@ -235,7 +279,9 @@ const ownDigest: Probe = async (bench, steps) => {
   return undefined;
 };
 
-/** In this order, because an earlier mistake would also show in the later probes. */
+/**
+ * The order matters, because a mistake that an earlier probe finds would also trip later probes, under a wrong name.
+ */
 const probes: readonly (readonly [Mistake, Probe])[] = [
   ['snapshot', clockInSnapshot],
   ['not-deterministic', notDeterministic],
@@ -258,7 +304,7 @@ export interface Finding {
   readonly cause?: unknown;
 }
 
-/** The first mistake that these steps show. */
+/** Runs all probes on the steps, and returns the first mistake, if any. */
 export async function probe(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   try {
     for (const [mistake, check] of probes) {
@@ -271,7 +317,7 @@ export async function probe(bench: Bench, steps: Steps): Promise<Finding | undef
   }
 }
 
-/** The finding for a test whose commands are all refused, as these are. Undefined: `apply` accepts one of them. */
+/** Returns a finding if `apply` throws for every command among the steps, and otherwise undefined. */
 export async function allRefused(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   const server = await bench.start();
   let finding: Finding | undefined;
@@ -288,16 +334,22 @@ export async function allRefused(bench: Bench, steps: Steps): Promise<Finding | 
   return finding;
 }
 
-/** The finding for a test whose queries all fail, as they do after each of these steps. Undefined: one succeeds. */
+/** Returns a finding if there are queries and all of them fail after every step, and otherwise undefined. */
 export async function allQueriesFail(bench: Bench, steps: Steps): Promise<Finding | undefined> {
   const server = await bench.start();
-  const results = steps.flatMap((step) => (server.apply(step), bench.queries.map((query) => server.query(query))));
+  const results = steps.flatMap((step) => {
+    server.apply(step);
+    return bench.queries.map((query) => server.query(query));
+  });
   const [first] = results;
   if (first === undefined || results.some(({ hasFailed }) => !hasFailed)) return undefined;
   return { mistake: 'fails', problem: `query fails for every query, so none was tested. ${first.shown()}`, steps: [] };
 }
 
-/** Leaves out steps until each one that is left is needed. */
+/**
+ * Shrinks a finding by removing runs of steps, long runs first, for as long as the remaining steps still reveal a
+ * mistake. That may be a different mistake from the original one.
+ */
 export async function shortest(bench: Bench, found: Finding): Promise<Finding> {
   for (let size = Math.ceil(found.steps.length / 2); size > 0; size--) {
     for (let at = 0; at + size <= found.steps.length; at++) {

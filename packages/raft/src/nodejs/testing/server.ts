@@ -1,4 +1,8 @@
-// One simulated server of the test kit. Raft gives all servers the same log, so the kit hands it over directly.
+// A simulated server for `checkStateMachine`, which the probes in probes.ts drive.
+//
+// No Raft runs here. Raft would give every server the same log, so the probes apply the commands directly. The user's
+// machine is wrapped in the same `valueMachine` as on a real server, so encoding, versions and snapshots behave as in
+// production. What a server produces is returned as a `Seen`, whose digest the probes compare between servers.
 import { causeText, type Codec, GrpError } from '@grp/core';
 import { crc32, digestOf, joined, mix, stateDigest } from '@grp/core/wire';
 import { inspect } from 'node:util';
@@ -12,7 +16,7 @@ import {
 } from '../../state/state-machine.ts';
 import { encodeValue, valueMachine, decodeValue, type ValueMachine } from '../../state/value-machine.ts';
 
-/** A member of a group of `@grp/gms`: what it does with a message, and its option `state`. */
+/** A member of a `@grp/gms` group to test: its handler for delivered messages, and its `state` option. */
 export interface GroupMember<Message> {
   deliver(message: Message): unknown;
   query?(query: never): unknown;
@@ -23,7 +27,7 @@ export interface GroupMember<Message> {
   };
 }
 
-/** The machine of `openRaft`, that of `replicate`, or a member of a group. */
+/** What can be tested: a state machine as for `openRaft` or for `replicate`, or a member of a `@grp/gms` group. */
 export type TestedMachine<Command> =
   | VersionedStateMachine<Command, unknown, never, unknown>
   | DatabaseStateMachine<Command, unknown, never, unknown>
@@ -31,26 +35,32 @@ export type TestedMachine<Command> =
   | StateFunctions<any, Command, unknown>
   | GroupMember<Command>;
 
-/** A step of a test that is no command: the group's version rises to the newest one. */
+/** A test step that raises the group's version to the newest that the machine knows. All other steps are commands. */
 export const raise = Symbol('raise');
 
-/** Something that all servers must agree on. */
+/** An observation on which all servers must agree: a command's outcome, a query's response, or the state. */
 export interface Seen {
+  /** Names the observation in an error message. */
   readonly what: string;
   readonly digest: number;
+  /** Formats the observed value for an error message. */
   readonly shown: () => string;
 }
 
-/** Shows a value in one line. */
+/** Formats a value on one line, for an error message. */
 export function show(value: unknown): string {
   return value === raise ? '(the version rises)' : inspect(value, { depth: 6, breakLength: Infinity }).slice(0, 400);
 }
 
-/** A state machine may have a method `deliver` for another purpose. */
+/** Whether this is a group member. It also checks `apply`, because a state machine may have an unrelated `deliver`. */
 export function isMember(machine: object): machine is GroupMember<unknown> {
   return 'deliver' in machine && !('apply' in machine);
 }
 
+/**
+ * Adapts each kind of tested machine to the state machine interface. A member's binary chunks become Latin-1 strings,
+ * which preserve every byte and can be encoded as JSON.
+ */
 function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<unknown, unknown, never> {
   if ('initial' in machine) return machineOfState(machine);
   if (!isMember(machine)) return machine;
@@ -73,7 +83,10 @@ function asStateMachine(machine: TestedMachine<unknown>): VersionedStateMachine<
   };
 }
 
-/** As `verify` of a group: the sizes of the chunks do not count, and with `valueState` neither does the order of keys. */
+/**
+ * Computes the digest of a member's state in the same way as a group's `verify`. How the bytes are split into chunks
+ * does not matter. A state made by `valueState` brings its own digest, which also ignores the order of keys.
+ */
 async function digestOfMember({ state }: GroupMember<unknown>): Promise<number> {
   const own = (state as { readonly [stateDigest]?: () => Promise<number> })[stateDigest];
   if (own !== undefined) return own();
@@ -82,11 +95,14 @@ async function digestOfMember({ state }: GroupMember<unknown>): Promise<number> 
   return digest;
 }
 
-/** The clocks of the servers, in Unix ms. `ahead` is more than a year later, and no whole number of any unit. */
+/**
+ * The clocks that a server can have, as functions of the real Unix time in ms. `ahead` is more than a year later, by an
+ * offset that is not a whole number of seconds, minutes or any larger unit. `past` stands still in 1970.
+ */
 const clocks = { real: undefined, ahead: (now: number) => now + 34_567_890_123, past: () => 1_234 } as const;
 export type ClockName = keyof typeof clocks;
 
-/** Runs a function with another `Date`. */
+/** Replaces the global `Date` with the named clock while the synchronous part of `run` executes. */
 function withClock<Value>(name: ClockName, run: () => Value): Value {
   const [real, shifted] = [globalThis.Date, clocks[name]];
   if (shifted === undefined) return run();
@@ -103,12 +119,13 @@ function withClock<Value>(name: ClockName, run: () => Value): Value {
 }
 
 export class Server {
+  /** The user's machine, wrapped so that it takes and returns bytes. */
   readonly values: ValueMachine<unknown, never>;
-  /** The outcomes of the commands of a backup. */
+  /** The outcomes of the commands that were replayed from a backup. */
   readonly replayed: Seen[] = [];
-  /** The last entry that it has. */
+  /** The index of the last entry that this server has applied. */
   index = 0;
-  /** The entries that it has got since its start. */
+  /** The entries applied since this server started, which `resume` replays after a restart. */
   readonly #log: { readonly command: Uint8Array; readonly index: number }[] = [];
   readonly #machine: VersionedStateMachine<unknown, unknown, never>;
   readonly #member: GroupMember<unknown> | undefined;
@@ -118,7 +135,7 @@ export class Server {
   constructor(machine: TestedMachine<unknown>, codec: Codec, clock: ClockName) {
     const levels = () => ({ obtain: async () => undefined });
     this.#machine = asStateMachine(machine);
-    // A real server only reports an `isFatal` that fails.
+    // A real server only reports a failing callback such as `isFatal`, and carries on. A test should fail instead.
     const report = (error: GrpError): void => {
       if (error.code === 'CALLBACK_FAILED') throw error;
     };
@@ -128,13 +145,15 @@ export class Server {
     this.#clock = clock;
   }
 
-  /** The version that a step needs. */
+  /** Returns the version of the state machine that a step needs. */
   neededBy(step: unknown): number {
     const { versioned } = this.values;
     return step === raise ? versioned.known : versioned.neededBy(encodeValue(step, this.#codec));
   }
 
-  /** Raises the version if a step needs that, as a leader would. */
+  /**
+   * Raises the version as far as the step needs and the machine knows, as a leader does before it proposes a command.
+   */
   prepare(step: unknown): void {
     const version = Math.min(this.neededBy(step), this.values.versioned.known);
     for (let next = this.values.versioned.current() + 1; next <= version; next++) {
@@ -142,15 +161,20 @@ export class Server {
     }
   }
 
+  /**
+   * Applies a step as the next log entry. `isRefused` is true if the command was refused, usually by `apply` throwing.
+   */
   apply(step: unknown): Seen & { readonly isRefused: boolean } {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
     const result = this.applyEntry(encodeValue(step, this.#codec), ++this.index);
-    // All servers lose this response alike, but that is no agreement.
+    // The first byte is 1 for a refused command, and 2 if the response could not be encoded. In the second case, all
+    // servers would seem to agree, so we fail the test by letting `decodeValue` throw.
     if (result[0] === 2) decodeValue(result, this.#codec, 'command');
     return { ...this.outcome(`the outcome of ${show(step)}`, result), isRefused: result[0] === 1 };
   }
 
+  /** Applies an encoded entry under this server's clock, and returns the encoded response. */
   applyEntry(command: Uint8Array, index: number): Uint8Array {
     this.#log.push({ command, index });
     try {
@@ -165,7 +189,10 @@ export class Server {
     }
   }
 
-  /** Starts with the log of a server that began empty, as after its restart. */
+  /**
+   * Completes a restart by replaying the log of `stopped`, which must have started empty. As on a real server, entries
+   * that the state on disk already contains are skipped.
+   */
   async resume(stopped: Server): Promise<void> {
     const restored = { log: { last: stopped.index }, snapshot: undefined, damage: { log: false, hardState: false } };
     const { onDisk, stateMachine } = this.values;
@@ -174,7 +201,10 @@ export class Server {
     this.index = stopped.index;
   }
 
-  /** Call it right after the command. */
+  /**
+   * Returns the outcome of the last command. Call it before the next command, because the response may refer to a part
+   * of the state, which that command could change.
+   */
   outcome(what: string, result: Uint8Array): Seen {
     const shown = (): string => attempt(() => show(decodeValue(result, this.#codec, 'command')));
     return { what, digest: this.values.checked.outcome?.() ?? 0, shown };
@@ -191,7 +221,10 @@ export class Server {
     }
   }
 
-  /** @param clock the time that `snapshot` sees */
+  /**
+   * Returns the digest of the state. The digests of a snapshot's parts are added up, so their order does not matter.
+   * @param clock the time that the machine's `snapshot` or `digest` sees
+   */
   async state(clock: ClockName = 'real'): Promise<Seen> {
     const member = this.#member;
     let digest = 0;
@@ -205,7 +238,10 @@ export class Server {
     return { what: 'the state', digest, shown: () => `the digest ${(digest >>> 0).toString(16)}` };
   }
 
-  /** A digest in which the order of the parts counts. A running cluster cannot know whether it has a meaning. */
+  /**
+   * Like `state`, but the digest also depends on the order of the parts. A running cluster does not compare that order,
+   * because it cannot know whether the order matters to the application.
+   */
   async order(): Promise<number> {
     let digest = 0;
     if (this.#member === undefined) {
@@ -214,7 +250,7 @@ export class Server {
     return digest;
   }
 
-  /** Begins a snapshot. The returned function reads it, perhaps after later commands. */
+  /** Begins a snapshot, and returns a function that reads it. The caller may apply more commands in between. */
   snapshot(): () => Promise<Snapshot> {
     const { index } = this;
     const given = this.values.stateMachine.snapshot();
@@ -237,6 +273,7 @@ interface Snapshot {
   readonly bytes: Uint8Array;
 }
 
+/** Returns the result of `text`, or a description of the error that it throws. */
 function attempt(text: () => string): string {
   try {
     return text();
