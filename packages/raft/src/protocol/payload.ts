@@ -1,6 +1,13 @@
+// The binary encoding of entry payloads, configurations and snapshot descriptions. The log on disk and the messages
+// between servers use the same encoding, so a change here affects both.
+//
+// A payload is a varint for its kind, followed by the fields of that kind. Commands are the hot path: each one goes to
+// the disk and to every follower. A command therefore carries its encoded bytes with it, from the moment when it is
+// proposed or decoded, and is not encoded again.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Command, Configuration, Payload, SnapshotInfo } from './types.ts';
 
+/** A payload's kind is encoded as its index in this list, so the order must not change. */
 const kinds = ['no-op', 'configuration', 'register', 'command'] as const;
 const commandKind = kinds.indexOf('command');
 
@@ -26,11 +33,11 @@ class EncodedCommand implements Command {
   }
 }
 
-/** Proposed commands are encoded into shared memory of this size, which saves allocations. */
+/** Proposed commands are encoded one after another into a buffer of this size (a "slab"), which saves allocations. */
 const slabBytes = 65_536;
-/** Longer commands get their own memory. */
+/** A command that may need more bytes than this gets a buffer of its own. */
 const slabCommandBytesMax = slabBytes / 8;
-/** Bytes of an encoded command besides the command itself. */
+/** The most bytes that encoding adds to a command: its kind, `session`, `sequence` and `acknowledged`. */
 export const commandHeadBytesMax = 28;
 
 /** Encodes payloads for the disk and the network. */
@@ -42,16 +49,19 @@ export class PayloadCodec {
     return EncodedCommand.bytesOf(payload) ?? encodePayload(payload);
   }
 
-  /** Undefined: the bytes are not a payload. The payload shares their memory. */
+  /** Returns undefined if the bytes are not a valid payload. A decoded command points into `bytes`, without a copy. */
   decode(bytes: Uint8Array): Payload | undefined {
     return decodePayload(bytes);
   }
 
-  /** Encodes a command once, for the disk and all followers. The result shares no memory with the given command. */
+  /**
+   * Encodes a proposed command ahead of time, for the disk and all followers. The result holds a copy of the command's
+   * bytes, so the caller may reuse its buffer. A command that is already encoded is returned as it is.
+   */
   prepare(command: Command): Command {
     if (EncodedCommand.bytesOf(command) !== undefined) return command;
     const bytesMax = command.command.length + commandHeadBytesMax;
-    if (bytesMax > slabCommandBytesMax) return detached(command, encodePayload(command));
+    if (bytesMax > slabCommandBytesMax) return toEncodedCommand(command, encodePayload(command));
     if (this.#slabUsed + bytesMax > this.#slab.length) {
       this.#slab = new Uint8Array(slabBytes);
       this.#slabUsed = 0;
@@ -59,11 +69,14 @@ export class PayloadCodec {
     const room = this.#slab.subarray(this.#slabUsed, this.#slabUsed + bytesMax);
     const bytes = writeCommand(new ByteWriter(room).varint(commandKind), command).finish();
     this.#slabUsed += bytes.length;
-    return detached(command, bytes);
+    return toEncodedCommand(command, bytes);
   }
 }
 
-function detached({ session, sequence, acknowledged, command }: Command, bytes: Uint8Array): Command {
+/**
+ * Pairs a command with its encoding. The new `command` field points to the end of `bytes`, not to the original buffer.
+ */
+function toEncodedCommand({ session, sequence, acknowledged, command }: Command, bytes: Uint8Array): Command {
   const copy = bytes.subarray(bytes.length - command.length);
   return new EncodedCommand({ session, sequence, acknowledged, command: copy }, bytes);
 }
@@ -113,7 +126,7 @@ export function readConfiguration(reader: ByteReader): Configuration {
   const addresses: Record<string, string> = {};
   for (let left = reader.count(); left > 0 && !reader.isBroken; left--) {
     const id = reader.text();
-    // An assignment would fail for the id `__proto__`.
+    // A plain assignment would not create a property for the id `__proto__`.
     Object.defineProperty(addresses, id, {
       value: reader.text(),
       enumerable: true,

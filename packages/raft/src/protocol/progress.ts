@@ -1,67 +1,98 @@
+// What the leader knows about one follower, and how fast it may send to it. leader.ts keeps a `Progress` for each
+// follower, and updates it when it sends a message or receives a response.
+//
+// A follower is in one of three modes:
+// - `probe`: the leader doesn't know where the follower's log matches its own, and sends one message at a time to find
+//   out. A follower starts here, and returns here from `replicate` after a rejection or a closed connection.
+// - `replicate`: the follower has accepted a message, so the leader pipelines entries, up to the in-flight limits.
+// - `snapshot`: the follower needs entries that the leader has compacted, so it gets a snapshot, one chunk at a time.
+//   It moves to `replicate` when it has installed the snapshot.
+//
+// Several fields refer to a "round". The leader numbers its rounds of heartbeats, each request carries the current
+// number, and a response echoes the highest number that the follower has seen. This lets the leader tell stale
+// responses from fresh ones.
 import { invariant, type Millis } from '@grp/core';
 import type { Ticket } from './effects.ts';
 import type { LogIndex, ServerId, SnapshotInfo } from './types.ts';
 
-/** A snapshot that is being sent. */
+/** The state of a snapshot transfer to one follower. */
 export interface SnapshotTransfer {
   readonly snapshot: SnapshotInfo;
   /** The follower has all bytes before this offset. */
   offset: number;
-  /** The chunk that is being read from disk. */
+  /** Identifies the disk read of the next chunk, while that read is pending. */
   reading: Ticket | undefined;
-  /** The round in which the last chunk was sent, until it has a response. */
+  /** The round in which the chunk at `offset` was sent. Undefined if that chunk is not in flight. */
   sentRound: number | undefined;
-  /** When the follower responded to a later round. From then on, the chunk is lost, or is being stored. */
+  /**
+   * When the follower first responded to a round after `sentRound`. That heartbeat was sent after the chunk, so the
+   * chunk is no longer on the wire: either it was lost, or the follower is still writing it to disk.
+   */
   overtakenAt: Millis | undefined;
-  /** How often the chunk at `offset` was sent since the last connection closed. */
+  /**
+   * How often the chunk at `offset` was sent on the current connection. Each copy doubles the wait for the next one.
+   */
   copies: number;
 }
 
-/** In `recovery`: the leader has noticed the loss, and the follower has not. No start of a server has this number. */
+/**
+ * The value of `Progress.recovery.life` when the leader has detected a loss of entries that the follower itself hasn't
+ * noticed, for example because its disk was replaced by an old copy. A real `life` is never 0.
+ */
 export const unnoticedLife = 0;
 
+/** An unacknowledged `append-request`: the index of its last entry, and the size of its entries. */
 interface Inflight {
   readonly last: LogIndex;
   readonly bytes: number;
 }
 
-/** The leader's data about one follower: next index and match index, as in the paper, and in-flight messages. */
+/** The leader's record of one follower: `nextIndex` and `matchIndex` of the Raft paper, flow control, and health. */
 export class Progress {
   readonly id: ServerId;
   /** The next entry to send. */
   next: LogIndex;
-  /** Up to here, the follower's log on disk is known to equal the leader's. */
+  /** The follower's log on disk is known to match the leader's up to this index. */
   match: LogIndex = 0;
-  /** The leader's round when `match` last rose. Responses to later rounds were sent after that acknowledgement. */
-  matchRound = 0;
   /**
-   * `probe`: one message at a time, until a position is found at which the logs agree; `replicate`: as many messages as
-   * the limits allow.
+   * The leader's round when `match` last rose. A response to a later round was sent after that acknowledgement. If it
+   * rejects an index up to `match`, it is therefore not a reordered message: the follower has lost entries.
    */
+  matchRound = 0;
   mode: 'probe' | 'replicate' | 'snapshot' = 'probe';
+  /** In `probe` mode, whether a probe is awaiting its response. No further entries are sent meanwhile. */
   isProbeSent = false;
-  /** The leader's round when `replicate` began. Rejections of earlier rounds say nothing about the entries since. */
+  /** The leader's round when `replicate` mode began. Rejections from earlier rounds are stale, and are ignored. */
   replicateRound = 0;
+  /** The latest round that the follower has confirmed. Responses during its recovery don't confirm a round. */
   round = 0;
-  /** The last commit index that was sent to it. */
+  /** The commit index in the last `append-request` to the follower. */
   sentCommit: LogIndex = 0;
-  /** Entries for it are being read from disk. */
+  /** Identifies the pending disk read of entries that the follower needs and that are no longer in memory. */
   reading: Ticket | undefined;
   transfer: SnapshotTransfer | undefined;
+  /** When the follower last responded. Before its first response, the time at which this record was created. */
   heardAt: Millis;
-  /** Since when it has accepted entries without a problem. */
+  /**
+   * Since when the follower has been in `replicate` mode without falling silent or lagging. The leader hands over to a
+   * follower with a higher priority only after that follower has been stable for `takeoverStableMs`.
+   */
   stableSince: Millis | undefined;
-  /** An earlier commit index with its time, by which `updateLag` measures. */
+  /** A sample of the commit index, and when it was taken. `updateLag` times how long the follower needs to reach it. */
   goal: { readonly index: LogIndex; readonly at: Millis } | undefined;
-  /** It responds, but lags by seconds. */
+  /** Whether the follower responds, but is seconds behind the commit index. */
   isSlow = false;
+  /** The election priority in the follower's last response. */
   priority = 0;
   isLowOnSpace = false;
-  /** It has asked for fewer heartbeats. */
+  /** Whether the follower has asked for fewer heartbeats, as the learners of a large group do. */
   wantsSlowBeats = false;
-  /** When the last `append-request` was sent to it. */
+  /** When the last `append-request` was sent to the follower. */
   sentAt: Millis = -Infinity;
-  /** It lost a part of its log. When it has all entries up to `through`, it is complete again. */
+  /**
+   * Set while the follower recovers from losing part of its log (see recovery.ts). It doesn't count towards a quorum
+   * until it has all entries up to `through`. `life` is the follower's random number for this recovery.
+   */
   recovery: { readonly life: number; readonly through: LogIndex } | undefined;
   readonly #inflight: Inflight[] = [];
   inflightBytes = 0;
@@ -76,6 +107,7 @@ export class Progress {
     return this.#inflight.length < countMax && this.inflightBytes < bytesMax;
   }
 
+  /** Records that a message was sent whose entries end at index `last`. */
   sent(last: LogIndex, bytes: number): void {
     if (this.mode === 'probe') {
       this.isProbeSent = true;
@@ -86,7 +118,7 @@ export class Progress {
     this.inflightBytes += bytes;
   }
 
-  /** The follower has everything up to `match`. False: this was known. */
+  /** Records that the follower has all entries up to `match`. Returns false if the leader already knew that. */
   acknowledge(match: LogIndex): boolean {
     while ((this.#inflight[0]?.last ?? Infinity) <= match) this.inflightBytes -= this.#inflight.shift()?.bytes ?? 0;
     if (match <= this.match) return false;
@@ -95,7 +127,7 @@ export class Progress {
     return true;
   }
 
-  /** The logs agree, so entries can be sent without waiting for responses. */
+  /** Switches to `replicate` mode, once the logs are known to match. */
   replicate(round: number): void {
     if (this.mode === 'replicate') return;
     this.mode = 'replicate';
@@ -105,7 +137,7 @@ export class Progress {
     this.isProbeSent = false;
   }
 
-  /** The logs differ or a message was lost, so messages are sent one at a time, from here. */
+  /** Switches to `probe` mode, starting at index `next`. Forgets in-flight messages and any snapshot transfer. */
   probe(next: LogIndex): void {
     invariant(next > this.match, 'what matches is not sent again');
     this.mode = 'probe';
@@ -117,6 +149,7 @@ export class Progress {
     this.#forgetInflight();
   }
 
+  /** Switches to `snapshot` mode. The leader sends the first chunk afterwards. */
   sendSnapshot(snapshot: SnapshotInfo): void {
     this.probe(this.match + 1);
     this.mode = 'snapshot';
@@ -130,7 +163,7 @@ export class Progress {
     };
   }
 
-  /** After a restart, the follower has less than it had acknowledged, so its earlier acknowledgements do not count. */
+  /** Records that the follower may have lost entries that it had acknowledged, which voids those acknowledgements. */
   lost(life: number, through: LogIndex): void {
     this.recovery = { life, through };
     this.match = 0;

@@ -1,3 +1,17 @@
+// Linearizable reads that write nothing to the log: ReadIndex and leases (Raft §8; Ongaro 2014, §6.4). machine.ts calls
+// these functions. A read passes through the queues in `state.reads`:
+//
+// 1. `unproven`: the leader takes its commit index as the read's index. It then proves that it still leads, by waiting
+//    until a quorum has responded to a round of heartbeats that began after the read arrived.
+// 2. `unapplied`: the read waits until the state machine has applied that index. The effect `read-ready` then tells the
+//    caller to read the state machine.
+//
+// A follower replaces step 1 with a `read-index-request` to the leader. The read waits in `forwarded` until the leader
+// has done step 1 and responds with the index.
+//
+// A read in `lease` mode needs no heartbeats while the leader holds its lease, which is the time during which no other
+// leader can be elected. It has a third step instead: it waits in `unconfirmed` while the caller reads the state
+// machine, and then the lease is checked again.
 import type { Millis } from '@grp/core';
 import type { Ticket } from './effects.ts';
 import type { ReadIndexRequest, ReadIndexResponse } from './messages.ts';
@@ -5,15 +19,14 @@ import type { ServerId } from './types.ts';
 import { beat, leaseUntil } from './leader.ts';
 import { drop, emit, refuse, send, type RaftState, type UnprovenRead } from './state.ts';
 
-// Linearizable reads without a log entry: ReadIndex and leases (§8; Ongaro 2014, §6.4).
-
-function areTooMany({ reads: { unproven, forwarded, unapplied, unconfirmed }, config }: RaftState): boolean {
+function hasTooManyReads({ reads: { unproven, forwarded, unapplied, unconfirmed }, config }: RaftState): boolean {
   return unproven.length + forwarded.size + unapplied.length + unconfirmed.size >= config.readsMax;
 }
 
+/** Starts a read for a client of this server. `ticket` identifies the read in the effects that follow. */
 export function askToRead(state: RaftState, ticket: Ticket, mode: 'read-index' | 'lease'): void {
   const { leader, reads, term, now } = state;
-  if (areTooMany(state)) return refuse(state, ticket, 'overloaded');
+  if (hasTooManyReads(state)) return refuse(state, ticket, 'overloaded');
   if (state.role === 'leader') {
     reads.unproven.push({ ticket, from: undefined, mode, index: undefined, round: undefined });
     return;
@@ -23,8 +36,9 @@ export function askToRead(state: RaftState, ticket: Ticket, mode: 'read-index' |
   send(state, leader, { type: 'read-index-request', term, ticket });
 }
 
+/** Queues a read that a follower has forwarded. A response without an index is a refusal. */
 export function onReadIndexRequest(state: RaftState, from: ServerId, { ticket }: ReadIndexRequest): void {
-  if (state.role !== 'leader' || areTooMany(state)) {
+  if (state.role !== 'leader' || hasTooManyReads(state)) {
     return send(state, from, { type: 'read-index-response', term: state.term, ticket });
   }
   state.reads.unproven.push({ ticket, from, mode: 'read-index', index: undefined, round: undefined });
@@ -40,7 +54,10 @@ export function onReadIndexResponse(state: RaftState, from: ServerId, { ticket, 
   unapplied.push({ ticket, index, mustConfirm: false });
 }
 
-/** The state machine was read under a lease: the response counts if the lease still holds now. */
+/**
+ * Called after the state machine was read under a lease. The process may have been paused meanwhile, so the result is
+ * valid only if the lease still holds. Otherwise, the read starts again in `read-index` mode.
+ */
 export function onReadDone(state: RaftState, ticket: Ticket): void {
   const { role, rules, now, reads } = state;
   if (!reads.unconfirmed.delete(ticket)) return;
@@ -49,7 +66,7 @@ export function onReadDone(state: RaftState, ticket: Ticket): void {
   } else askToRead(state, ticket, 'read-index');
 }
 
-/** Whether the state machine has everything that is committed now, and no other server can lead yet. */
+/** Whether the state machine can be read right now: it has applied all committed entries, and the lease holds. */
 export function isLeased(state: RaftState, now: Millis): boolean {
   const { role, rules, commitTerm, term, applied, commit, installing } = state;
   if (role !== 'leader' || !rules.mayRead(commitTerm, term) || applied < commit || installing !== undefined) {
@@ -58,7 +75,10 @@ export function isLeased(state: RaftState, now: Millis): boolean {
   return rules.leaseHolds(now, leaseUntil(state));
 }
 
-/** Starts a round if reads need one. Call it before the leader sends its messages. */
+/**
+ * Gives each new read its index, and starts one round of heartbeats for all reads that need it. Call it before the
+ * leader sends its messages, so that the heartbeats go out in the same step.
+ */
 export function prepareReads(state: RaftState): void {
   const { rules, reads, leading, now } = state;
   if (!rules.mayRead(state.commitTerm, state.term)) return;
@@ -76,11 +96,11 @@ export function prepareReads(state: RaftState): void {
   beat(state);
 }
 
-/** Releases the reads that are confirmed and whose index the state machine has reached. */
+/** Moves reads on through the queues, and emits `read-ready` for those whose index the state machine has reached. */
 export function releaseReads(state: RaftState): void {
   const { reads } = state;
   if (reads.forwarded.size > 0) giveUpForwarded(state);
-  if (reads.unproven.length > 0) reads.unproven = reads.unproven.filter((read) => !prove(state, read));
+  if (reads.unproven.length > 0) reads.unproven = reads.unproven.filter((read) => !advanceIfProven(state, read));
   if (reads.unapplied.length === 0) return;
   reads.unapplied = reads.unapplied.filter(({ ticket, index, mustConfirm }) => {
     if (index > state.applied || state.installing !== undefined) return true;
@@ -91,9 +111,11 @@ export function releaseReads(state: RaftState): void {
 }
 
 /**
- * Ends forwarded reads whose leader has changed or does not respond. The limit grows with the last wait, because a read
- * takes two round trips, and a leader stays if one fits into `quorumTimeoutMs`. With a fixed limit of 400 ms, no read would
- * ever succeed over a link of 300 ms.
+ * Refuses forwarded reads whose leader has changed or has not responded in time.
+ *
+ * The timeout grows with the duration of the previous wait. A forwarded read takes two round trips, but a leader keeps
+ * its role as long as one round trip fits into `quorumTimeoutMs`. With a fixed timeout of 400 ms, no read would ever
+ * succeed over a link with a round trip of 300 ms.
  */
 function giveUpForwarded(state: RaftState): void {
   const { reads, now, config } = state;
@@ -106,7 +128,11 @@ function giveUpForwarded(state: RaftState): void {
   }
 }
 
-function prove(state: RaftState, { ticket, from, index, round }: UnprovenRead): boolean {
+/**
+ * If a confirmed round or the lease covers the read, moves it to `unapplied`, or sends its index to the follower that
+ * asked. Returns false if the read has to keep waiting.
+ */
+function advanceIfProven(state: RaftState, { ticket, from, index, round }: UnprovenRead): boolean {
   if (index === undefined || (round !== undefined && round > state.leading.confirmedRound)) return false;
   if (from === undefined) state.reads.unapplied.push({ ticket, index, mustConfirm: round === undefined });
   else send(state, from, { type: 'read-index-response', term: state.term, ticket, index });

@@ -1,11 +1,20 @@
-// A server that may have lost entries which it acknowledged (protocol-aware recovery; Alagappan et al., FAST 2018).
+// Keeps Raft safe when a server starts with a corrupt log or hard state, and so may have lost entries that it had
+// acknowledged, or its vote. This is protocol-aware recovery (Alagappan et al., FAST 2018). See also ADR 34.
 //
-// Invariant: it never helps to elect a log that lacks an entry which it has held, and which may be committed. Example: its
-// entry 12 of 30 is corrupt. It can use 11 entries, but votes and reports as a server with 30. If it does not know where its
-// log has ended, it asks all voters, and the best log that any of them has held is the minimum.
+// The "usable" log of such a server ends before its first corrupt entry. Its "held" position is the last entry that it
+// is known to have ever stored. While it is recovering, these rules apply:
+// - It must not help to elect a candidate that lacks an entry which this server has held and which may be committed.
+//   For example, if entry 12 of 30 is corrupt, it can use 11 entries, but it votes and reports as a server with 30.
+// - If it doesn't know where its log ended, it needs the held positions of all other voters. It then requires a
+//   candidate's log to be at least as up to date as the best of them.
+// - The leader doesn't count it for commits or leases.
 //
-// It does not count for commits and leases until it is elected, or has received everything that a leader's log contained
-// when the leader heard of the loss. This includes each committed entry that it has acknowledged (leader completeness).
+// The server keeps sending `recovery-request` to all others, and each `recovery-response` reports a term and a held
+// position. A leader also notes its own last index when it hears of the loss, and sends that index in its
+// `append-request`s as the "goal". By leader completeness, the goal covers every committed entry that the server had
+// acknowledged. The recovery ends when the server has stored the log up to the goal, or is elected itself.
+//
+// If there is no leader and no server can be elected, repair.ts fetches the missing entries.
 import { below, invariant } from '@grp/core';
 import { allServers, allVoters } from './configurations.ts';
 import type { AppendRequest, RecoveryResponse } from './messages.ts';
@@ -14,16 +23,17 @@ import { becomeFollower } from './roles.ts';
 import { emit, knownConfiguration, send, setVote, emitConfiguration, type RaftState } from './state.ts';
 import { comparePositions, type LogIndex, type LogPosition, type ServerId } from './types.ts';
 
-/** A voter counts as recovering for so many intervals after its last request. */
+/** The status reports another voter as recovering for this many `recoveryIntervalMs` after its last request. */
 const requestIntervalsMax = 20;
 
+/** Starts the recovery if one is needed. The random `life` lets this server ignore responses to an earlier recovery. */
 export function startRecovery(state: RaftState): void {
   if (!state.recovery.isNeeded) return;
   state.recovery.life = 1 + below(state.random, 0xffff_fffe);
   askForRecovery(state);
 }
 
-/** Asks all other servers, until this server has recovered. */
+/** Sends a `recovery-request` to all other servers, and schedules the next attempt. */
 export function askForRecovery(state: RaftState): void {
   const { recovery, term, deadlines, now, config } = state;
   if (!recovery.isNeeded) return;
@@ -40,7 +50,10 @@ export function onRecoveryResponse(state: RaftState, from: ServerId, response: R
   settleTerm(state);
 }
 
-/** Whether this server may vote for a log that ends here, or start an election with it. */
+/**
+ * Whether the recovery rules allow a vote for `candidate`, whose log ends at `last`. Without `candidate`, this says
+ * whether this server may start an election itself. The caller still has to apply Raft's usual rules.
+ */
 export function mayVoteFor(state: RaftState, last: LogPosition, candidate = state.id): boolean {
   const { rules, recovery } = state;
   if (!recovery.isNeeded || rules.recoveringMayVote) return true;
@@ -51,8 +64,11 @@ export function mayVoteFor(state: RaftState, last: LogPosition, candidate = stat
 }
 
 /**
- * Whether no other voter has held more than this server's usable log, and each quorum has a voter that is certain of that.
- * Then the rest was never committed. This lets the server lead if it has the only good snapshot.
+ * Whether the entries that this server has lost are provably uncommitted, so that it may lead without them. This
+ * matters if it has the only good snapshot.
+ *
+ * The proof has two parts. No other voter reports that it has held more than this server's usable log. And the voters
+ * that are unsure where their log ended form no quorum, so every quorum has a voter that never had those entries.
  */
 function lacksOnlyUncommitted(state: RaftState): boolean {
   const { recovery, repair, log, rules } = state;
@@ -68,8 +84,11 @@ function lacksOnlyUncommitted(state: RaftState): boolean {
 }
 
 /**
- * Of two voters, each is in every quorum. So a candidate that has this configuration has held all committed entries, and it
- * stands only if it still has them. What this server has held beyond that was never committed.
+ * A special case for a group of two voters: whether the other voter can be trusted to have all committed entries.
+ *
+ * Both voters are in every quorum. So if the candidate's log reaches the entry of this configuration, the candidate has
+ * held every committed entry, and it only starts an election if it still has them. Anything that this server has held
+ * beyond the candidate's log was never committed.
  */
 function hasAllCommitted(state: RaftState, candidate: ServerId, last: LogPosition): boolean {
   const { committed = 0, isEndKnown, history = [] } = state.recovery.damage;
@@ -78,13 +97,16 @@ function hasAllCommitted(state: RaftState, candidate: ServerId, last: LogPositio
   const isPartner = voters.length === 2 && outgoing.length === 0 && otherVoters(state).includes(candidate);
   if (!isPartner || (isEndKnown !== true && lowestLog(state) === undefined)) return false;
 
-  // A later entry has at least the term of the configuration.
+  // Find the term of the configuration's entry. If that is lost, the term of a later entry is a safe upper bound.
   const term =
     index === 0 ? 0 : (state.log.term(index) ?? history.find(({ to }) => to >= index)?.term ?? lastHeld(state).term);
   return last.index >= committed && comparePositions(last, { index, term }) >= 0;
 }
 
-/** The leader has seen that this server lacks entries that it has acknowledged. */
+/**
+ * Starts a recovery if the leader says that this server lacks entries which it had acknowledged. A server cannot notice
+ * that by itself if its disk was replaced by an older, intact copy.
+ */
 export function heedSetBack(state: RaftState, leader: ServerId, { recovery }: AppendRequest): void {
   if (recovery?.life !== unnoticedLife || state.recovery.isNeeded || state.following.verified >= recovery.through) {
     return;
@@ -92,23 +114,25 @@ export function heedSetBack(state: RaftState, leader: ServerId, { recovery }: Ap
   state.recovery.isNeeded = true;
   state.recovery.goal = undefined;
   state.repair.reports.clear();
-  // It may also have forgotten its vote in this term.
+  // This server may also have forgotten its vote in this term, so it must not vote for anyone else.
   if (state.vote === undefined) setVote(state, leader);
   startRecovery(state);
 }
 
-/** The leader sends the index at which this server is complete again. */
+/** Takes the goal from the leader's request, if the leader has set it for the current recovery. */
 export function learnGoal({ recovery: own }: RaftState, { term, recovery }: AppendRequest): void {
   if (own.isNeeded && recovery?.life === own.life) own.goal = { term, through: recovery.through };
 }
 
-/** The log is durable and equal to the leader's up to here. */
+/** Ends the recovery if the goal is reached. The log is on disk and matches the leader's up to `match`. */
 export function checkGoal(state: RaftState, match: LogIndex): void {
   const { isNeeded, isTermUnknown, goal } = state.recovery;
   if (isNeeded && goal?.term === state.term && match >= goal.through && !isTermUnknown) endRecovery(state);
 }
 
-/** The log is complete again, or this server was elected, so its log is now the valid one. */
+/**
+ * Called when the log has reached the goal, or when this server was elected, which makes its log the authoritative one.
+ */
 export function endRecovery(state: RaftState): void {
   const { recovery, deadlines } = state;
   if (!recovery.isNeeded) return;
@@ -119,10 +143,14 @@ export function endRecovery(state: RaftState): void {
   recovery.reports.clear();
   deadlines.delete('recovery');
   emit(state, { type: 'recovered' });
-  if (isLoss) emitConfiguration(state); // a lost configuration may never have been committed
+  // The configuration reported so far may come from a lost entry that was never committed. Report the log's own.
+  if (isLoss) emitConfiguration(state);
 }
 
-/** The least up-to-date log that may get this server's vote; undefined: none may yet. */
+/**
+ * Returns the position that a candidate's log must reach to get this server's vote, or undefined if this server must
+ * not vote yet.
+ */
 function lowestLog(state: RaftState): LogPosition | undefined {
   const { recovery, rules } = state;
   const { committed, isEndKnown } = recovery.damage;
@@ -131,6 +159,7 @@ function lowestLog(state: RaftState): LogPosition | undefined {
   let bar = lastHeld(state);
   if (isEndKnown === true) return bar;
 
+  // The log may have gone further than this server knows, so use the best held position of all voters.
   const voters = otherVoters(state);
   for (const voter of voters) {
     const report = recovery.reports.get(voter);
@@ -138,26 +167,31 @@ function lowestLog(state: RaftState): LogPosition | undefined {
     if (rules.isUpToDate(report.last, bar)) bar = report.last;
   }
   if (committed === undefined) return bar;
+  // If that position is below a known commit index, committed entries are lost. A sole voter has nobody to ask.
   return bar.index >= committed && voters.length > 0 ? bar : undefined;
 }
 
-/** This server cannot have voted in a term above all reported ones, because each candidate knows its own term. */
+/**
+ * Resolves the uncertainty about a lost term and vote, once all other voters have responded. This server has adopted
+ * the highest term that they reported. It cannot have voted in a later term, because the candidate would have reported
+ * it.
+ */
 function settleTerm(state: RaftState): void {
   const { recovery, id } = state;
   if (!recovery.isTermUnknown) return;
   if (otherVoters(state).some((voter) => !recovery.reports.has(voter))) return;
-  // This server may already have voted in this term, so it uses up its vote.
+  // This server may already have voted in this term. Voting for itself prevents a second vote for another candidate.
   if (state.vote === undefined) setVote(state, id);
   recovery.isTermUnknown = false;
 }
 
-/** The end of the most up-to-date log that this server is known to have held. */
+/** Returns the held position: the end of the most up-to-date log that this server is known to have stored. */
 export function lastHeld({ recovery, log }: RaftState): LogPosition {
   const { held } = recovery.damage;
   return held !== undefined && comparePositions(held, log.last) > 0 ? held : log.last;
 }
 
-/** Whether it has held entries that it cannot use now. */
+/** Whether this server's usable log ends before its held position. */
 export function lacksEntries(state: RaftState): boolean {
   return comparePositions(lastHeld(state), state.log.last) > 0;
 }
@@ -170,23 +204,27 @@ export function otherVoters(state: RaftState): ServerId[] {
   return allVoters(knownConfiguration(state).configuration).filter((id) => id !== state.id);
 }
 
+/** Tells a recovering server this server's term and held position. */
 export function onRecoveryRequest(state: RaftState, from: ServerId, life: number): void {
   const { term, role, recovery, now } = state;
   if (otherVoters(state).includes(from)) recovery.requestedAt.set(from, now);
-  // The response need not wait for the disk, because it guarantees nothing.
+  // Unlike a vote or an acknowledgement, this response promises nothing, so it need not wait for the disk.
   send(state, from, { type: 'recovery-response', term, life, last: lastHeld(state), isLeader: role === 'leader' });
 }
 
-/** What the status of a server says about corrupt logs. */
+/** The part of a server's status that describes corrupt logs. */
 export interface RecoveryStatus {
-  /** Set while it recovers from the loss of more than a torn write. Its log may look empty, but it is no new server. */
+  /**
+   * Set while this server recovers from losing more than a torn last write. Its log may look empty, but it must not be
+   * mistaken for a new server.
+   */
   readonly loss?: {
-    /** The first entry that it has held and lacks. Absent: it knows of none. */
+    /** The first entry that this server once had and now lacks. Absent if it knows of no such entry. */
     readonly missingIndex?: LogIndex;
-    /** The voters that have not responded since its start. */
+    /** The voters that have not responded since this server started. */
     readonly silentVoters: readonly ServerId[];
   };
-  /** While there is no leader: the other voters that run, and recover from a corrupt log. */
+  /** The other voters that are running and recovering from a corrupt log. Set only while there is no leader. */
   readonly recoveringVoters?: readonly ServerId[];
 }
 

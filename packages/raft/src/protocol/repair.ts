@@ -1,11 +1,20 @@
-// Without a leader, servers put a log together from the good copies of its entries, until one of them can be elected.
+// Repairs corrupt logs while there is no leader. Normally the leader resends lost entries, but if several logs are
+// corrupt, the rules in recovery.ts may allow no server to be elected. The servers then assemble a complete log from
+// the good copies of its entries, until one of them can win an election. See ADR 34.
 //
-// The target is a log that some server has held. A server appends the next entry of the target from any disk, also from
-// behind a corrupt entry on its own. Intact servers do so, too, because they may have the only good snapshot.
+// A server that lacks entries polls all others with `repair-request`, which makes them poll too. Even an intact server
+// collects entries, because it may have the only good snapshot. Each `repair-response` contains:
+// - the sender's "held" position, which is the last entry that it is known to have ever stored,
+// - the terms of its entries, from which history.ts proves which entries belong to the same log,
+// - the requested entries, if the sender can read them.
 //
-// Invariant: the log is always a beginning of the log of some leader, as if a late message of that leader had arrived.
-// Nothing is committed or acknowledged here. Example: a has lost entry 12 of 30, and b all from 25 on. a fetches 12 from
-// b and reads 13 to 30 from its own disk, while b fetches 25 to 30 from a.
+// A log that ends at some server's held position is called a "target". A server picks a target that is ahead of its
+// usable log, and appends the target's next entries from whichever disk has them. That may be its own disk, where good
+// entries can follow a corrupt one. For example, server a has lost entry 12 of 30, and b has lost everything from 25
+// on. Then a fetches 12 from b and reads 13 to 30 from its own disk, while b fetches 25 to 30 from a.
+//
+// Repair is safe because the log always remains a prefix of some leader's log, as if a delayed message from that leader
+// had arrived. Nothing is committed or acknowledged here.
 import type { Ticket } from './effects.ts';
 import { addSpan, equalThrough, knownThrough, provenHistory, termAt, type History, type TermSpan } from './history.ts';
 import type { LogReport, RepairRequest, RepairResponse } from './messages.ts';
@@ -14,22 +23,31 @@ import { becomeFollower, stepDown } from './roles.ts';
 import { appendToLog, emit, knownConfiguration, send, truncateFrom, type RaftState } from './state.ts';
 import { comparePositions, type Entry, type LogIndex, type LogPosition, type ServerId } from './types.ts';
 
-/** The next entries of a target that this server may take. */
+/** The range of a target's entries that this server may append next. */
 interface Plan {
+  /** The proven terms of the target's entries. */
   readonly history: History;
+  /** The first entry to fetch. */
   readonly next: LogPosition;
+  /** The last entry that may be appended. */
   readonly to: LogIndex;
-  /** Up to here, they fit into the corrupt log on this server's disk. */
+  /**
+   * The target matches the corrupt log on this server's disk up to this index. The storage repairs such entries in
+   * place, and keeps the entries after them.
+   */
   readonly repairThrough: LogIndex;
 }
 
-/** Asks all servers for their terms and for the next entry. The targets take turns, because one may be lost permanently. */
+/**
+ * Asks all servers for their reports and for the next missing entries. Successive polls rotate through the targets,
+ * because the entries of one target may be lost for good.
+ */
 export function pollRepair(state: RaftState): void {
   const { repair, election, id, now, config } = state;
   if (!mayRepair(state) || now < repair.polledAt + config.recoveryIntervalMs / 2) return;
   repair.polledAt = now;
 
-  // The configuration of a log that is behind may lack some servers.
+  // Include all connected peers, because an outdated log may not have them in its configuration yet.
   const servers = new Set([id, ...otherServers(state), ...election.connected]);
   for (const server of repair.reports.keys()) if (!servers.has(server)) repair.reports.delete(server);
 
@@ -39,7 +57,10 @@ export function pollRepair(state: RaftState): void {
   repair.sending.clear();
 }
 
-/** The entries of an earlier poll may be under way, so the next poll does not ask this server for them again. */
+/**
+ * Notes that a long message from this server is arriving. It may be the response to an earlier poll, so the next poll
+ * doesn't ask that server for the entries again.
+ */
 export function onReceiving(state: RaftState, from: ServerId): void {
   if (mayRepair(state)) state.repair.sending.add(from);
 }
@@ -66,7 +87,10 @@ export function onRepairRequest(state: RaftState, from: ServerId, request: Repai
   if (request.lacksEntries) pollRepair(state);
 }
 
-/** Begins at most one read for each server. False: none has begun. */
+/**
+ * Starts reading entries from `wanted` on for `server`, from the usable log or from the corrupt part of the disk.
+ * Returns false if no entry is wanted, if this server doesn't have it, or if a read for `server` is already pending.
+ */
 function readEntries(state: RaftState, server: ServerId, wanted: LogPosition | undefined): boolean {
   const { repair, log, recovery, config } = state;
   if (wanted === undefined || [...repair.reads.values()].includes(server)) return false;
@@ -83,7 +107,7 @@ function readEntries(state: RaftState, server: ServerId, wanted: LogPosition | u
   return true;
 }
 
-/** Entries from disk. False: no repair has asked for them. */
+/** Handles entries that were read from disk. Returns false if the read was not started by this file. */
 export function onRepairRead(state: RaftState, ticket: Ticket, entries: readonly Entry[] = []): boolean {
   const server = state.repair.reads.get(ticket);
   if (server === undefined) return false;
@@ -119,7 +143,7 @@ export function onRepairResponse(state: RaftState, from: ServerId, response: Rep
   takeEntries(state, from, entries);
 }
 
-/** Appends the entries that are proven to be those of a target. */
+/** Appends as many of the entries as are proven to belong to a target. */
 function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry[]): void {
   const { log, disk, repair, following } = state;
   const [first] = entries;
@@ -128,9 +152,11 @@ function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry
   if (plan === undefined) return;
 
   const end = entries.findIndex(({ index, term }) => index > plan.to || termAt(plan.history, index) !== term);
-  stepDown(state); // its votes were given for another log
+  // If this server is a candidate, its votes were granted for the log as it was before this change.
+  stepDown(state);
   if (first.index <= log.lastIndex) truncateFrom(state, first.index);
-  // The leader of this term may return, and its commit index says nothing about these entries.
+  // The new entries may differ from those of this term's leader. If it returns, its commit index must not apply to
+  // them.
   following.verified = Math.min(following.verified, first.index - 1);
   following.acknowledged = Math.min(following.acknowledged, first.index - 1);
   appendToLog(state, end < 0 ? entries : entries.slice(0, end));
@@ -138,7 +164,10 @@ function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry
   repair.source = source;
 }
 
-/** When the last entries are on disk, asks their source for more. So entries never arrive faster than they are stored. */
+/**
+ * Once the repaired entries are on disk, asks their source and this server's own disk for more. Waiting for the write
+ * provides backpressure.
+ */
 export function continueRepair(state: RaftState): void {
   const { repair, log, id } = state;
   const { source } = repair;
@@ -149,11 +178,11 @@ export function continueRepair(state: RaftState): void {
   if (plan !== undefined) for (const server of new Set([id, source])) requestEntries(state, server, plan.next);
 }
 
-/** One plan for each target that this server can come closer to, the most up-to-date one first. */
+/** Returns a plan for each target that this server can get closer to, with the most up-to-date target first. */
 function planRepairs(state: RaftState): Plan[] {
   const { log, recovery, repair } = state;
   if (state.isLowOnSpace || log.durable < log.lastIndex) return [];
-  // A write would remove the entries that follow its lost snapshot.
+  // This server has lost its snapshot. A write would discard the stored entries after it, which may be the last copies.
   if (log.lastIndex === recovery.damage.gapAfter) return [];
 
   const reports = [ownReport(state), ...repair.reports.values()];
@@ -165,6 +194,7 @@ function planRepairs(state: RaftState): Plan[] {
     .flatMap((target) => planRepair(state, target, provenHistory(target, histories)) ?? []);
 }
 
+/** Returns how far this server may follow `target`, or undefined if it cannot safely take any of its entries. */
 function planRepair(state: RaftState, target: LogPosition, history: History): Plan | undefined {
   const { log, commit, recovery } = state;
   const equal = equalThrough(history, logHistory(state));
@@ -174,15 +204,21 @@ function planRepair(state: RaftState, target: LogPosition, history: History): Pl
   const stored = recovery.damage.history ?? [];
   const repairThrough = equalThrough(history, stored);
   const plan = { history, next: { index: equal + 1, term }, to: knownThrough(history, equal), repairThrough };
+  // A target that is fully known and could win an election may replace conflicting entries.
   if (plan.to === target.index && couldBeElected(state, target)) return plan;
 
-  // Otherwise, no entry on this disk may go, and none may take the place of a lost one, which may be committed.
+  // Any other target may only extend the log. It must not remove an entry from this disk, or take the place of a lost
+  // entry, because either of them may be committed.
   if (lacksEntries(state) && comparePositions(target, lastHeld(state)) !== 0) return undefined;
   const to = repairThrough < (stored.at(-1)?.to ?? 0) ? Math.min(plan.to, repairThrough) : plan.to;
   return equal === log.lastIndex && to > equal ? { ...plan, to } : undefined;
 }
 
-/** Whether this server and a quorum would vote for this log. Then an entry that conflicts with it is not committed. */
+/**
+ * Whether this server and a quorum would vote for a log that ends at `target`. If so, an entry that conflicts with that
+ * log cannot be committed. As in recovery.ts, a voter that is unsure where its log ended votes only if the target
+ * reaches the held positions of all voters.
+ */
 function couldBeElected(state: RaftState, target: LogPosition): boolean {
   const reports = new Map(state.repair.reports).set(state.id, ownReport(state));
   const accepts = (id: ServerId): boolean => {

@@ -1,72 +1,95 @@
+// The rules on which Raft's safety depends, collected in one table. The protocol code calls them through `state.rules`,
+// so that a test can replace one rule with a known mistake and show that our checkers catch it. Production code always
+// uses `paperRules`.
+//
+// A bare section number refers to the Raft paper. "Ongaro 2014" is the dissertation.
 import type { Configuration, Entry, LogIndex, LogPosition, ServerId, Term } from './types.ts';
 import { majority, quorumValue } from './configurations.ts';
 
-/** A write that the disk has not confirmed. */
+/** A write of log entries that the disk has not confirmed yet. */
 export interface OpenWrite {
+  /** The sequence number by which the disk confirms the write. */
   readonly number: number;
-  /** The last entry that was written. */
+  /** The index of the last entry in the write. */
   readonly written: LogIndex;
-  /** The last of these entries that is still in the log. */
+  /** The last of the written entries that is still in the log. A truncation lowers it. */
   last: LogIndex;
 }
 
-/**
- * The rules of the paper that safety depends on. The machine uses this table, so that tests can replace a rule by a
- * known mistake and show that the checks find it. All other code uses `paperRules`.
- */
+/** Raft's safety rules. Each comment describes the correct rule, which is the one in `paperRules`. */
 export interface Rules {
-  /** §5.4.1: the later last term wins; with equal terms, the longer log. */
+  /** §5.4.1: the log with the later last term is more up to date. With equal terms, the longer log is. Ties pass. */
   readonly isUpToDate: (candidate: LogPosition, own: LogPosition) => boolean;
-  /** §5.2: a candidate leads when a majority has voted for it (of both configurations during a joint change). */
+  /**
+   * §5.2: a candidate needs the votes of a majority. During a joint change, it needs both the old and the new majority.
+   */
   readonly isElected: (configuration: Configuration, granted: (id: ServerId) => boolean) => boolean;
   /** §5.3, §5.4: an entry is committed once a majority of the voters has it. Learners never count. */
   readonly committedIndex: (configuration: Configuration, matchOf: (id: ServerId) => LogIndex) => LogIndex;
-  /** §5.4.2, figure 8: only entries of the leader's own term are committed by counting. */
+  /** §5.4.2, figure 8: a leader commits by counting replicas only if the entry is from its current term. */
   readonly mayCommit: (entryTerm: Term, currentTerm: Term) => boolean;
   /**
-   * §5.3: the first entry that conflicts with the log, which is removed with all later ones. Entries that are equal
-   * stay.
+   * §5.3: returns the index of the first received entry whose term conflicts with the follower's log. The follower
+   * truncates its log from there. Matching entries must stay, or a delayed message could remove acknowledged entries.
    */
   readonly firstConflict: (
     entries: readonly Entry[],
     termAt: (index: LogIndex) => Term | undefined,
   ) => LogIndex | undefined;
-  /** §5.3, figure 2: at most the last entry that is known to equal the leader's. */
+  /** §5.3, figure 2: a follower commits no further than `verified`, the last entry known to match the leader's log. */
   readonly followerCommit: (leaderCommit: LogIndex, verified: LogIndex) => LogIndex;
   /** §5.1, figure 2: the vote is on disk before it is sent. */
   readonly votesWaitForDisk: boolean;
   /** Figure 2: entries are on disk before they are acknowledged. */
   readonly appendsWaitForDisk: boolean;
-  /** The last entry on disk after the disk has confirmed writes. Entries that were truncated meanwhile do not count. */
+  /**
+   * Returns the last index that is on disk after these writes were confirmed. Entries that were truncated while their
+   * write was in flight are excluded, because the entries that replaced them may not be on disk yet.
+   */
   readonly durableThrough: (confirmed: readonly OpenWrite[], durable: LogIndex) => LogIndex;
-  /** Ongaro's correction of 2015: one change at a time, and none before an entry of the own term is committed. */
+  /**
+   * Ongaro 2014, §4.1, with his correction of 2015: a leader starts a configuration change only after the previous
+   * change and an entry of its own term are committed.
+   */
   readonly mayChange: (facts: {
     readonly commit: LogIndex;
     readonly commitTerm: Term;
     readonly term: Term;
     readonly configurationIndex: LogIndex;
   }) => boolean;
-  /** Ongaro 2014, §6.4 step 1: a leader knows the commit index once an entry of its own term is committed. */
+  /**
+   * Ongaro 2014, §6.4 step 1: a leader serves reads only after it has committed an entry of its own term. Until then,
+   * its commit index may be stale.
+   */
   readonly mayRead: (commitTerm: Term, currentTerm: Term) => boolean;
-  /** Ongaro 2014, §6.4 step 3: a read is confirmed by a round that began after the request. */
+  /** Ongaro 2014, §6.4 step 3: only a round of heartbeats that begins after a read has arrived can confirm the read. */
   readonly roundOfRead: (roundsBegun: number) => number;
-  /** Ongaro 2014, §6.4.1; checked before the read. */
+  /** Ongaro 2014, §6.4.1: the lease must be valid before the state machine is read. */
   readonly leaseHolds: (now: number, until: number) => boolean;
-  /** Checked after the read, because the process may have been paused meanwhile. */
+  /** The lease must also be valid after the read, because the process may have been paused in between. */
   readonly leaseStillHolds: (now: number, until: number) => boolean;
-  /** §7: a snapshot that ends before the commit index contains nothing new. Installing it would remove committed entries. */
+  /**
+   * §7: a follower installs a snapshot only if it ends after the commit index. An older snapshot contains nothing new,
+   * and installing it would remove committed entries.
+   */
   readonly isSnapshotNews: (snapshotIndex: LogIndex, commit: LogIndex) => boolean;
-  /** Whether a follower accepts entries while it installs a snapshot, which will replace its log. */
+  /** A follower must not accept entries while it installs a snapshot, because the snapshot will replace its log. */
   readonly appendsWhileInstalling: boolean;
-  /** §6, Ongaro 2014 §4.2.3: no vote against a leader that was heard within the minimum election timeout. */
+  /**
+   * §6; Ongaro 2014, §4.2.3: a server that has heard from the leader within the minimum election timeout grants no
+   * vote.
+   */
   readonly heedsLeader: (now: number, heardAt: number, electionTimeoutMs: number) => boolean;
-  /** A server that may have lost acknowledged entries must not compare its log with that of a candidate. */
+  /**
+   * A server that may have lost acknowledged entries must not vote by the usual comparison of logs alone. The stricter
+   * rules in recovery.ts apply.
+   */
   readonly recoveringMayVote: boolean;
-  /** After a failed sync, it is unknown what is on disk, so this server stops. */
+  /** A server stops after a failed sync, because it no longer knows what is on its disk. */
   readonly stopsOnDiskFailure: boolean;
 }
 
-/** The rules as the paper has them. */
+/** The correct rules. */
 export const paperRules: Rules = {
   isUpToDate: (candidate, own) =>
     candidate.term === own.term ? candidate.index >= own.index : candidate.term > own.term,

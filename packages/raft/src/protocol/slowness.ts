@@ -1,13 +1,16 @@
-// Slow-leader detection (ADR 38). If a queued entry is nearly as old as the default timeout of a call while requests keep
-// arriving, the leader yields: it steps down, and starts a cooldown of at least five minutes. A second stall of a server's
-// disk within ten minutes starts the cooldown, too. Leadership is not handed to a lagging follower.
+// Replaces a leader that is alive but too slow for the load, for example because of a bad link (ADR 38). Such a leader
+// still exchanges messages with its followers, so no election timeout would ever remove it.
 //
-// | State of a server | It reports                  | Until                                     |
-// | ----------------- | --------------------------- | ----------------------------------------- |
-// | normal            | its own election priority   | it yields, or its disk stalls twice       |
-// | in cooldown       | a priority below all others | the cooldown ends, or the server restarts |
+// The leader watches its queue of uncommitted entries. If requests keep arriving while a queued entry is almost as old
+// as a call's default timeout, the leader "yields": it steps down and enters a "cooldown". During the cooldown it
+// reports the lowest election priority, so that other servers are preferred as leader. A voter also enters a cooldown
+// if its disk stalls twice within ten minutes. A cooldown ends when its time is up or the server restarts.
 //
-// The level of a cooldown is 1 to 6. Each level doubles the cooldown, and the least tenure of the next leader.
+// If all servers are slow, a change of leader doesn't help, so the changes back off exponentially. Each cooldown has a
+// "level" from 1 to 6. At level 1, the cooldown lasts five minutes, and the next leader stays for at least 30 s (its
+// "tenure") before it may yield in turn. Each further level doubles both times.
+//
+// This file also measures the replication lag of followers, so that the leader avoids handing over to one that lags.
 import type { Millis } from '@grp/core';
 import { graceAfter } from '@grp/core/internal';
 import { responseTimeoutMs } from '../checks.ts';
@@ -16,18 +19,21 @@ import type { Progress } from './progress.ts';
 import { endHandover, lagMsMax, stepDown, waitForElection } from './roles.ts';
 import { quarantinePriority, type RaftState } from './state.ts';
 
-/** A call also needs time to reach the leader and to return, so it times out before its entry is as old as the timeout. */
+/**
+ * The longest acceptable wait in the leader's queue. It is a second less than a call's default timeout, because the
+ * call also needs time to reach the leader and to return.
+ */
 const queueAgeMsMax: Millis = responseTimeoutMs - 1_000;
-/** The cooldown of level 1. */
+/** The duration of a cooldown at level 1. */
 const cooldownMs: Millis = 300_000;
-/** During that cooldown, a new leader stays at least this long, even if it is no faster. */
+/** While another server is in a cooldown of level 1, a new leader stays at least this long, even if it is no faster. */
 const tenureMs: Millis = 30_000;
 const levelMax = 6;
 /** Two stalls of the disk within this time start a cooldown. */
 const stallWindowMs: Millis = 600_000;
-/** The followers' grace period after the last message of the former leader, and their election, fit into this time. */
+/** Enough time for the followers of a leader that has yielded to finish their grace period and hold an election. */
 const sitOutMs: Millis = 3_000;
-/** For so long after it was a slow leader, a server reports that. */
+/** After a server was too slow as leader, its status says so for this long. */
 const reportMs: Millis = 60_000;
 
 /** The longest replication lag of a healthy follower: 2 s with the preset `lan`, and 4.8 s with `wan`. */
@@ -35,11 +41,15 @@ function normalLagMs({ config }: RaftState): Millis {
   return Math.max(2_000, 2 * config.quorumTimeoutMs);
 }
 
-/** Whether a follower that was last heard then still responds. On a saturated link, TCP delivers in bursts. */
+/**
+ * Whether a follower that was last heard at `heardAt` is still considered responsive. It gets the longest grace period,
+ * because TCP delivers in bursts on a saturated link.
+ */
 function isResponding({ config, now }: RaftState, heardAt: Millis): boolean {
   return now - heardAt <= config.quorumTimeoutMs + graceAfter(Infinity);
 }
 
+/** Scales a duration of level 1 to the given level. Level 0 means that there is no cooldown. */
 function doubled(firstMs: Millis, level: number): Millis {
   return level === 0 ? 0 : firstMs * 2 ** (level - 1);
 }
@@ -48,7 +58,7 @@ function isInCooldown({ slowness, now }: RaftState): boolean {
   return now < slowness.cooldownAt + doubled(cooldownMs, slowness.level);
 }
 
-/** `groupLevel`: the level that the new one must exceed. */
+/** Starts a cooldown one level above `groupLevel`, or above this server's recent level if that is higher. */
 function startCooldown({ slowness, role, term, now }: RaftState, groupLevel: number): void {
   // A server that is slow again soon after its cooldown continues from its own level.
   const isRelapse = now - slowness.cooldownAt < 2 * doubled(cooldownMs, slowness.level);
@@ -61,15 +71,18 @@ function startCooldown({ slowness, role, term, now }: RaftState, groupLevel: num
 }
 
 /**
- * The priority that this server reports. In cooldown, that is `quarantinePriority` less the level. So leaders of all
- * releases rank it last and hand over to it only on request, and the next leader learns the level.
+ * Returns the election priority that this server reports to others.
+ *
+ * During a cooldown, that is `quarantinePriority` minus the level. Encoding the cooldown in the priority works with
+ * leaders of all releases: they rank this server last, but can still hand over to it on request. It also tells the next
+ * leader the level.
  */
 export function reportedPriority(state: RaftState): number {
   if (state.isQuarantined) return quarantinePriority;
   return isInCooldown(state) ? quarantinePriority - state.slowness.level : state.priority;
 }
 
-/** The level in a reported priority, or 0 if that server is not in cooldown. */
+/** Extracts the cooldown level from a reported priority. Returns 0 if that server is not in a cooldown. */
 function levelIn(priority: number): number {
   return Math.min(Math.max(0, quarantinePriority - priority), levelMax);
 }
@@ -85,20 +98,22 @@ export function wasSlow({ slowness, now }: RaftState): boolean {
 }
 
 /**
- * Whether requests still arrive although an entry has waited behind another one for `queueAgeMsMax`.
- * With the preset `wan`, the longer normal lag counts instead.
+ * Whether this leader is too slow for the load. That is the case if its heartbeats are delayed by more than the normal
+ * lag, and a request has arrived when an entry had already been queued behind another one for `queueAgeMsMax` (or for
+ * the normal lag, if that is longer). Heartbeats that are delayed by more than `lagMsMax` are enough on their own.
  *
- * Invariant: a leader whose calls end within that time stays. Example: eight writers that wait for each response fill
- * a link of 10 Mbit/s with values of 100 KB. The queue never drains, but no entry gets older than 0.65 s.
- *
- * One long command or one burst ends by itself, and would have to be sent again after an election. Slow disks do not
- * count, because they delay no round of heartbeats.
+ * The conditions deliberately exclude these cases:
+ * - A full link whose calls still finish in time. For example, eight writers that each wait for their response saturate
+ *   10 Mbit/s with values of 100 KB. The queue never drains, but no entry gets older than 0.65 s.
+ * - One long command or one burst. It ends by itself, and would have to be sent again after an election.
+ * - A slow disk, which doesn't delay heartbeats. `recordStall` deals with it.
  */
 function isQueueTooOld(state: RaftState): boolean {
   const { confirmedAt, uncommitted, usedAt } = state.leading;
   const ageMsMax = Math.max(queueAgeMsMax, normalLagMs(state));
   const roundAgeMs = state.now - confirmedAt;
   if (roundAgeMs <= normalLagMs(state) || state.now < state.graceUntil) return false;
+  // Skip the oldest entry, which may simply be large. The second entry is the first that has to wait for another.
   const queuedAt = uncommitted[1]?.at ?? Infinity;
   return usedAt - queuedAt > ageMsMax || roundAgeMs > lagMsMax;
 }
@@ -115,9 +130,10 @@ function canOthersServe(state: RaftState): boolean {
 }
 
 /**
- * The highest level of a cooldown in the group. This leader's own cooldown counts only if no other server could lead since
- * its start, or if a transfer has chosen this leader. Otherwise, one more election could bring the one slow server back
- * for 30 s.
+ * Returns the highest cooldown level in the group, which determines this leader's tenure.
+ *
+ * The leader's own cooldown is included only if it has followed no other leader since that cooldown began, or if a
+ * transfer chose it. Otherwise, the group's only slow server could win a later election and then stay for 30 s.
  */
 function levelOfGroup(state: RaftState): number {
   const { leading, election, slowness, handover, term } = state;
@@ -128,11 +144,11 @@ function levelOfGroup(state: RaftState): number {
 }
 
 /**
- * Steps down if the queue is too old. A leader cannot tell whether it alone is slow or all servers are, so it lets another
- * one try.
+ * Steps down if this leader is too slow for the load and the others could serve without it. A leader cannot tell
+ * whether it alone is slow or all servers are, so it lets another server try.
  *
- * Invariant: while a server is in cooldown, these elections become rarer. Example: all links are too slow for the load.
- * `c` yields first. `b` sees the level 1 of `c`, and stays for 30 s. `a` sees the level 2 of `b`, and stays for 60 s.
+ * The tenure makes repeated attempts rarer. For example, suppose that all links are too slow. Server c yields first,
+ * and enters level 1. The next leader b sees that level, stays for 30 s, and enters level 2. Then a stays for 60 s.
  */
 export function considerYielding(state: RaftState): void {
   const { config, slowness, handover, now } = state;
@@ -145,21 +161,22 @@ export function considerYielding(state: RaftState): void {
 
   startCooldown(state, groupLevel);
   slowness.yieldedTerm = state.term;
-  // The server to which a transfer was under way may not be the one that is elected.
-  endHandover(state, false);
+  // Report a pending handover as failed, because its target may not be the server that is elected.
+  endHandover(state, /* isDone */ false);
   stepDown(state);
   sitOutElection(state);
 }
 
 /**
- * Records that a write has taken too long, and starts the cooldown at the second time. The stalls of a follower count, too:
- * with a slow disk, it loses each election that a handover starts, and so never stalls as leader.
+ * Records that a disk write has taken too long, and starts a cooldown on the second stall within `stallWindowMs`.
  *
- * A running cooldown is not extended, or one bad minute would reach the highest level. `pausedMs` is how late the timer
- * was. A pause of the process, or a write that waits for free space, says nothing about the speed of the disk.
+ * Followers record stalls too. A server with a slow disk loses every election that a handover starts, so it would never
+ * get to stall as leader. A running cooldown is not extended, or one bad minute would escalate to the highest level.
+ * @param pausedMs how late the timer fired
  */
 export function recordStall(state: RaftState, pausedMs: Millis): void {
   const { slowness, configuration, config, now } = state;
+  // A paused process, or a write that waits for free space, says nothing about the speed of the disk.
   if (pausedMs > config.heartbeatMs || state.isLowOnSpace) return;
   if (!state.isVoter || allVoters(configuration).length === 1) return;
   const isRepeated = now - slowness.stalledAt <= stallWindowMs;
@@ -168,16 +185,19 @@ export function recordStall(state: RaftState, pausedMs: Millis): void {
 }
 
 /**
- * A server that has yielded has the longest log, so it would win the election. It waits anew after each response of its
- * former followers: if its host cannot drop the queue, they elect nobody before they have received all of it.
+ * Keeps a server that has yielded out of the next election, which it would win because it has the longest log.
+ *
+ * Each late response from a former follower restarts the wait. If the network cannot drop queued messages, the
+ * followers keep receiving the old leader's backlog, and start no election until it has all arrived.
  */
 export function sitOutElection(state: RaftState): void {
   if (state.term === state.slowness.yieldedTerm) waitForElection(state, state.now + normalLagMs(state) + sitOutMs);
 }
 
 /**
- * Updates the replication lag of a follower: how long it needs to reach what a quorum has committed. That is a time,
- * because a count of entries says nothing about their size. It is near 0 if the leader is the slow one.
+ * Updates a follower's replication lag, which is the time that it needs to reach an index after a quorum has committed
+ * that index. The lag is measured in time because a number of entries says nothing about their size. If the leader is
+ * the bottleneck, the lag is close to 0.
  */
 export function updateLag(state: RaftState, progress: Progress): void {
   const { config, commit, now } = state;
@@ -194,6 +214,7 @@ export function updateLag(state: RaftState, progress: Progress): void {
     if (lagMs < normalLagMs(state)) progress.isSlow = false;
     return;
   }
+  // A handover to this follower would time out, and the leader would refuse proposals until then.
   if (lagMs > config.transferTimeoutMs) progress.stableSince = undefined;
   if (lagMs > 2 * normalLagMs(state)) progress.isSlow = true;
 }

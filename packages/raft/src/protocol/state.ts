@@ -1,3 +1,14 @@
+// All the protocol state of one Raft server. `RaftMachine` (machine.ts) owns one `RaftState`, and the other files in
+// this directory are functions that take it as their first argument.
+//
+// The machine does no I/O. It runs in "steps": each step handles a batch of inputs, changes this state, and collects
+// "effects", such as messages to send and entries to write. The "host" is the code around the machine, which performs
+// the effects and feeds their results back as inputs. A "ticket" is a number that matches a result to its request.
+//
+// The file has three parts:
+// - `RaftState`, and the options and stored data from which it is built when the server starts.
+// - One class for each area of the protocol, which names the file that uses it.
+// - Helpers that emit effects, or that change the term, vote, commit index and log while checking Raft's invariants.
 import { Deadlines, invariant, type Millis, type Random } from '@grp/core';
 import type { RaftConfig } from '../config.ts';
 import type { Effect, Refusal, Ticket } from './effects.ts';
@@ -19,10 +30,11 @@ import { DiskQueue, LogView, type LogContents } from './log.ts';
 import type { Progress } from './progress.ts';
 import { paperRules, type Rules } from './rules.ts';
 
-// What a server knows, and what goes into its machine at a start. The rules are functions in the other files: each takes
-// this state first.
-
-/** Everything that one server knows. Always: base ≤ snapshot, and applied ≤ applying ≤ commit ≤ last. */
+/**
+ * The protocol state of one server. These invariants hold after every step:
+ * - `log.base.index` ≤ `snapshot.index`, so every compacted entry is in the snapshot.
+ * - `applied` ≤ `applying` ≤ `commit` ≤ `log.lastIndex`.
+ */
 export class RaftState {
   readonly id: ServerId;
   readonly priority: number;
@@ -34,6 +46,7 @@ export class RaftState {
   now: Millis = 0;
   /** The effects of this step, in order. */
   effects: Effect[] = [];
+  /** The last ticket that the machine has issued for a read from disk. */
   lastTicket: Ticket = 0;
   role: RoleName = 'follower';
   term: Term;
@@ -52,23 +65,27 @@ export class RaftState {
   snapshot: SnapshotInfo | undefined;
   /** The snapshot with which the host is replacing the log. */
   installing: SnapshotInfo | undefined;
-  /** The leader's commit index when it was last heard. */
+  /** The commit index in the last `append-request` from a leader. */
   leaderCommit: LogIndex | undefined;
   /** The index that this server must apply after its start to count as caught up. See `setCatchUpIndex`. */
   catchUpIndex: LogIndex | undefined;
   isLowOnSpace = false;
-  /** Its state differs from that of the majority, so it must not lead. */
+  /** Whether this server's state machine differs from that of the majority. Such a server must not lead. */
   isQuarantined = false;
-  /** The disk has not responded for too long. */
+  /** Whether a disk write has been pending for too long. */
   isStalled = false;
-  /** After entries could not be read, the next attempt waits, because the disk may be corrupt. */
+  /** After a failed read of entries, the earliest time for the next read. This avoids a busy loop on a corrupt disk. */
   noReadBefore: Millis = -Infinity;
+  /** The reason why this server has stopped after a disk failure. Once it is set, the machine ignores all inputs. */
   stoppedFor: string | undefined;
-  /** After a pause, a leader does not step down before this time, because it could not receive responses. */
+  /**
+   * After its process was paused, a leader doesn't step down before this time. It first has to read the responses that
+   * arrived during the pause.
+   */
   graceUntil: Millis = 0;
-  /** Additional time for other servers while their connections are open. */
+  /** Extends the timeouts for other servers after they were wrongly suspected. */
   readonly peerBackoff: TimeoutBackoff;
-  /** Additional time for this server's disk. */
+  /** Extends the timeout for disk writes after a stalled write has completed after all. */
   readonly diskBackoff: TimeoutBackoff;
   readonly election = new ElectionState();
   readonly following = new FollowingState();
@@ -100,7 +117,7 @@ export class RaftState {
     const { term, vote } = hardStateOf(restored);
     this.term = term;
     this.vote = vote;
-    // The hint may be after the end of a corrupt log.
+    // The stored commit index may lie beyond the usable end of a corrupt log.
     this.commit = Math.max(snapshotIndex, Math.min(restored?.commit ?? 0, log.last), log.base.index);
     this.snapshot = snapshot;
     this.applying = snapshotIndex;
@@ -110,9 +127,10 @@ export class RaftState {
     this.recovery = new RecoveryState(restored?.damage ?? { log: false, hardState: false });
     invariant(log.base.index <= this.applied, 'what was compacted is in a snapshot');
     if (snapshot === undefined || this.log.term(snapshot.index) === snapshot.term) return;
-    // After a crash between the installation of a snapshot and the removal of the log, both exist. The snapshot counts.
+    // The log doesn't match the snapshot: the server crashed after storing a received snapshot, but before emptying the
+    // log. Finish that installation now.
     invariant(this.commit === snapshot.index || this.commit === log.base.index, 'the log is behind');
-    installed(this, snapshot, false);
+    installed(this, snapshot, /* isOnDisk */ false);
   }
 
   get commitTerm(): Term {
@@ -133,126 +151,162 @@ export class RaftState {
   }
 }
 
-/** The options of the machine of one server. */
+/** The options for creating a `RaftMachine`. */
 export interface RaftMachineOptions {
   readonly id: ServerId;
   /**
-   * A whole number (default 0). Of the servers that are up to date, the one with the highest priority leads, then the
-   * highest id.
+   * An integer (default 0). Among the servers that are up to date, the one with the highest priority becomes the
+   * leader. The highest id breaks a tie.
    */
   readonly priority?: number;
   readonly config: RaftConfig;
   readonly random: Random;
-  /** The first servers of the cluster, the same on each of them. Without it, this server waits to be added. */
+  /**
+   * The group's initial configuration, which must be the same on all servers in it. Without it, this server waits to be
+   * added to a group.
+   */
   readonly bootstrap?: Configuration;
   readonly restored?: Restored;
-  /** Only for a state machine that keeps its state on disk: the last entry that it has at the start. */
+  /** Only for a state machine that keeps its state on disk: the last entry that this state already contains. */
   readonly onDiskThrough?: LogIndex | undefined;
-  /** Only for tests of the checkers. */
+  /** Replaces safety rules, to test that the checkers catch the mistake. Never use it in production. */
   readonly rules?: Partial<Rules>;
 }
 
-/** The stored data that the host has read; nothing on the first start. */
+/** What the host has read from storage. There is none when a server starts for the first time. */
 export interface Restored {
   readonly hardState: HardState;
   readonly log: LogContents;
   /** The configurations in the log. */
   readonly configurations: readonly ConfigurationEntry[];
   readonly snapshot: SnapshotInfo | undefined;
-  /** Everything up to here was committed. The value may be too low. It may also be after the end of a corrupt log. */
+  /**
+   * An index that is known to be committed. It may be outdated, and it may lie beyond the usable end of a corrupt log.
+   */
   readonly commit: LogIndex;
   readonly damage: Damage;
 }
 
-/** The corruption that the storage reports at each start, until the effect `recovered` is on disk. */
+/**
+ * The corruption that the storage has found. The storage must report it at every start, until the effect `recovered` is
+ * on disk. The "usable" log is the part before the first corrupt entry.
+ */
 export interface Damage {
-  /** Entries at the end of the log may be missing: incomplete writes, or corrupt acknowledged entries. */
+  /** Whether the usable log may lack entries, because of an incomplete write or because entries are corrupt. */
   readonly log: boolean;
-  /** The term and the vote may be older than those that this server has sent. */
+  /** Whether the stored term and vote may be older than those that this server has sent to others. */
   readonly hardState: boolean;
-  /** Set if more than a torn write is lost: entries up to here are known to have been committed. */
+  /** Set only if more than a torn last write is lost. The entries up to this index are known to be committed. */
   readonly committed?: LogIndex;
-  /** The last entry that the server is known to have held, if its usable log ends before that one. */
+  /** The last entry that the server is known to have stored. Set only if the usable log ends before it. */
   readonly held?: LogPosition;
-  /** The server has certainly held no entry after `held`, or after its log. */
+  /** Whether it is certain that the server stored nothing after `held` or, without `held`, after its usable log. */
   readonly isEndKnown?: boolean;
-  /** The newest configuration that the server is known to have held. */
+  /** The newest configuration that the server is known to have stored, even if it is not in the usable log. */
   readonly configuration?: ConfigurationEntry;
   /**
-   * The terms of the stored entries, also of those after a corrupt one. If set, the storage can read those, and honours
-   * `repairThrough`.
+   * The terms of the stored entries, including those after a corrupt entry. A storage that sets this must be able to
+   * read those entries, and must honour `repairThrough` in writes.
    */
   readonly history?: History;
-  /** The stored entries do not follow this index, because a snapshot is lost. */
+  /** Set if a snapshot is lost. The usable log ends at this index, and a gap separates it from the stored entries. */
   readonly gapAfter?: LogIndex;
 }
 
+/**
+ * The machine's timers. `news` sends a new commit index that no entries have carried to the followers, `stall` detects
+ * a write that takes too long, and `transfer` is the timeout of a leadership handover.
+ */
 type DeadlineName = 'election' | 'heartbeat' | 'news' | 'stall' | 'transfer' | 'recovery';
 
-/** When this server starts an election, and its votes: `roles.ts`, `election.ts`. */
+/** The state of the election timer and of this server's candidacy. See roles.ts and election.ts. */
 class ElectionState {
   /**
-   * When the leader was last heard. A start of this server counts as well, because a leader's lease may depend on a
-   * vote before it.
+   * When this server last heard from a leader. It is also set when the server starts, because a leader's lease may
+   * still rely on a response that this server sent before the restart.
    */
   leaderHeardAt: Millis = 0;
-  /** Until then, the leader is not suspected, because its next message is arriving. No lease depends on this. */
+  /**
+   * This server grants no pre-vote before this time, because a long message from the leader is still arriving. Unlike
+   * `leaderHeardAt`, this is not a promise on which a lease may rely.
+   */
   leaderMovesUntil: Millis = -Infinity;
-  /** How many other voters start an election before this one, as the last leader has said. */
+  /** The number of voters that should start an election before this server, as assigned by the last leader. */
   rank: number | undefined;
   /** Peers with an open connection, if the host reports connections. */
   readonly connected = new Set<ServerId>();
-  /** Peers that were silent for too long although their connection is open. */
+  /** Peers that timed out although their connection is open. A later message from one shows a false alarm. */
   readonly doubted = new Set<ServerId>();
-  /** How much longer this server has waited for the leader because of its own pauses. */
+  /** How long this server has postponed its election because its own process was paused. */
   postponedMs: Millis = 0;
+  /** The responses in the current election or pre-vote. True means that the vote was granted. */
   votes = new Map<ServerId, boolean>();
-  /** The write with this server's own vote. */
+  /**
+   * The number of the disk write that contains this server's vote for itself. The vote is valid once that is durable.
+   */
   ownVoteNumber = 0;
+  /** Whether the leader asked for the current election, in order to hand over to this server. */
   isTransfer = false;
+  /** How many elections and pre-votes of this server have timed out since there was last a leader. */
   failedRounds = 0;
   /** When this server last became a candidate. */
   campaignedAt: Millis = 0;
-  /** How long the last vote took, if that was longer than the election timeout. 0 once there is a leader. */
+  /**
+   * How long the last vote took to arrive, if that exceeded the election timeout. It lengthens the next election, and
+   * is reset to 0 once there is a leader.
+   */
   lateVoteMs: Millis = 0;
-  /** Since the leader was last heard, this server has refused a pre-vote because its own priority is higher. */
+  /**
+   * Whether this server has refused a pre-vote because its own priority is higher. It does so at most once until there
+   * is a leader again.
+   */
   hasObjected = false;
 }
 
-/** What a follower has received from its leader: `follower.ts`. */
+/** What a follower has received from its leader, and what it still has to respond. See follower.ts. */
 class FollowingState {
-  /** Up to here, the log is known to equal that of this term's leader. */
+  /** The log is known to match that of the leader of `verifiedTerm` up to this index. */
   verified: LogIndex = 0;
   verifiedTerm: Term = 0;
-  /** The leader of that term, also after this server has given it up. */
+  /** The leader of `verifiedTerm`. Unlike `RaftState.leader`, it stays set after an election timeout. */
   source: ServerId | undefined;
+  /** The latest round of heartbeats that this server has received from that leader. */
   round = 0;
+  /** The match index in the last response. */
   acknowledged: LogIndex = 0;
+  /** Whether to send a response even if the match index has not risen. */
   mustRespond = false;
+  /** The rejection to send in the next response. */
   mismatch: AppendResponse['mismatch'];
-  /** A snapshot that is being received: how many bytes are stored, and how many will be after the current chunk. */
+  /**
+   * The snapshot that is being received. `offset` bytes of it are stored. While a chunk is being written, `saving` is
+   * the offset at which that chunk ends.
+   */
   staging: { readonly snapshot: SnapshotInfo; readonly offset: number; readonly saving?: number } | undefined;
 }
 
-/** What a leader knows about its followers in this term: `leader.ts`. */
+/** The state of a leader, which is created anew for each term that it leads. See leader.ts. */
 export class LeadingState {
   readonly followers = new Map<ServerId, Progress>();
-  /** The last round of heartbeats. */
+  /** The number of the latest round of heartbeats. A round is "confirmed" when a quorum has responded to it. */
   round = 0;
   /** When each round began, for the rounds that are not confirmed yet. */
   rounds: { readonly round: number; readonly at: Millis }[] = [];
   confirmedRound = 0;
+  /** When `confirmedRound` began. The lease is measured from this time. */
   confirmedAt: Millis;
+  /** Whether a round has begun whose heartbeats are not sent yet. */
   mustBeat = false;
   /** Whether to send the commit index to the followers even without entries. */
   mustSendCommit = false;
-  /** The results of `rankOf` for each follower; empty after a change of voters or priorities. */
+  /** Caches the result of `rankOf` for each follower. It is cleared when the configuration or a priority changes. */
   readonly ranks = new Map<ServerId, number>();
   uncommittedBytes = 0;
+  /** The entries that this leader has appended and not yet committed, with their sizes and when they were appended. */
   readonly uncommitted: { readonly index: LogIndex; readonly bytes: number; readonly at: Millis }[] = [];
   /** The last time at which an entry was appended or a read needed a round. */
   usedAt: Millis;
-  /** After this leader has asked another server to take over, it has no lease for the rest of the term. */
+  /** Whether this leader has told another server to take over. If so, it has no lease for the rest of the term. */
   hasAbdicated = false;
 
   constructor(now: Millis) {
@@ -261,53 +315,62 @@ export class LeadingState {
   }
 }
 
-/** A handover of the leadership: `leader.ts`. */
+/** The state of leadership handovers. A "transfer" is a handover that a caller has requested. See leader.ts. */
 class HandoverState {
-  /** Set during a handover. Then proposals are refused, so that the next leader can receive all entries. */
+  /** Set during a handover. Proposals are refused meanwhile, so that the target can catch up with the log. */
   target: HandoverTarget | undefined;
+  /** When this server last became the leader. */
   ledSince: Millis = 0;
-  /** The earliest time for a handover to a voter of higher priority. */
+  /** When the leader next checks whether to hand over to a voter with a higher priority. */
   handoverCheckAt: Millis = 0;
-  /** When the last handover has timed out. */
+  /** When a handover last timed out. */
   failedAt: Millis = -Infinity;
+  /** Multiplies the wait before a handover to a voter with a higher priority. It doubles with each attempt. */
   backOff = 1;
-  /** The term for which a transfer has chosen this server. As its leader, it hands over only to a higher priority. */
+  /**
+   * The term that this server was chosen to lead by a lasting transfer. In that term, it hands over to a voter with a
+   * higher priority, but not to one that merely has a higher id.
+   */
   chosenTerm: Term | undefined;
 }
 
 interface HandoverTarget {
   readonly id: ServerId;
+  /** Identifies the caller's request. Absent if the leader started the handover by itself. */
   readonly ticket?: Ticket | undefined;
-  /** This server cannot continue to lead, so it waits only for the next leader. */
+  /**
+   * Whether this server is unable to keep leading. The handover then doesn't wait for a configuration change to end.
+   */
   readonly isUrgent: boolean;
-  /** The next leader keeps the leadership although another server has a higher id. */
+  /** Whether the target should keep the leadership even if another server with the same priority has a higher id. */
   readonly isLasting: boolean;
+  /** Whether `timeout-now` was sent to the target. */
   isNotified: boolean;
 }
 
-/** What a server remembers of being a slow leader: `slowness.ts`. */
+/** When this server was too slow, and its "cooldown", during which it avoids leading. See slowness.ts. */
 class SlownessState {
-  /** When it was last too slow as leader. */
+  /** When this server was last found to be too slow as leader. */
   noticedAt: Millis = -Infinity;
-  /** When its disk last stalled. */
+  /** When this server's disk last stalled. */
   stalledAt: Millis = -Infinity;
-  /** The term in which it last stepped down because its queue was too old. */
+  /** The term in which this server last stepped down because entries waited too long in its queue. */
   yieldedTerm: Term | undefined;
-  /** When its last cooldown began. */
+  /** When the last cooldown began. */
   cooldownAt: Millis = -Infinity;
-  /** The last term in which it began a cooldown as leader. */
+  /** The last term in which this server began a cooldown while it was the leader. */
   cooldownTerm: Term | undefined;
-  /** The level of that cooldown, or 0 before the first one. */
+  /** The level of the last cooldown, which determines its duration. It is 0 before the first cooldown. */
   level = 0;
 }
 
-/** Pending reads: `reads.ts`. */
+/** The queues of pending linearizable reads. See reads.ts. */
 class ReadsState {
-  /** On the leader: reads that wait for a round. */
+  /** On the leader: reads that wait for proof that this server still leads. */
   unproven: UnprovenRead[] = [];
   /** On a follower: reads for which the leader was asked for an index. */
   readonly forwarded = new Map<Ticket, { readonly leader: ServerId; readonly at: Millis }>();
-  /** How long the last of them has waited for the leader. */
+  /** How long the last forwarded read waited for the leader. */
   waitedMs: Millis = 0;
   /** Reads with a known index that the state machine has not reached yet. */
   unapplied: { readonly ticket: Ticket; readonly index: LogIndex; readonly mustConfirm: boolean }[] = [];
@@ -317,54 +380,61 @@ class ReadsState {
 
 export interface UnprovenRead {
   readonly ticket: Ticket;
-  /** The server that forwarded the read; undefined: a client of this server. */
+  /** The follower that forwarded the read, or undefined if it comes from a client of this server. */
   readonly from: ServerId | undefined;
   readonly mode: 'read-index' | 'lease';
-  /** The commit index at the time of the request; undefined while the leader does not know it (§8). */
+  /**
+   * The commit index that the read must see. Undefined until the leader has committed an entry of its own term (§8).
+   */
   index: LogIndex | undefined;
-  /** The round that must be confirmed; undefined until a round has started after the request. */
+  /** The round that must be confirmed. It is set together with `index`, unless the lease covers the read. */
   round: number | undefined;
 }
 
-/** Entries on the way to the state machine, and its snapshots: `applier.ts`. */
+/** The entries on their way to the state machine, and the schedule of snapshots. See applier.ts. */
 class ApplierState {
-  /** Entries that are being read from disk. */
+  /** Identifies the pending disk read of committed entries that are no longer in memory. */
   reading: Ticket | undefined;
-  /** Handed to the state machine, but not applied yet. */
+  /** The batches of entries that were handed to the state machine, but are not applied yet. */
   open: { readonly last: LogIndex; readonly bytes: number }[] = [];
   openBytes = 0;
   isTakingSnapshot = false;
-  /** A snapshot was requested. */
+  /** Whether to take a snapshot as soon as possible, even if none is due. */
   isSnapshotWanted = false;
-  /** Whether its snapshots are already shifted against those of the other servers: see `shareOfPeriod`. */
+  /** Whether this server's snapshots are already staggered against those of the others. See `shareOfPeriod`. */
   hasTurn = false;
   /** Bytes of entries handed to the state machine since the last snapshot. */
   bytesSince = 0;
-  /** The same value at the start of the current snapshot. */
+  /** The value of `bytesSince` when the current snapshot began. */
   bytesTaken = 0;
-  /** The last command that was handed over since the start. */
+  /** The index of the last command that was handed to the state machine since this server started. */
   commandIndex: LogIndex = 0;
+  /** After a failed snapshot, the earliest time for an automatic retry. */
   noSnapshotBefore: Millis = -Infinity;
-  /** Entries up to here are removed as soon as a snapshot has them, because one of them cannot be read. */
+  /** An entry up to this index is unreadable, so these entries are compacted as soon as a snapshot covers them. */
   damagedIndex: LogIndex = 0;
   /** The id of a snapshot that cannot be read. */
   damagedSnapshot: string | undefined;
-  /** As in `RaftMachineOptions`; 0 after a snapshot has replaced the state. */
+  /** See `RaftMachineOptions.onDiskThrough`. It becomes 0 when a received snapshot replaces the state on disk. */
   onDiskThrough: LogIndex | undefined;
 }
 
-/** What a server with a corrupt log or hard state has learned: `recovery.ts`. */
+/** The progress of a server that is recovering from a corrupt log or hard state. See recovery.ts. */
 class RecoveryState {
-  /** A nonce that distinguishes this start from earlier ones. */
+  /** A nonce that distinguishes this recovery from earlier ones, so that stale responses can be ignored. */
   life = 0;
+  /** Whether this server is recovering. */
   isNeeded: boolean;
+  /** Whether the term and vote may be lost, and some voter has yet to report its term. */
   isTermUnknown: boolean;
+  /** The latest response from each server. */
   readonly reports = new Map<ServerId, RecoveryResponse>();
+  /** The recovery ends when the log matches that of the leader of `term` up to the index `through`. */
   goal: { readonly term: Term; readonly through: LogIndex } | undefined;
 
-  /** What the start has found; empty after the recovery. */
+  /** The corruption that was found when the server started. It is empty after the recovery. */
   damage: Partial<Damage>;
-  /** When other voters have last said that they recover. */
+  /** When each other voter last sent a `recovery-request`. Only the status uses this. */
   readonly requestedAt = new Map<ServerId, Millis>();
 
   constructor(damage: Damage) {
@@ -375,45 +445,46 @@ class RecoveryState {
   }
 }
 
-/** The search for good copies of entries while there is no leader: `repair.ts`. */
+/** The search for good copies of corrupt entries while there is no leader. See repair.ts. */
 class RepairState {
+  /** What each other server has reported about its log. It is cleared when the term changes. */
   readonly reports = new Map<ServerId, LogReport>();
   /** For each running read from disk, the server that requested it. */
   readonly reads = new Map<Ticket, ServerId>();
   /** The server that has supplied the entries which are being written. */
   source: ServerId | undefined;
-  /** The servers of which a long message was arriving since the last poll. */
+  /** The servers from which part of a long message has arrived since the last poll. */
   readonly sending = new Set<ServerId>();
   polledAt: Millis = -Infinity;
   pollCount = 0;
 }
 
-/** Longest additional time. */
+/** The most that a `TimeoutBackoff` adds to a timeout. */
 const extraMsMax = 3_000;
-/** After this time without a false alarm, the additional time is halved. */
+/** After this long without a false alarm, the extra time is halved. */
 const calmMs = 60_000;
 
 /**
- * Time that a server waits in addition to the configured timeout. Each false alarm doubles it. Otherwise, there would
- * be one election after another on a machine that is always late.
+ * Extra time that a server adds to a configured timeout. It doubles with each false alarm, and decays when there are
+ * none. Without it, an overloaded machine that is always late would cause one election after another.
  */
 class TimeoutBackoff {
   readonly #stepMs: Millis;
   #changedAt: Millis = 0;
   extraMs: Millis = 0;
 
-  /** @param stepMs what the first false alarm adds */
+  /** @param stepMs the extra time after the first false alarm */
   constructor(stepMs: Millis) {
     this.#stepMs = stepMs;
   }
 
-  /** The silent peer or disk has responded after all. */
+  /** Call this when a peer or disk that had timed out responds after all. */
   falseAlarm(now: Millis): void {
     this.extraMs = Math.min(Math.max(this.extraMs * 2, this.#stepMs), extraMsMax);
     this.#changedAt = now;
   }
 
-  /** There is no problem at the moment. */
+  /** Call this regularly while nothing is late, so that the extra time can decay. */
   calm(now: Millis): void {
     if (this.extraMs === 0 || now - this.#changedAt < calmMs) return;
     this.extraMs = this.extraMs > this.#stepMs ? this.extraMs / 2 : 0;
@@ -422,8 +493,8 @@ class TimeoutBackoff {
 }
 
 /**
- * The term and vote to start with. If the log shows a later term than the hard state, that term counts. This server has
- * not voted in it, because a vote would be on disk.
+ * Returns the term and vote to start with. If the log or snapshot shows a later term than the hard state, the server
+ * adopts that term. It has not voted in it, because a vote would have been stored together with the term.
  */
 function hardStateOf(restored: Restored | undefined): HardState {
   if (restored === undefined) return { term: 0, vote: undefined };
@@ -444,7 +515,7 @@ export function refuse(state: RaftState, ticket: Ticket, reason: Refusal): void 
   state.effects.push({ type: 'refused', ticket, reason, leader: state.leader });
 }
 
-/** Counts a message that cannot be used. */
+/** Reports that a message was ignored, so that the host can count it. */
 export function drop(state: RaftState, reason: string): void {
   state.effects.push({ type: 'drop', reason });
 }
@@ -489,7 +560,10 @@ export function truncateFrom(state: RaftState, index: LogIndex): void {
   if (configurations.newest !== before) emitConfiguration(state);
 }
 
-/** A snapshot has replaced the log. */
+/**
+ * Resets the log, the configuration and the indexes to a snapshot that has been installed.
+ * @param isOnDisk whether the log on disk is already empty. If not, the next write empties it.
+ */
 export function installed(state: RaftState, snapshot: SnapshotInfo, isOnDisk = true): void {
   const { index, term, configuration } = snapshot;
   invariant(index >= state.commit, 'a snapshot never takes back what is committed');
@@ -503,7 +577,10 @@ export function installed(state: RaftState, snapshot: SnapshotInfo, isOnDisk = t
   emitConfiguration(state);
 }
 
-/** The newest configuration of the log, or a later one that a corrupt log has lost and not got back yet. */
+/**
+ * Returns the newest configuration that this server knows of. That is normally the newest one in its log. During a
+ * recovery, it may come from an entry beyond the end of the usable log.
+ */
 export function knownConfiguration({ recovery, log, configurations }: RaftState): ConfigurationEntry {
   const lost = recovery.damage.configuration;
   return lost !== undefined && lost.index > log.lastIndex ? lost : configurations.newest;
@@ -514,7 +591,7 @@ export function emitConfiguration(state: RaftState): void {
 }
 
 /**
- * The priority that a quarantined server reports. It is below any that a program can set, so no leader hands over to
- * it.
+ * The priority that a quarantined server reports (see `RaftState.isQuarantined`). It is lower than any priority that an
+ * application can set, and leaders don't hand over to a server that reports it.
  */
 export const quarantinePriority = -(2 ** 51) - 1;

@@ -1,9 +1,10 @@
+// The basic data types of Raft. A bare section number refers to the Raft paper. "Ongaro 2014" is the dissertation.
 import type { ServerId } from '@grp/core/judgement';
 
 export type { ServerId };
-/** The number of an election. It only rises. 0: before the first election. */
+/** The number of an election term. It never decreases, and is 0 before the first election. */
 export type Term = number;
-/** The index of an entry in the log, from 1. */
+/** The index of an entry in the log. The first entry has index 1. */
 export type LogIndex = number;
 
 /** The content of an entry. */
@@ -17,11 +18,14 @@ export type Payload =
 /** One command of a client to the state machine (Ongaro 2014, §6.3). */
 export interface Command {
   readonly type: 'command';
-  /** The client's session; 0: none, and then a command that was proposed twice is applied twice. */
+  /**
+   * The id of the client's session, or 0 for none. Without a session, a command that is proposed twice is applied
+   * twice.
+   */
   readonly session: LogIndex;
-  /** The number of the command in its session, from 1. */
+  /** The command's sequence number within its session, starting at 1. */
   readonly sequence: number;
-  /** The client has the responses to all commands below this number. */
+  /** The client has received the responses to all commands with a lower sequence number than this. */
   readonly acknowledged: number;
   readonly command: Uint8Array;
 }
@@ -39,7 +43,7 @@ export interface LogPosition {
   readonly term: Term;
 }
 
-/** Negative: a log that ends at `a` is less up-to-date than one that ends at `b`. */
+/** Compares two logs by their last positions. The result is negative if `a` is less up to date than `b`. */
 export function comparePositions(a: LogPosition, b: LogPosition): number {
   return a.term - b.term || a.index - b.index;
 }
@@ -54,7 +58,7 @@ export interface HardState {
 /** The servers of a group. A configuration is in force as soon as it is in the log (§6). */
 export interface Configuration {
   readonly voters: readonly ServerId[];
-  /** During a joint change: the old voters, of which a majority must agree, too. Otherwise empty. */
+  /** During a joint change, the old voters. Decisions then need a majority of them as well. Otherwise empty. */
   readonly outgoing: readonly ServerId[];
   /** Servers that receive the log but do not vote. */
   readonly learners: readonly ServerId[];
@@ -82,7 +86,7 @@ export function entryBytes({ payload }: Entry): number {
 }
 
 /**
- * A snapshot that is read piece by piece while later commands are applied. Pieces of about 64 KiB do not block the
- * process.
+ * The content of a snapshot, which is read piece by piece while later commands are applied. Keep the pieces at about 64
+ * KiB, so that producing one doesn't block the event loop for long.
  */
 export type SnapshotPieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;

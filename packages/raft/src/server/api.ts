@@ -1,4 +1,7 @@
-// The interface of one server: its ports, options, events and methods.
+// The public types of `createRaft`, which runs one server of a Raft group: the dependencies that it needs ("ports"),
+// its options, its events, and the `Raft` interface itself. node.ts implements them.
+//
+// `ReplicaGuard` and `GuardedServer` are hooks for grp's higher layers, which check that the replicas agree.
 import type { Clock, Closable, GrpError, Listenable, Logger, Millis, Random } from '@grp/core';
 import type { Log } from '@grp/storage';
 import type { Budget } from '../managed/budget.ts';
@@ -13,63 +16,88 @@ import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { Configuration, LogIndex, RoleName, ServerId, Term } from '../protocol/types.ts';
 
-/** The ports of a server. */
+/** The dependencies of a server: its storage and network, and optional replacements for the system's facilities. */
 export interface RaftPorts {
-  /** The log. Open it before, and close it afterwards. */
+  /** The server's log. Open it before you create the server, and close it after the server has stopped. */
   readonly log: Log;
   readonly network: RaftNetwork;
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger?: Logger;
-  /** Calls a function at the end of the event-loop turn, so that one step handles all its messages: `setImmediate`. */
+  /**
+   * Schedules a callback for the end of the event-loop turn, as `setImmediate` does. This lets the server handle all
+   * messages of one turn as a batch.
+   */
   readonly defer?: (callback: () => void) => void;
 }
 
 /** The options of a server. */
 export interface RaftOptions {
-  /** A unique name that belongs to this log. A server whose disk was emptied needs another id. */
+  /** The server's unique name, which is tied to its log. A server whose disk was wiped must use a new id. */
   readonly id: ServerId;
-  /** Groups of one process share its port (default `raft`). */
+  /** The group's name (default `raft`). Groups with different names can share one network port. */
   readonly group?: string;
-  /** Refuses servers of other groups with the same name (default: only the name counts). */
+  /**
+   * Tells this group from others with the same name, and refuses their servers. By default, only names are compared.
+   */
   readonly groupId?: GroupGreeting;
   readonly stateMachine: StateMachine;
-  /** The address for other servers (default: that of the network). */
+  /** The address at which other servers reach this one (default: the address of the network). */
   readonly address?: string;
-  /** The first servers with their addresses, the same on each of them. Absent: this server waits to be added. */
+  /**
+   * The group's initial voters and their addresses. Pass the same value to each of these servers. Without it, this
+   * server waits to be added to a group.
+   */
   readonly bootstrap?: Pick<Configuration, 'voters' | 'addresses'>;
-  /** Of the servers that are up to date, the one with the highest priority leads, then the highest id (default 0). */
+  /**
+   * Among the servers that are up to date, the one with the highest priority becomes the leader (default 0). The
+   * highest id breaks a tie.
+   */
   readonly priority?: number;
-  /** Accepts commands from `RaftClient`s (default false). Then everybody who can connect to the port can write. */
+  /**
+   * Whether to accept requests from `RaftClient`s (default false). If so, anyone who can connect to the port can write.
+   */
   readonly clients?: boolean;
   readonly preset?: RaftPreset;
   readonly config?: Partial<RaftConfig>;
-  /** Gets errors that no call waits for: of listeners and of snapshots. Default: a process warning. */
+  /**
+   * Receives errors that belong to no call, such as those of event listeners and snapshots. By default, they become
+   * process warnings.
+   */
   readonly onError?: ((error: GrpError) => void) | undefined;
-  /** For grp's own assembly: the `ReplicaConsistency` of `@grp/raft/protocol`. */
+  /** For use by grp itself: a `ReplicaConsistency` from `@grp/raft/protocol`, which checks that the replicas agree. */
   readonly overseer?: ReplicaGuard;
-  /** For grp's own assembly: the `Budget` of `@grp/raft/protocol`. */
+  /** For use by grp itself: a `Budget` from `@grp/raft/protocol`, which keeps the state within a memory limit. */
   readonly budget?: Pick<Budget, 'attach' | 'propose'> | undefined;
-  /** For grp's own assembly: `onDisk` of a `valueMachine` of `@grp/raft/protocol`. */
+  /**
+   * For use by grp itself: the `onDisk` of a `valueMachine` from `@grp/raft/protocol`, if it keeps its state on disk.
+   */
   readonly onDisk?: DiskState | undefined;
 }
 
 export type Join = RaftNetwork['join'];
 
-/** What a server asks the guard of its replica. */
+/** The hooks through which a server calls its guard, which watches over the consistency of its replica. */
 export interface ReplicaGuard {
-  /** Why a client's command must not be stored; undefined: it may be, at once. */
+  /**
+   * Checks a client's command before it is proposed. Returns undefined to admit it immediately. Otherwise, returns a
+   * promise for the reason to refuse it, or for undefined to admit it.
+   */
   readonly admit: Serving['admit'];
+  /** Called once, when the server starts. */
   attach(server: GuardedServer): void;
-  /** Called at each failure, while `onError` gets a lasting one only once a minute. */
+  /** Called for every failed snapshot. In contrast, `onError` receives a recurring failure only once a minute. */
   onSnapshotFailed?(cause: unknown): void;
-  /** Stands between the server and the network, which it joins with `join`. */
+  /** Lets the guard intercept the server's use of the network. It must call `join` to join the network. */
   join?(options: Parameters<Join>[0], join: Join): ReturnType<Join>;
 }
 
-/** What the guard of a replica tells its server. */
+/** The operations that a guard can perform on its server. */
 export interface GuardedServer {
-  /** With an error, the server does not lead, and its reads fail with this error. It still stores and votes. */
+  /**
+   * Quarantines the server: it doesn't lead, and its reads fail with `why`, but it still stores entries and votes. Pass
+   * undefined to end the quarantine.
+   */
   standAside(why: GrpError | undefined): void;
   emit(event: RaftEvent): void;
 }
@@ -81,30 +109,42 @@ export type RaftEvent =
       readonly role: RoleName;
       readonly term: Term;
       readonly leader: ServerId | undefined;
-      /** It has given up the leadership because it was too slow for the load. */
+      /** True if this server has given up the leadership because it was too slow for the load. */
       readonly hasYielded?: boolean;
-      /** It has yielded, or its disk has stalled twice. So it has the lowest priority for at least five minutes. */
+      /**
+       * True if this server has the lowest priority for the next five minutes or more, because it was too slow for the
+       * load or its disk has stalled twice.
+       */
       readonly startsCooldown?: boolean;
     }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'applied'; readonly index: LogIndex }
+  /** This server started with a log that was corrupt or incomplete, and has now recovered. */
   | { readonly type: 'recovered' }
   /** Another server has connected and has sent its current address. */
   | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
-  /** Another server has connected for a group whose name is this group's name, `+` and a suffix. */
+  /**
+   * Another server has tried to reach this one under the group name `<this group>+<suffix>`. Such a suffix marks a
+   * group that was restored, recovered or forked.
+   */
   | { readonly type: 'called'; readonly group: string }
-  /** The replicas differ. `isAside`: this server is quarantined, so it serves no reads and does not lead. */
+  /** The replicas differ. If `isAside` is true, this server is quarantined: it serves no reads and does not lead. */
   | { readonly type: 'differ'; readonly difference: ReplicaDifference; readonly isAside: boolean }
-  /** The alert has ended: the states are equal again, the odd servers have left, or an operator has cleared it. */
+  /**
+   * Ends a `differ` alert: the states are equal again, the deviating servers have left, or an operator has cleared it.
+   */
   | { readonly type: 'agree' }
-  /** The disk failed, or a bug was found: this server has stopped. */
+  /** This server has stopped because its disk failed or it detected a bug. */
   | { readonly type: 'fault'; readonly error: GrpError };
 
 /** The timeout and session of a proposal. */
 export interface ProposeOptions {
   /** How long to wait for the response (default 5 s). */
   readonly timeoutMs?: Millis;
-  /** For exactly-once: the session's id, the command's number, and the first number without a response. */
+  /**
+   * Makes it safe to retry the command, which is then applied at most once. `id` comes from `openSession`, `sequence`
+   * numbers the session's commands from 1, and `acknowledged` is the lowest number whose response you still lack.
+   */
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number };
   /** Stops waiting and throws the signal's reason. The command may still be executed. */
   readonly signal?: AbortSignal;
@@ -112,7 +152,10 @@ export interface ProposeOptions {
 
 /** How a linearizable read is confirmed, and how long it may take. */
 export interface ReadOptions {
-  /** `lease` needs no message, but relies on clocks: see `clockDriftMax` (default `read-index`). */
+  /**
+   * `read-index` (the default) confirms the leadership with a round of heartbeats. `lease` lets a leader skip these
+   * messages, but relies on clocks: see the setting `clockDriftMax`.
+   */
   readonly mode?: 'read-index' | 'lease';
   readonly timeoutMs?: Millis;
   readonly signal?: AbortSignal;
@@ -127,34 +170,43 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
   /** The same as `close`. */
   stop(): Promise<void>;
   /**
-   * Returns the state machine's response when the command was applied on this server.
+   * Replicates a command, and returns the state machine's response once this server has applied it. Call it on the
+   * leader.
    * @throws GrpError RAFT_NOT_LEADER, RAFT_NO_LEADER, RAFT_TRANSFERRING, RAFT_OVERLOADED, RAFT_LOW_ON_SPACE,
-   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG, RAFT_FULL (in all of these nothing was done), RAFT_OUTCOME_UNKNOWN,
-   * RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
+   * RAFT_OVERWRITTEN, RAFT_COMMAND_TOO_LONG, RAFT_FULL (after any of these, the command was not executed),
+   * RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED, RAFT_ANSWER_LOST
    */
   propose(command: Uint8Array, options?: ProposeOptions): Promise<Uint8Array>;
-  /** Opens a session; its id. @throws as `propose` */
+  /**
+   * Opens a session and returns its id, for the option `session` of `propose`.
+   * @throws as `propose`
+   */
   openSession(options?: WaitOptions): Promise<LogIndex>;
   /**
-   * Calls `query` when it can read the state machine linearizably. Works on every server.
+   * Waits until the state machine can be read linearizably, then calls `query` and returns its result. This works on
+   * followers too. In `lease` mode, `query` is called again if the lease expires during the read.
    * @throws as `propose`; CALLBACK_FAILED if `query` throws
    */
   read<Value>(query: () => Value, options?: ReadOptions): Promise<Value>;
   /**
-   * True on a leader with a valid lease: then the state machine can be read at once, linearizably and without a
-   * message. This relies on clocks: see `clockDriftMax`. Otherwise, use `read`.
+   * Returns true if this server is the leader and holds a valid lease. You can then read the state machine immediately,
+   * and the read is linearizable without any message. Otherwise, use `read`. Leases rely on clocks: see the setting
+   * `clockDriftMax`.
    */
   isLeased(): boolean;
   /**
-   * Changes the configuration. Several steps together are one joint change.
+   * Adds, removes, promotes or demotes servers. All steps take effect together, as one change of the configuration.
    * @throws as `propose`, RAFT_CHANGE_REFUSED
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
-  /** Hands over the leadership. False: no other server took over. */
+  /** Hands over the leadership to `to`, or to the best other voter. Returns false if no other server took over. */
   transfer(to?: ServerId, options?: TransferOptions): Promise<boolean>;
-  /** Starts a snapshot. When it is finished, `snapshotIndex` of the status changes. @throws GrpError RAFT_STOPPED */
+  /**
+   * Starts a snapshot, without waiting for it. `status().snapshotIndex` changes when the snapshot is finished.
+   * @throws GrpError RAFT_STOPPED
+   */
   snapshot(): void;
   status(): RaftStatus;
-  /** As `close`. */
+  /** The same as `close`. */
   [Symbol.asyncDispose](): Promise<void>;
 }

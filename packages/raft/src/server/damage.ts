@@ -1,4 +1,9 @@
-// What a corrupt log still shows about itself: how far it went, and who votes.
+// Works out what a corrupt log still reveals: how far it went, which terms its entries had, and who the voters are.
+// log-storage.ts calls this when a server starts, and the protocol uses the resulting `Damage` to vote safely and to
+// repair the log (protocol/recovery.ts and protocol/repair.ts).
+//
+// There are two sources. One is what `@grp/storage` found when it opened the log. The other is a note that an earlier
+// start left in the hard state, because the corrupt entries themselves may have been removed since.
 import { GrpError } from '@grp/core';
 import type { LogInspection } from '@grp/storage';
 import type { ConfigurationEntry } from '../protocol/configurations.ts';
@@ -12,10 +17,10 @@ import { lossOf } from './loss.ts';
 const readBytes = 1_048_576;
 
 /**
- * What this start has found, and what an earlier one has noted before it removed the corrupt entries.
+ * Combines the corruption that is visible now with the note from an earlier start.
  *
- * Invariant: a restart forgets nothing that is noted. Example: the log went to entry 9, and the last start has cut it back
- * to 5. It looks whole now, but the server must still vote as one that has held entry 9.
+ * A restart must not forget that note. For example, suppose that the log went up to entry 9, and the previous run
+ * truncated it to 5. The log now looks intact, but the server must still vote as one that has stored entry 9.
  * @param usable the last entry before the first corrupt one
  */
 export async function readDamage(log: LogInspection, usable: LogPosition): Promise<Damage> {
@@ -33,6 +38,7 @@ export async function readDamage(log: LogInspection, usable: LogPosition): Promi
     ...found,
     committed: Math.max(commitHint, compacted.index, noted?.committed ?? 0),
     ...(comparePositions(held, usable) > 0 && { held }),
+    // The end is known only if the term of the last stored entry is known too.
     isEndKnown: isEndKnown && stored.index === lastIndex,
     ...(configuration && { configuration }),
     history,
@@ -49,7 +55,7 @@ function findingsOf({ recovered: { damage } }: LogInspection, noted: Damage | un
   return {
     log: isEndUncertain || lacksEntries || noted?.log === true,
     hardState,
-    // A lost hard state may have had a note of a later end.
+    // If the newest hard state is lost, it may have contained a note that the log went further.
     isEndKnown: wasEndKnown && !isEndUncertain && !hardState,
   };
 }
@@ -65,7 +71,7 @@ function newestOf(first: LogPosition, ...others: readonly (LogPosition | undefin
   return newest;
 }
 
-/** The terms that the log still knows. */
+/** Collects the terms of all stored entries, except those that the corruption has made unknown. */
 function historyOf({ entries }: LogInspection): History {
   const history: TermSpan[] = [];
   for (let index = entries.firstIndex - 1; index <= entries.lastIndex; index++) {
@@ -75,7 +81,10 @@ function historyOf({ entries }: LogInspection): History {
   return history;
 }
 
-/** The newest configuration after the snapshot: from the hard state, or from an entry, also behind a corrupt one. */
+/**
+ * Returns the newest configuration that is later than the snapshot, if there is one. It looks at the copy in the hard
+ * state and at all readable entries, including those after a corrupt entry.
+ */
 export async function readNewestConfiguration(log: LogInspection): Promise<ConfigurationEntry | undefined> {
   const { entries, recovered } = log;
   const payloads = new PayloadCodec();
@@ -90,12 +99,13 @@ export async function readNewestConfiguration(log: LogInspection): Promise<Confi
       const payload = payloads.decode(bytes);
       if (payload?.type === 'configuration') newest = { index, configuration: payload.configuration };
     }
+    // Continue after the entries that were read. If there were none, skip the corrupt range or the unreadable entry.
     next = (read.at(-1)?.index ?? hole?.to ?? next) + 1;
   }
   return newest;
 }
 
-/** Some entries from `from` on; none if that one is corrupt. */
+/** Reads a batch of entries that starts at `from`. Returns an empty list if the entry at `from` is corrupt. */
 export async function readOrNothing(log: LogInspection, from: LogIndex, to: LogIndex) {
   try {
     return await log.entries.read(from, to, readBytes);

@@ -1,4 +1,5 @@
-// The bytes of the hard state. The log keeps them in several places, so they also hold what must outlast its corruption.
+// Encodes the hard state: Raft's term and vote. `@grp/storage` keeps these bytes in several places, so we also use them
+// for two things that must survive a corrupt log: a note about the corruption, and the newest configuration.
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import { hardStateBytesMax } from '@grp/storage';
 import { allVoters, type ConfigurationEntry } from '../protocol/configurations.ts';
@@ -8,22 +9,29 @@ import type { HardState } from '../protocol/types.ts';
 
 export interface HardStateRecord {
   readonly hardState: HardState;
-  /** Stays until the server has recovered, because the log forgets corruption in entries that it removes. */
+  /** Kept until the server has recovered, because the log forgets about corrupt entries once they are removed. */
   readonly damage?: Damage | undefined;
-  /** The newest configuration. If it is too large, it has only the voters, then no addresses, and then it is left out. */
+  /** The newest configuration, so that the server knows the voters even if the entry or snapshot with it is lost. */
   readonly configuration?: ConfigurationEntry | undefined;
 }
 
-/** Releases up to 0.4.0 know the first three, and ignore the bytes after `committed`. */
+/**
+ * The bits that encode a `Damage`. Releases up to 0.4.0 know only the first three, and ignore the bytes that follow the
+ * index `committed`.
+ */
 const flags = { log: 1, hardState: 2, committed: 4, held: 8, isEndKnown: 16 } as const;
 
+/**
+ * Encodes the record in at most `hardStateBytesMax` bytes. If the configuration doesn't fit, this first drops the
+ * learners, then all addresses, and finally the whole configuration.
+ */
 export function encodeHardState(record: HardStateRecord): Uint8Array {
   if (record.configuration === undefined) return encode(record);
 
   const { index, configuration: whole } = record.configuration;
   const addresses = Object.fromEntries(Object.entries(whole.addresses).filter(([id]) => allVoters(whole).includes(id)));
-  for (const left of [{}, { learners: [], addresses }, { learners: [], addresses: {} }]) {
-    const bytes = encode({ ...record, configuration: { index, configuration: { ...whole, ...left } } });
+  for (const reduction of [{}, { learners: [], addresses }, { learners: [], addresses: {} }]) {
+    const bytes = encode({ ...record, configuration: { index, configuration: { ...whole, ...reduction } } });
     if (bytes.length <= hardStateBytesMax) return bytes;
   }
   return encode({ ...record, configuration: undefined });

@@ -1,3 +1,14 @@
+// Implements `RaftStorage`, the disk as the protocol machine sees it, on top of a `Log` from `@grp/storage`. When a
+// server starts, `openRaftStorage` scans the log and returns the state to start from, together with a `LogStorage`. The
+// `Replica` then calls that object to write entries and the hard state, and to save, send and install snapshots.
+//
+// Three things make this more than a thin adapter:
+// - Backpressure. The log refuses changes while it is full or busy. All changes therefore go through one queue, and are
+//   retried in order when the log has room again.
+// - Corruption. The machine is shown only the entries before the first corrupt one. The rest stay on disk for as long
+//   as possible, because they may be the last good copies in the group (ADR 34). Corrupt entries are overwritten in
+//   place when good copies arrive.
+// - Pacing. Snapshots are written with pauses, so that they don't delay requests (ADR 29).
 import {
   isUnreadable,
   type Entry as StoredEntry,
@@ -37,55 +48,65 @@ import {
 } from '../protocol/types.ts';
 import { readConfiguration, writeConfiguration, type PayloadCodec } from '../protocol/payload.ts';
 
-/** Nothing changes an encoded payload, so the log needs no copy. The machine has its own cache. */
-const handedOver = { copy: false, cache: false } as const;
+/** The log needn't copy payloads, which never change once encoded, or cache entries, which the machine does itself. */
+const appendOptions = { copy: false, cache: false } as const;
 const readBytes = 1_048_576;
-/** Bytes of a snapshot that the state machine restores at once. More would cause longer garbage collections. */
-const restoredBytes = 65_536;
-/** The header and padding of an entry in the log, at most. */
+/** The size of the pieces from which the state machine is restored. Larger pieces cause longer garbage collections. */
+const restorePieceBytes = 65_536;
+/** An upper bound for the header and padding that the log adds to each entry. */
 const frameBytes = 48;
-/** Entries that are kept in memory after a start, and their bytes. */
+/** Limits on the newest entries (the "tail") that the scan at startup keeps in memory for the machine. */
 const tailEntriesMax = 4_096;
 const tailBytesMax = 4_194_304;
-/** While entries are being written, a snapshot gets an eighth of the time. */
+/** While entries are being written, a snapshot may use an eighth of the thread's time. */
 const snapshotRhythm = busyRhythm(1 / 8);
-/** How much more than a running snapshot the log may grow. Beyond this, the snapshot gets half of the time. */
+/** If the log outgrows a running snapshot by more than this, the snapshot may use half of the thread's time. */
 const leadBytesMax = 4_194_304;
 const metadataVersion = 1;
 
 interface StoragePorts {
   readonly payloads: PayloadCodec;
   readonly random: Random;
-  /** Without it, snapshots are written at full speed. */
+  /** Used to pace snapshots. Without a clock, they are written at full speed. */
   readonly clock?: Clock;
 }
 
 export interface OpenedStorage {
   readonly storage: LogStorage;
-  /** Undefined: this is the first start of the server. */
+  /** The state to start from, or undefined if this is the server's first start. */
   readonly restored: Restored | undefined;
   /** The snapshot's content, for the state machine, in pieces. */
   readonly snapshot: AsyncIterable<Uint8Array> | undefined;
 }
 
-/** Reads an open log, and returns it as the storage of a server. */
+/** Scans an open log, and returns the server's storage together with the state and the snapshot to start from. */
 export async function openRaftStorage(log: Log, ports: StoragePorts): Promise<OpenedStorage> {
   const { found, restored } = await readStored(log, ports.payloads);
   const hasGap = found.base.index !== log.entries.firstIndex - 1;
-  const undecodable = found.last < endOf(log) ? [{ from: found.last + 1, to: endOf(log) }] : [];
+  // An entry that the log considers intact may still fail to read or decode. Treat it and those after it as corrupt.
+  const undecodable =
+    found.last < lastBeforeCorruption(log) ? [{ from: found.last + 1, to: lastBeforeCorruption(log) }] : [];
   const corrupt = hasGap ? [] : [...undecodable, ...(log.recovered.damage?.corrupt ?? [])];
   const storage = new LogStorage(log, { ...ports, shown: found, restored, hasGap, corrupt });
   return { storage, restored, snapshot: restored?.snapshot && readPieces(log, restored.snapshot.id) };
 }
 
-/** Reads the usable entries of a log, and the state with which its server would start. Writes nothing. */
+/**
+ * Scans a log without changing it. Returns its usable entries as `found`, which are those before the first corrupt
+ * entry, and the state with which its server would start as `restored`.
+ */
 export async function readStored(log: LogInspection, payloads: PayloadCodec) {
   const { damage, compacted, snapshot, hardState, commitHint: commit } = log.recovered;
   const info = snapshot && readInfo(snapshot);
-  // Entries after a lost snapshot cannot be used.
+  // If the log was compacted beyond the surviving snapshot, a newer snapshot is lost and the entries cannot be used.
   const isReachable = compacted.index <= (info?.index ?? 0);
   const base: LogPosition = isReachable ? compacted : { index: info?.index ?? 0, term: info?.term ?? 0 };
-  const { configurations, ...found } = await scan(log, base, isReachable ? endOf(log) : base.index, payloads);
+  const { configurations, ...found } = await scan(
+    log,
+    base,
+    isReachable ? lastBeforeCorruption(log) : base.index,
+    payloads,
+  );
   const isNew = hardState === undefined && damage === undefined && found.last === 0 && info === undefined;
   if (isNew) return { found, restored: undefined };
 
@@ -100,47 +121,58 @@ export async function readStored(log: LogInspection, payloads: PayloadCodec) {
   return { found, restored };
 }
 
-/** A change of the log, which returns its ticket. `done` is called when it is synced, or with the reason of a failure. */
+/** A queued change to the log. */
 interface Change {
+  /** Makes the change, and returns the log's ticket for it. It is called again if the log was full or busy. */
   readonly make: () => number;
+  /** Called when the change is synced, or with the reason why it failed. */
   readonly done: (failure?: string) => void;
 }
 
-/** A server's disk, on a log of `@grp/storage`. */
+/** The storage of one server. Create it with `openRaftStorage`. */
 export class LogStorage implements RaftStorage {
   readonly #log: Log;
   readonly #payloads: PayloadCodec;
   readonly #random: Random;
   readonly #clock: Clock | undefined;
-  /** The part of the log that the machine knows. The rest is corrupt or behind a corrupt entry: see `#repair`. */
+  /**
+   * The part of the stored log that the machine has been shown. Entries outside it are "hidden": they are corrupt, or
+   * follow a corrupt entry or a lost snapshot. `#repair` extends this part, and `#dropDamaged` removes the hidden
+   * entries. From then on, this field is undefined, because the machine and the disk have the same log.
+   */
   #shown: { readonly base: LogPosition; last: LogIndex } | undefined;
-  /** The entries that the start could not read, and that can be repaired in place. */
+  /** The entries that were unreadable at startup and can be repaired in place. */
   readonly #corrupt: readonly IndexRange[];
   /**
-   * Whether the log begins after a lost snapshot. It is determined at the start, because later compactions also move
-   * the log's first index.
+   * Whether the stored entries follow a lost snapshot. This is determined once, at startup, because later compactions
+   * also move the log's first index.
    */
   readonly #hasGap: boolean;
   #hardState: HardState;
-  /** These two are stored with the hard state. */
+  /** `#damage` and `#configuration` are included in every write of the hard state. See hard-state.ts. */
   #damage: Damage | undefined;
   #configuration: ConfigurationEntry | undefined;
-  /** Changes that the log has no space for, in order. */
+  /** The queue of changes that the log has not accepted yet, oldest first. */
   readonly #blocked: Change[] = [];
-  /** Changes that are not synced yet, by ticket. */
+  /** The changes that the log has accepted but not yet synced, in the order of their tickets. */
   readonly #unsynced: { readonly ticket: number; readonly done: Change['done'] }[] = [];
+  /** The snapshot that is being received from the leader. */
   #arriving: { readonly id: string; readonly writer: SnapshotWriter } | undefined;
+  /** The reader of the snapshot that was last sent to a follower. It stays open between chunks. */
   #reader: { readonly id: string; readonly reader: SnapshotReader } | undefined;
+  /** Unsubscribes from the log's events. */
   readonly #cancel: () => void;
   /** Whether `hurry` was called since the last snapshot began. */
   #isHurried = false;
-  /** The size of all entries that this object was asked to store. */
+  /** The total size of the entries passed to `persist`. The pacing of snapshots uses it to measure the load. */
   #loggedBytes = 0;
   /** Called when the disk is nearly full, and when there is space again. */
   onSpace: (isLow: boolean) => void = () => {};
-  /** Called when a snapshot, also a received one, could not be saved for a reason that is no bug, such as a full disk. */
+  /** Called when a local or received snapshot could not be saved for an operational reason, such as a full disk. */
   onUnsaved: (error: GrpError) => void = () => {};
-  /** Called when this entry cannot be read; without an index, the newest snapshot. */
+  /**
+   * Called when the entry at `index` turns out to be unreadable. Without an index, the newest snapshot is unreadable.
+   */
   onDamage: (error: GrpError, index?: LogIndex) => void = () => {};
 
   constructor(
@@ -155,6 +187,7 @@ export class LogStorage implements RaftStorage {
     const { hardState = { term: 0, vote: undefined }, damage } = options.restored ?? {};
     this.#hardState = hardState;
     this.#damage = damage?.log === true || damage?.hardState === true ? damage : undefined;
+    // After a loss of entries, the server doesn't call `saveConfiguration` at startup, so carry over the stored one.
     if (damage?.committed !== undefined) this.#configuration = decodeHardState(log.recovered.hardState).configuration;
     this.#log = log;
     this.#payloads = options.payloads;
@@ -171,7 +204,7 @@ export class LogStorage implements RaftStorage {
         for (const { done } of this.#unsynced.splice(0)) done(event.error.message);
       } else if (event.type === 'full') this.onSpace(true);
       else {
-        this.#makeChanges();
+        this.#drainQueue();
         if (this.#blocked.length === 0) this.onSpace(false);
       }
     });
@@ -183,9 +216,10 @@ export class LogStorage implements RaftStorage {
     let pieces: readonly (readonly StoredEntry[])[] | undefined;
     let ticket = 0;
     for (const entry of entries) this.#loggedBytes += entryBytes(entry);
-    /** The next piece to append. If the log is full or busy, the change is retried from here. */
+    // A large write is appended in several pieces. If the log is full or busy, the function below runs again later, and
+    // `next` makes it resume at the first piece that was not accepted.
     let next = 0;
-    this.#change(() => {
+    this.#enqueue(() => {
       const fresh = this.#shown === undefined ? entries : this.#repair(write);
       pieces ??= inPieces(fresh, this.#payloads, log.entryBytesMax);
       if (next === 0) {
@@ -193,11 +227,11 @@ export class LogStorage implements RaftStorage {
         if (reset !== undefined) log.reset(reset);
         if (truncateFrom !== undefined && truncateFrom <= log.entries.lastIndex) log.truncate(truncateFrom);
         log.hintCommit(commit); // after the truncation, so that the hint never covers removed entries
-        ticket = log.append(pieces[0] ?? [], hardState && this.#encode(hardState), handedOver);
+        ticket = log.append(pieces[0] ?? [], hardState && this.#encode(hardState), appendOptions);
         this.#hardState = hardState ?? this.#hardState;
         next = 1;
       }
-      for (; next < pieces.length; next++) ticket = log.append(pieces[next] ?? [], undefined, handedOver);
+      for (; next < pieces.length; next++) ticket = log.append(pieces[next] ?? [], undefined, appendOptions);
       return ticket;
     }, done);
   }
@@ -212,6 +246,7 @@ export class LogStorage implements RaftStorage {
         done(decoded.length === 0 ? undefined : decoded);
       },
       (cause: unknown) => {
+        // Hidden entries are already known to be damaged, so a failure to read them is not reported again.
         if (isUnreadable(cause) && isShown) this.onDamage(cause, from);
         done(undefined);
       },
@@ -219,11 +254,11 @@ export class LogStorage implements RaftStorage {
   }
 
   compact(through: LogIndex): void {
-    this.#change(() => this.#log.compact(through));
+    this.#enqueue(() => this.#log.compact(through));
   }
 
   recovered(): void {
-    this.#change(() => {
+    this.#enqueue(() => {
       this.#dropDamaged();
       const ticket = this.#log.settle();
       if (this.#damage === undefined) return ticket;
@@ -232,16 +267,17 @@ export class LogStorage implements RaftStorage {
     });
   }
 
-  /** Stores the newest configuration beside the log, so that no corrupt entry or snapshot hides who votes. */
+  /** Copies the newest configuration into the hard state, so that the voters stay known if the log becomes corrupt. */
   saveConfiguration({ index, configuration }: ConfigurationEntry): void {
     const isFirst = this.#configuration === undefined;
     if (isFirst && configuration.voters.length === 0) return;
     this.#configuration = { index, configuration };
 
-    // Skips the write while the server has no term yet, and after a restart with the same configuration.
+    // The first call skips the write if the same configuration is already stored, or if the server is new and has no
+    // term yet. In that case, the configuration is written together with the first term.
     const stored = decodeHardState(this.#log.recovered.hardState).configuration;
     if (isFirst && (stored === undefined ? this.#hardState.term === 0 : stored.index === index)) return;
-    this.#change(() => this.#log.append([], this.#encode(this.#hardState)));
+    this.#enqueue(() => this.#log.append([], this.#encode(this.#hardState)));
   }
 
   saveSnapshot(
@@ -266,7 +302,7 @@ export class LogStorage implements RaftStorage {
     );
   }
 
-  /** Somebody waits for a snapshot, perhaps with a timeout. So the running one and the next one are written at full speed. */
+  /** Writes the running snapshot and the next one at full speed, because a caller is waiting for a snapshot. */
   hurry(): void {
     this.#isHurried = true;
   }
@@ -311,6 +347,7 @@ export class LogStorage implements RaftStorage {
     this.#blocked.length = 0;
   }
 
+  /** Creates the pacing for one snapshot, which adapts to the entries that are written meanwhile. */
   #paceOf(writer: SnapshotWriter, clock: Clock): Pace {
     const loggedBefore = this.#loggedBytes;
     const rhythm = (isBusy: boolean): Rhythm | undefined => {
@@ -326,6 +363,11 @@ export class LogStorage implements RaftStorage {
     return this.#log.snapshots.create({ index, term, metadata: writeMetadata(id, configuration) });
   }
 
+  /**
+   * Commits the received snapshot, and then empties the log. Returns the snapshot's content, or undefined if the
+   * snapshot is incomplete or a newer one exists. If the server crashes between the two steps, the constructor of
+   * `RaftState` finishes the installation.
+   */
   async #install({ id, index, term, sizeBytes }: SnapshotInfo): Promise<SnapshotPieces | undefined> {
     const arriving = this.#arriving;
     this.#arriving = undefined;
@@ -337,7 +379,7 @@ export class LogStorage implements RaftStorage {
     await arriving.writer.commit();
     if (latestId(this.#log) !== id) return undefined;
     const emptied = withResolvers<void>();
-    this.#change(
+    this.#enqueue(
       () => {
         if (this.#shown !== undefined) this.#noteDamage();
         const ticket = this.#log.reset({ index, term });
@@ -365,9 +407,9 @@ export class LogStorage implements RaftStorage {
   }
 
   /**
-   * Overwrites corrupt entries with their good copies. The entries after them stay, because no other server may have
-   * them. By log matching, an entry equals the stored one if it, or a later one of the write, has the stored term.
-   * Returns the entries that remain to be appended. It can be called again if the log refuses a write.
+   * Uses the entries of a write to repair the hidden part of the log, and returns those that still have to be appended.
+   * Corrupt entries are overwritten in place. Unlike a truncation, this keeps the entries after them, which may exist
+   * on no other server. It is safe to call this again after the log has refused a write.
    */
   #repair({ entries, truncateFrom, reset, repairThrough = 0 }: PersistWrite): readonly Entry[] {
     const log = this.#log;
@@ -376,6 +418,7 @@ export class LogStorage implements RaftStorage {
       return entries;
     }
 
+    // By log matching, if one entry of the write has the same term as the stored entry, all earlier entries match too.
     const matching = entries.findLast(({ index, term }) => log.entries.term(index) === term)?.index ?? 0;
     const through = Math.min(Math.max(matching, repairThrough), log.entries.lastIndex);
     const same = entries.filter(({ index }) => index > shown.last && index <= through);
@@ -389,7 +432,7 @@ export class LogStorage implements RaftStorage {
     return entries.filter(({ index }) => index > shown.last);
   }
 
-  /** Removes the entries that the machine does not know, because they are corrupt or follow a gap. */
+  /** Removes the hidden entries, so that the stored log ends where the machine's log does. */
   #dropDamaged(): void {
     const shown = this.#shown;
     const { entries } = this.#log;
@@ -397,9 +440,13 @@ export class LogStorage implements RaftStorage {
     this.#noteDamage();
     if (this.#hasGap) this.#log.reset(shown.base);
     else if (entries.lastIndex > shown.last) this.#log.truncate(shown.last + 1);
-    this.#shown = undefined; // last, because a full disk can refuse the reset or the truncation
+    // This must come last. If a full disk refuses the reset or the truncation, the retry still needs `#shown`.
+    this.#shown = undefined;
   }
 
+  /**
+   * Records the damage in the hard state. Call it before removing corrupt entries, which are the only other evidence.
+   */
   #noteDamage(): void {
     if (this.#damage !== undefined) this.#log.append([], this.#encode(this.#hardState));
   }
@@ -408,13 +455,16 @@ export class LogStorage implements RaftStorage {
     return encodeHardState({ hardState, damage: this.#damage, configuration: this.#configuration });
   }
 
-  /** Changes the log, at once or when there is space. Later changes wait for earlier ones. */
-  #change(make: Change['make'], done: Change['done'] = () => {}): void {
+  /**
+   * Makes a change to the log, immediately if possible. If earlier changes are waiting for room, it waits behind them.
+   */
+  #enqueue(make: Change['make'], done: Change['done'] = () => {}): void {
     this.#blocked.push({ make, done });
-    if (this.#blocked.length === 1) this.#makeChanges();
+    if (this.#blocked.length === 1) this.#drainQueue();
   }
 
-  #makeChanges(): void {
+  /** Makes the queued changes in order, until the log is full or busy. The log's event `room` resumes the work. */
+  #drainQueue(): void {
     while (this.#blocked.length > 0) {
       const { make, done } = this.#blocked[0] as Change;
       try {
@@ -429,7 +479,10 @@ export class LogStorage implements RaftStorage {
   }
 }
 
-/** Encodes entries, in pieces that are no larger than the largest entry. The log never has room for more than a segment. */
+/**
+ * Encodes entries, and splits them into pieces that each take one append. Callers limit a piece to the size of the
+ * largest allowed entry, because the log never has room for more than one segment at a time.
+ */
 function inPieces(entries: readonly Entry[], payloads: PayloadCodec, bytesMax = readBytes): StoredEntry[][] {
   let piece: StoredEntry[] = [];
   const pieces = [piece];
@@ -460,14 +513,14 @@ async function scan(log: LogInspection, base: LogPosition, end: LogIndex, payloa
       if (runs.at(-1)?.term !== term) runs.push({ from: index, term });
       if (payload.type === 'configuration') configurations.push({ index, configuration: payload.configuration });
     }
-    tail = newest([...tail, ...read]);
+    tail = tailOf([...tail, ...read]);
     last += read.length;
   }
   return { base, runs, last, tail, configurations };
 }
 
-/** The last entries within the limits. */
-function newest(entries: readonly Entry[]): Entry[] {
+/** Returns the newest entries, up to `tailEntriesMax` entries or about `tailBytesMax` bytes. */
+function tailOf(entries: readonly Entry[]): Entry[] {
   let from = entries.length;
   let bytes = 0;
   while (from > 0 && entries.length - from < tailEntriesMax && bytes < tailBytesMax) {
@@ -476,12 +529,12 @@ function newest(entries: readonly Entry[]): Entry[] {
   return entries.slice(from);
 }
 
-function endOf({ recovered }: LogInspection): LogIndex {
+function lastBeforeCorruption({ recovered }: LogInspection): LogIndex {
   const { damage, lastIndex } = recovered;
   return Math.min(lastIndex, (damage?.corrupt[0]?.from ?? Infinity) - 1);
 }
 
-/** Stops before an entry that cannot be decoded. */
+/** Decodes stored entries, and stops before the first one that cannot be decoded. */
 function decodeAll(found: Awaited<ReturnType<Log['entries']['read']>>, payloads: PayloadCodec): Entry[] {
   const entries: Entry[] = [];
   for (const { index, term, payload: bytes } of found) {
@@ -500,7 +553,7 @@ async function* readPieces(log: Log, id: string): AsyncGenerator<Uint8Array, voi
     for (let offset = 0; offset < reader.info.sizeBytes;) {
       // The storage reads and checks a whole chunk, however little is asked for.
       const chunk = await reader.read(offset, readBytes);
-      for (let at = 0; at < chunk.length; at += restoredBytes) yield chunk.subarray(at, at + restoredBytes);
+      for (let at = 0; at < chunk.length; at += restorePieceBytes) yield chunk.subarray(at, at + restorePieceBytes);
       offset += chunk.length;
     }
   } finally {
@@ -508,7 +561,7 @@ async function* readPieces(log: Log, id: string): AsyncGenerator<Uint8Array, voi
   }
 }
 
-/** The servers of the group at a snapshot. */
+/** Returns the configuration that is stored in a snapshot's metadata. */
 export function configurationOf(held: HeldSnapshot): Configuration {
   return readInfo(held).configuration;
 }
@@ -530,8 +583,9 @@ async function writeAll(writer: SnapshotWriter, pieces: SnapshotPieces): Promise
   await writer.commit();
 }
 
+/** Passes on the pieces of a snapshot, and pauses between them in proportion to the time that producing them took. */
 async function* withPauses(pieces: SnapshotPieces, clock: Clock, pace: Pace): AsyncGenerator<Uint8Array, void, void> {
-  // The time for a piece that comes by a promise may be spent waiting, which needs no pause.
+  // An asynchronous source may spend its time waiting instead of blocking the thread, so cap what is counted as work.
   const workMsMax = Symbol.asyncIterator in pieces ? idleRhythm.workMs : Infinity;
   let from = clock.now();
   for await (const piece of pieces) {

@@ -1,3 +1,5 @@
+// Refuses to start a group's only voter if its log has lost entries. In a larger group, the other voters supply the
+// lost entries. A sole voter has nobody to ask, so an operator must restore a backup or explicitly accept the loss.
 import { defineErrors } from '@grp/core';
 import type { LogInspection } from '@grp/storage';
 import { configurationOf } from './log-storage.ts';
@@ -10,18 +12,20 @@ import type { ServerId } from '../protocol/types.ts';
 /** The server whose log is opened. */
 interface LogUser {
   readonly id: ServerId;
-  /** The directory of its log, for the message. */
+  /** The directory of the log, for the error message. */
   readonly folder: string;
-  /** The first voters of its group, if it was one of them. */
+  /** The group's initial voters, if this server was one of them. */
   readonly firstVoters: readonly ServerId[] | undefined;
-  /** Whether it knows of other servers. This counts only if the hard state does not say who votes. */
+  /** Whether the server knows of other servers. This matters only if the hard state contains no configuration. */
   readonly hasPeers: boolean;
-  /** The command of a node that gives up the lost entries. Absent: a program runs the server. */
+  /**
+   * The CLI command that accepts the loss, for the error's hint. Absent if the server is embedded in an application.
+   */
   readonly recoverCommand?: string | undefined;
 }
 
 /**
- * For `onDamage` of `openLog`: refuses a log that has lost entries which no other server can give back.
+ * Throws if the log has lost entries that no other server can supply. Call it from the `onDamage` option of `openLog`.
  * @throws GrpError RAFT_DATA_LOST
  */
 export async function refuseLoss(found: LogInspection, server: LogUser): Promise<void> {
@@ -32,7 +36,7 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   const newest = (await readNewestConfiguration(found))?.configuration ?? (snapshot && configurationOf(snapshot));
   const voters = newest === undefined ? (loss.isSnapshotLost ? undefined : firstVoters) : allVoters(newest);
   const hasOthers = (voters ?? firstVoters ?? []).some((voter) => voter !== id);
-  // Releases up to 0.4.0 keep the voters only in the log, so its lost part may have added some.
+  // Releases up to 0.4.0 don't copy the configuration into the hard state, so the lost entries may have added voters.
   const mayHaveGrown = decodeHardState(hardState).configuration === undefined;
   if (hasOthers || (mayHaveGrown && hasPeers)) return;
 
@@ -46,7 +50,6 @@ export async function refuseLoss(found: LogInspection, server: LogUser): Promise
   throw lossError('RAFT_DATA_LOST', { context: { files, entries: lossText(loss) }, hint });
 }
 
-/** The error of a server that cannot get its data back. */
 const lossError = defineErrors({
   RAFT_DATA_LOST: {
     kind: 'failure',

@@ -1,22 +1,23 @@
-// Acknowledged entries that a corrupt log has lost. Only another server or a person's word lets its server continue.
+// Determines which acknowledged entries a corrupt log has lost, and describes them for messages. A server with such a
+// loss can continue only if another server supplies the entries, or if an operator accepts the loss.
 import type { LogInspection } from '@grp/storage';
 import type { LogIndex } from '../protocol/types.ts';
 
 /** What a log has lost beyond a torn last write. */
 export interface Loss {
-  /** The first entry that cannot be used. All later ones depend on it. */
+  /** The first entry that cannot be used. Later entries cannot be applied without it, even if they are intact. */
   readonly from: LogIndex;
   /** The last entry that is known to have existed. */
   readonly to: LogIndex;
   /** Whether an unknown number of entries after `to` is missing, too. */
   readonly isEndLost: boolean;
-  /** Whether the snapshot is gone, without which no entry can be used. */
+  /** Whether the snapshot that precedes the stored entries is lost, which makes all of them unusable. */
   readonly isSnapshotLost: boolean;
-  /** The corrupt or missing files, below the directory of the server. */
+  /** The corrupt or missing files, relative to the server's directory. */
   readonly files: readonly string[];
 }
 
-/** Undefined: all data is there, except perhaps a last write that a power cut has torn. */
+/** Returns what the log has lost. Returns undefined if nothing is missing, except perhaps a torn last write. */
 export function lossOf({ recovered, damageSites }: Pick<LogInspection, 'recovered' | 'damageSites'>): Loss | undefined {
   const { damage, compacted, snapshot, lastIndex } = recovered;
   if (damage === undefined) return undefined;

@@ -11,18 +11,21 @@ import type { SnapshotPieces } from '../state/state-machine.ts';
 import type { Entry, LogIndex, SnapshotInfo } from '../protocol/types.ts';
 
 /**
- * Keeps everything in memory, so it is lost when the process ends. For tests and demonstrations. After a restart, such
- * a server needs a new id.
+ * A `RaftStorage` for tests and demonstrations. It keeps everything in memory, so all data is lost when the process
+ * ends. A server that uses it must therefore take a new id after each restart.
  */
 export class MemoryStorage implements RaftStorage {
+  /** The index just before the first of `#entries`. */
   #base: LogIndex = 0;
   #entries: Entry[] = [];
   #snapshot: { readonly info: SnapshotInfo; readonly bytes: Uint8Array } | undefined;
+  /** The chunks of the snapshot that is being received from the leader. */
   #arriving: Uint8Array[] = [];
+  /** Counts the snapshots, to give each a unique id. */
   #count = 0;
   readonly #later: (callback: () => void) => void;
 
-  /** @param later Calls a function after the current call, such as `queueMicrotask`. */
+  /** @param later runs a callback after the current call has returned, for example `queueMicrotask` */
   constructor(later: (callback: () => void) => void) {
     this.#later = later;
   }
@@ -52,7 +55,7 @@ export class MemoryStorage implements RaftStorage {
     done: (snapshot: SnapshotInfo | undefined, bug?: unknown) => void,
   ): void {
     const id = `${index}-${term}-${++this.#count}`;
-    all(pieces).then(
+    joinPieces(pieces).then(
       (bytes) => {
         const info = { id, index, term, configuration, sizeBytes: bytes.length };
         if ((this.#snapshot?.info.index ?? 0) < index) this.#snapshot = { info, bytes };
@@ -89,7 +92,7 @@ export class MemoryStorage implements RaftStorage {
   }
 }
 
-async function all(pieces: SnapshotPieces): Promise<Uint8Array> {
+async function joinPieces(pieces: SnapshotPieces): Promise<Uint8Array> {
   const parts: Uint8Array[] = [];
   for await (const piece of pieces) parts.push(piece);
   return joined(parts);

@@ -1,3 +1,16 @@
+// `createRaft`, which assembles one server of a Raft group and gives it the promise-based `Raft` interface (api.ts).
+//
+// The protocol itself is in `RaftMachine`, which does no I/O. A `Replica` drives that machine, and connects it to the
+// storage (`LogStorage`), the network and the application's state machine. A `Scrubber` checks the disk in the
+// background. This file creates these parts, validates arguments, applies timeouts, and turns the replica's callbacks
+// into promises, errors and events.
+//
+// A server goes through these states:
+// - Created: requests fail with RAFT_NOT_STARTED.
+// - Starting: `start` reads the log, restores the state machine and joins the network. It can be retried if it fails.
+// - Running: `#parts` is set.
+// - Ended: `#endedFor` is set, and requests fail with RAFT_STOPPED. A server ends through `stop`, which first hands
+//   over the leadership, or through a fault, such as a failed disk. It cannot be started again.
 import {
   causeText,
   Events,
@@ -73,8 +86,8 @@ import type { Join, ProposeOptions, Raft, RaftEvent, RaftOptions, RaftPorts, Rea
 export type { WaitOptions };
 
 /**
- * The pause before a failed snapshot is retried, if a program asked for it. The machine retries its own snapshots
- * itself.
+ * The delay before retrying a failed snapshot that the application requested. The machine retries the snapshots that it
+ * schedules itself.
  */
 const snapshotRetryMs: Millis = 5_000;
 /** A snapshot that keeps failing for the same reason is reported this often. */
@@ -93,7 +106,10 @@ export function createRaft(ports: RaftPorts, options: RaftOptions): Raft {
   return new RaftNode(checkOptions('createRaft', ports, portChecks), checked);
 }
 
-/** The part of a server's status that each request needs. Undefined: the server has not started, or has stopped. */
+/**
+ * Returns the few status fields that are needed for every request, much more cheaply than `status()`. Returns undefined
+ * if the server has not started or has stopped.
+ */
 export function summaryOf(raft: Raft | undefined): RaftSummary | undefined {
   return raft instanceof RaftNode ? RaftNode.summaryOf(raft) : raft?.status();
 }
@@ -157,19 +173,22 @@ class RaftNode implements Raft {
   readonly #payloads = new PayloadCodec();
   readonly #report: Report;
   readonly #ending = new Ending();
-  /** The log may allow less than `commandBytesMax`. */
+  /** The size limit for commands. It is lower than `commandBytesMax` if the log's limit for entries requires that. */
   readonly #commandBytesMax: number;
   #parts: RunningParts | undefined;
+  /** The reason why the server has ended, for error messages. Undefined until then. */
   #endedFor: string | undefined;
   #faultCause: unknown;
+  /** Set while the server is quarantined because its replica differs from the others. Reads fail with this error. */
   #quarantineReason: GrpError | undefined;
-  /** From the first call of the state machine's `restore` until the snapshot is restored. */
+  /** True while a snapshot is being restored. The state machine is incomplete then, so clients must not read it. */
   #isRestoring = false;
   #starting: Promise<void> | undefined;
   #stopping: Promise<void> | undefined;
-  /** The index that a snapshot must reach for the last call of `snapshot`. */
+  /** The applied index at the last call of `snapshot`. Failed snapshots are retried until one reaches this index. */
   #wantedSnapshot = 0;
   #cancelSnapshot: Cancel = () => {};
+  /** The last snapshot failure that was reported, to avoid repeating the report too often. */
   #snapshotProblem = { reason: '', reportedAt: -Infinity };
   readonly closed = this.#ending.closed;
 
@@ -191,7 +210,7 @@ class RaftNode implements Raft {
     this.#events = new Events((cause) => this.#report(callbackError('A listener of raft', cause)), eventNames);
   }
 
-  /** No method, because programs get this object. */
+  /** This is static so that it doesn't appear as a method on the object that applications receive. */
   static summaryOf(node: RaftNode): RaftSummary | undefined {
     return node.#endedFor === undefined ? node.#parts?.replica.summary() : undefined;
   }
@@ -212,7 +231,7 @@ class RaftNode implements Raft {
     const random = this.#ports.random.fork(`raft:${id}`);
     const opened = await openRaftStorage(log, { payloads, clock, random: random.fork('snapshots') });
     const { storage, restored } = opened;
-    const sessioned = this.#sessioned();
+    const sessioned = this.#createSessionedMachine();
     try {
       await this.#restore(sessioned, opened);
       this.#checkNotEnded();
@@ -227,7 +246,7 @@ class RaftNode implements Raft {
       random,
       onDiskThrough: onDisk?.through,
       ...(bootstrap && { bootstrap: { ...bootstrap, outgoing: [], learners: [] } }),
-      ...(restored && { restored: withoutOriginal(restored, this.#options.groupId?.forkedAt) }),
+      ...(restored && { restored: withoutAddressesBeforeFork(restored, this.#options.groupId?.forkedAt) }),
     });
     const join: Join = (joining) =>
       overseer?.join?.(joining, (changed) => network.join(changed)) ?? network.join(joining);
@@ -252,15 +271,18 @@ class RaftNode implements Raft {
       peers,
       clock,
       onEffect: (effect) => this.#onEffect(effect, storage),
-      onRestored: () => void (this.#isRestoring = false),
+      onRestored: () => {
+        this.#isRestoring = false;
+      },
       onSnapshotFailed: (cause) => this.#snapshotFailed(cause),
       onFatal: (cause) => this.#fault(causeText(cause), cause),
       ...(defer && { defer }),
     });
-    const serving = this.#serving(replica, sessioned);
+    const serving = this.#createServing(replica, sessioned);
     const { configuration, configurationIndex } = machine.status();
     peers.configure(configuration);
-    // A corrupt log of an older release may show outdated voters.
+    // Don't save the configuration if entries were lost. Older releases kept no copy of it in the hard state, so a
+    // corrupt log that one of them wrote may show outdated voters.
     if (restored?.damage.committed === undefined) {
       storage.saveConfiguration({ index: configurationIndex, configuration });
     }
@@ -288,7 +310,8 @@ class RaftNode implements Raft {
     this.#events.emit(event);
   }
 
-  #sessioned(): SessionedStateMachine {
+  /** Wraps the application's state machine so that it supports client sessions, and so that a restore is noticed. */
+  #createSessionedMachine(): SessionedStateMachine {
     const { stateMachine, onDisk } = this.#options;
     const restore: StateMachine['restore'] = (piece, position) => {
       this.#isRestoring = true;
@@ -315,13 +338,15 @@ class RaftNode implements Raft {
     });
   }
 
+  /** Starts the scrubber, handles corruption that is found while running, and logs any that was found at startup. */
   #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
     const { log, clock, logger } = this.#ports;
     const { id, group = 'raft' } = this.#options;
     const { voters } = replica.status().configuration;
     const scrubber = new Scrubber({ log, replica, clock, logger, group });
     storage.onDamage = (error, index) => {
-      // The state machine lacks such an entry. The next start fetches it from another server.
+      // A new snapshot can replace only entries that the state machine has applied. If a later entry is corrupt, the
+      // server has to stop. After a restart, it fetches the entry from another server.
       if (index !== undefined && index > replica.status().appliedIndex) this.#fault(error.message, error);
       else scrubber.repair(error, index);
     };
@@ -352,7 +377,7 @@ class RaftNode implements Raft {
     checkLength(commandBytes(command), this.#commandBytesMax);
     const { id = 0, sequence = 0, acknowledged = 0 } = wait.session ?? {};
     const payload = this.#payloads.prepare({ type: 'command', session: id, sequence, acknowledged, command });
-    const { answer } = await this.#ended(wait, (replica, done) => {
+    const { answer } = await this.#request(wait, (replica, done) => {
       // Copies the response, because the state machine may reuse its buffer, and a session may keep it.
       const copy = (ended: Proposed): void =>
         done(
@@ -366,7 +391,7 @@ class RaftNode implements Raft {
 
   async openSession(options?: WaitOptions): Promise<LogIndex> {
     const wait = checkOptions('raft.openSession', options, waitChecks);
-    return (await this.#ended(wait, (replica, done) => replica.propose({ type: 'register' }, done))).index;
+    return (await this.#request(wait, (replica, done) => replica.propose({ type: 'register' }, done))).index;
   }
 
   async change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void> {
@@ -374,7 +399,7 @@ class RaftNode implements Raft {
     const wait = checkOptions('raft.change', options, waitChecks);
     const copies = steps.map((step) => ({ ...step }));
     const hint = 'The status of the group says which servers it has now.';
-    await this.#ended(
+    await this.#request(
       wait,
       (replica, done) => replica.change(copies, done),
       () => raftError('RAFT_OUTCOME_UNKNOWN', { hint }),
@@ -385,7 +410,7 @@ class RaftNode implements Raft {
     checkValue('raft.read', 'query', query, is.function);
     const { mode = 'read-index', ...wait } = checkOptions('raft.read', options, readChecks);
     if (this.#quarantineReason !== undefined) throw this.#quarantineReason;
-    const ended = await this.#ended<ReadEnded>(
+    const ended = await this.#request<ReadEnded>(
       wait,
       (replica, done) => replica.read(mode, (respond) => respond(attempt(query)), done),
       readTimedOut,
@@ -433,6 +458,7 @@ class RaftNode implements Raft {
 
   async #stop(): Promise<void> {
     if (this.#endedFor === undefined && this.#parts?.replica.status().role === 'leader') {
+      // The handover is not lasting, so that this server can take the leadership back after a restart.
       await this.transfer(undefined, { isLasting: false });
     }
     if (this.#endedFor === undefined) {
@@ -442,6 +468,7 @@ class RaftNode implements Raft {
     await this.closed;
   }
 
+  /** Marks the server as ended, and stops all its parts. This fails the pending requests. */
   #end(reason: string): void {
     this.#endedFor ??= reason;
     const parts = this.#parts;
@@ -452,13 +479,14 @@ class RaftNode implements Raft {
     parts?.peers.close();
   }
 
+  /** Stops the server after a fatal error, and emits the event `fault`. */
   #fault(reason: string, cause?: unknown): void {
     if (this.#endedFor !== undefined) return;
     const { id } = this.#options;
     this.#ports.logger.log('error', 'raft.fault', { id, reason });
     this.#endedFor = reason;
     this.#faultCause = cause;
-    // First, the last messages of the machine are sent, such as the one to the next leader.
+    // Defer the shutdown, so that the machine's last messages are still sent, such as the handover to the next leader.
     queueMicrotask(() => {
       this.#end(reason);
       const error = needsOtherCode(cause) ? cause : stopped(id, reason, cause);
@@ -468,6 +496,7 @@ class RaftNode implements Raft {
     });
   }
 
+  /** Reports a failed snapshot, and schedules a retry in case the application is still waiting for one. */
   #snapshotFailed(cause: unknown): void {
     if (this.#endedFor !== undefined) return;
     this.#options.overseer?.onSnapshotFailed?.(cause);
@@ -479,24 +508,30 @@ class RaftNode implements Raft {
     });
     const reason = causeText(cause);
     const last = this.#snapshotProblem;
-    const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, ''); // each attempt has another file
+    // Each attempt uses a different temporary file, so ignore its name when comparing failures.
+    const problem = reason.replace(/[\d-]+\.snapshot\.\d+\.tmp/g, '');
     if (problem === last.reason && clock.now() < last.reportedAt + snapshotReportMs) return;
     this.#snapshotProblem = { reason: problem, reportedAt: clock.now() };
     this.#report(raftError('RAFT_SNAPSHOT_FAILED', { context: { id: this.#options.id, reason }, cause }));
   }
 
-  #serving(replica: Replica, sessioned: SessionedStateMachine): Serving {
+  /** Collects what `serveClient` needs to handle requests from remote clients. Also attaches the budget, if any. */
+  #createServing(replica: Replica, sessioned: SessionedStateMachine): Serving {
     const { id, clients = false, stateMachine, groupId, budget } = this.#options;
     budget?.attach({ id, replica, isSettled: (command) => sessioned.isSettled(command) });
     const mayServe = (): boolean => this.#endedFor === undefined && groupId?.mayServe() !== false;
     const { logger } = this.#ports;
     let hasGroup = false;
-    // A server that waits to be added serves no reads: its empty state is not even a stale state of the group.
+    // A server that is waiting to be added must not serve even stale reads, because its empty state isn't the group's.
+    const hasJoinedGroup = (): boolean => {
+      hasGroup ||= replica.status().configuration.voters.length > 0;
+      return hasGroup;
+    };
     const mayRead = (): boolean =>
       this.#quarantineReason === undefined &&
       !this.#isRestoring &&
       this.#options.onDisk?.unconfirmed === undefined &&
-      (hasGroup ||= replica.status().configuration.voters.length > 0);
+      hasJoinedGroup();
     const admit = this.#options.overseer?.admit;
     return {
       id,
@@ -524,14 +559,19 @@ class RaftNode implements Raft {
     return this.#parts;
   }
 
-  /** Waits until a request is executed. @throws the error of a failure, a timeout or the signal */
-  async #ended<Result extends Proposed | ReadEnded = Proposed>(
+  /**
+   * Submits a request to the replica by calling `ask`, and waits for its successful result.
+   * @param unknown creates the error for a timeout, or for another case in which the outcome is unknown
+   * @throws GrpError if the request fails or times out, or the signal's reason if it is aborted
+   */
+  async #request<Result extends Proposed | ReadEnded = Proposed>(
     { timeoutMs = responseTimeoutMs, signal }: WaitOptions,
     ask: (replica: Replica, done: (ended: Result) => void) => void,
     unknown: () => GrpError = outcomeUnknown,
   ): Promise<Extract<Result, { type: 'done' }>> {
     const { clock } = this.#ports;
-    // Refused as a public call, so that a loop of requests lets the server finish its stop.
+    // `namingCaller` yields to the event loop after many failures in a row. Without that, a caller that retries in a
+    // tight loop would keep the server from finishing its shutdown.
     if (this.#endedFor !== undefined) await namingCaller(undefined, () => this.#checkNotEnded());
     const { replica } = this.#running();
     signal?.throwIfAborted();
@@ -542,7 +582,7 @@ class RaftNode implements Raft {
     try {
       ask(replica, resolve);
       const ended = await promise;
-      if (ended.type !== 'done') throw this.#failure(ended, unknown);
+      if (ended.type !== 'done') throw this.#errorFor(ended, unknown);
       return ended as Extract<Result, { type: 'done' }>;
     } finally {
       cancel();
@@ -550,7 +590,7 @@ class RaftNode implements Raft {
     }
   }
 
-  #failure(ended: Exclude<Proposed, { type: 'done' }>, unknown: () => GrpError): GrpError {
+  #errorFor(ended: Exclude<Proposed, { type: 'done' }>, unknown: () => GrpError): GrpError {
     const { id } = this.#options;
     if (ended.type === 'full') return raftError('RAFT_FULL', { context: { problem: ended.problem } });
     if (ended.type === 'unknown') return unknown();
@@ -573,10 +613,11 @@ class RaftNode implements Raft {
 }
 
 /**
- * Removes the addresses from before a fork, so that it never connects to the group from which it was copied. Its leader
- * stores the addresses of its own servers.
+ * For a group that was forked (copied) from another group at index `forkedAt`, removes the addresses from the
+ * configurations up to that index. They belong to the original group, to which the fork must never connect. The fork's
+ * leader stores the addresses of its own servers later.
  */
-function withoutOriginal(restored: Restored, forkedAt: LogIndex | undefined): Restored {
+function withoutAddressesBeforeFork(restored: Restored, forkedAt: LogIndex | undefined): Restored {
   if (forkedAt === undefined) return restored;
   const forget = <Entry extends ConfigurationEntry>(entry: Entry): Entry =>
     entry.index > forkedAt ? entry : { ...entry, configuration: { ...entry.configuration, addresses: {} } };
@@ -601,20 +642,24 @@ function outcomeUnknown(): GrpError {
 
 type Attempt<Value> = { readonly value: Value } | { readonly error: GrpError };
 
-/** Calls the function of a read. It runs in the driver, where an error would stop the server. */
+/**
+ * Calls the `query` of a read, and captures its result or error. The query runs inside the replica's driver, where an
+ * uncaught error would stop the server.
+ */
 function attempt<Value>(query: () => Value): Attempt<Value> {
   const what = 'The function of a read';
   try {
     const value = query();
     if (!isThenable(value)) return { value };
     const result = Promise.resolve(value).catch((thrown: unknown) => Promise.reject(failureOf(what, thrown)));
-    result.catch(() => {}); // the read may fail before anybody waits for it
+    result.catch(() => {}); // avoids an unhandled rejection if the read fails and nobody awaits this promise
     return { value: result as Value };
   } catch (thrown) {
     return { error: failureOf(what, thrown) };
   }
 }
 
+/** The refusals that have an error code of their own. `changeRefused` handles those of a configuration change. */
 const refusals = {
   'not-leader': 'RAFT_NO_LEADER',
   transferring: 'RAFT_TRANSFERRING',
