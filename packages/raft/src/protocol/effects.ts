@@ -62,15 +62,18 @@ export type Input =
   | { readonly type: 'change'; readonly ticket: Ticket; readonly steps: readonly MembershipStep[] }
   /**
    * Asks the leader to hand over to `to`, or by default to the best voter. Answered by `transferred` or `refused`. With
-   * `isLasting` (default true), the new leader does not pass the leadership on merely because another server has a
-   * higher id.
+   * `isLasting` (default true), the new leader keeps the leadership against servers of equal priority. Without it, the
+   * one with the highest id eventually takes over.
    */
   | { readonly type: 'transfer'; readonly ticket: Ticket; readonly to?: ServerId; readonly isLasting?: boolean }
   /** All `persist` effects up to this number are synced, and would survive a power cut. */
   | { readonly type: 'durable'; readonly number: number }
   /** A write has failed. It is not retried, and the server stops. */
   | { readonly type: 'persist-failed'; readonly reason: string }
-  /** Reports whether the disk is nearly full. While it is, this server neither leads nor accepts entries. */
+  /**
+   * Reports whether the disk is nearly full. While it is, this server accepts no entries and starts no election. If it
+   * is the leader, it tries to hand over.
+   */
   | { readonly type: 'space'; readonly isLow: boolean }
   /** Starts or ends a quarantine. A quarantined server must not lead, because its state differs from the majority's. */
   | { readonly type: 'aside'; readonly isAside: boolean }
@@ -232,7 +235,7 @@ export type Effect =
   | { readonly type: 'recovered' }
   /** This server has stopped and sends no more messages. */
   | { readonly type: 'stopped'; readonly reason: string }
-  /** A message was ignored. This effect exists only so that the host can count such messages. */
+  /** A message was ignored. The host may count these. */
   | { readonly type: 'drop'; readonly reason: string };
 
 /**

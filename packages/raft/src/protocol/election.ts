@@ -47,8 +47,8 @@ export function startElections(state: RaftState): void {
 }
 
 /**
- * Handles a closed connection. If it led to our leader, the leader has probably crashed. We then drop the extra
- * patience that an open connection earns, and start an election as soon as the other servers are allowed to vote.
+ * Handles a closed connection. If it led to our leader, the leader has probably crashed. We then skip the extra wait
+ * of `leaderPatienceMs`, and start an election as soon as the other servers are allowed to vote.
  */
 export function onDisconnected(state: RaftState, peer: ServerId): void {
   const { leader, role, now, deadlines, election } = state;
@@ -71,8 +71,8 @@ export function trustAgain({ election: { doubted }, peerBackoff, now }: RaftStat
 
 /**
  * Postpones an election that became due while this process was paused, so that we first read the messages that arrived
- * in the meantime. We wait as long as the pause lasted, because a leader on the same busy machine may have been paused
- * too. The postponements add up to at most one election timeout. Otherwise, a machine whose timers are always late
+ * in the meantime. We wait as long as the pause lasted, because a leader on the same busy computer may have been paused
+ * too. The postponements add up to at most one election timeout. Otherwise, a server whose timers are always late
  * would never hold an election.
  */
 export function postponeElection(state: RaftState, pausedMs: Millis): void {
@@ -142,8 +142,8 @@ export function onVoteRequest(state: RaftState, from: ServerId, request: VoteReq
 }
 
 /**
- * Says whether we would vote for the sender, without changing our term or vote. We also refuse while a long message
- * from our leader is still arriving (`leaderMovesUntil`).
+ * Says whether we would vote for the sender, without changing our term or vote. Unlike a real vote, a pre-vote is also
+ * refused while a long message from our leader is still arriving (`leaderMovesUntil`).
  */
 function onPreVoteRequest(state: RaftState, from: ServerId, request: VoteRequest): void {
   const isWelcome =
@@ -226,7 +226,7 @@ export function countVotes(state: RaftState): void {
     const refusals = side.filter((voter) => votes.get(voter) === false).length;
     return side.length > 0 && side.length - refusals < majority(side.length);
   });
-  // Too many voters have refused, so don't wait for the round to time out. Retry after a short random delay, which
+  // If too many voters have refused, don't wait for the round to time out. Retry after a short random delay, which
   // keeps two candidates from colliding again.
   if (isLost && (state.deadlines.get('election') ?? 0) > now + config.heartbeatMs * 3) {
     waitForElection(

@@ -35,8 +35,8 @@ export function onAppend(state: RaftState, from: ServerId, request: AppendReques
  * postpone our election, and repeat our last response so that the leader does not step down (ADR 38).
  *
  * That response carries the round of the last complete message, so it renews no lease and confirms no new read. For
- * example, 1 MB takes 8 s at 1 Mbit/s. The leader stays in office, but its lease ends after 162 ms, and its reads wait
- * for the round that is queued behind the long message.
+ * example, 1 MB takes 8 s at 1 Mbit/s. The leader stays in office, but with the default settings its lease ends after
+ * 162 ms, and its reads wait for the round that is queued behind the long message.
  */
 export function onReceiving(state: RaftState, from: ServerId): void {
   const { following, election, term, now } = state;

@@ -35,7 +35,7 @@ export type History = readonly TermSpan[];
 export function provenHistory(last: LogPosition, histories: readonly History[]): History {
   const spans = new Map<Term, TermSpan>([[last.term, { term: last.term, from: last.index, to: last.index }]]);
   const all = histories.flatMap((history) => history.map((span) => ({ history, span })));
-  /** The histories that share a later term with the target than the term being examined. */
+  /** The histories that share a term with the target, among the newer terms that the loop has already visited. */
   const joined = new Set<History>();
 
   for (const [term, found] of groupBy(

@@ -1,10 +1,10 @@
-// Everything that a Raft leader does: replicating and committing entries (Raft paper, §5.3), sending snapshots (§7),
+// The leader's side of Raft: replicating and committing entries (Raft paper, §5.3), sending snapshots (§7),
 // changing the configuration (§6), and handing over the leadership. "Ongaro 2014" is the Raft dissertation.
 //
 // A write normally takes this path:
 // 1. `propose` appends the entry to the leader's log.
 // 2. At the end of the step, machine.ts calls `replicate`, which sends each follower what it lacks. The leader writes
-//    to its own disk in parallel. A `Progress` (progress.ts) tracks each follower; `onMismatch` lists its modes.
+//    to its own disk in parallel. A `Progress` (progress.ts) tracks each follower.
 // 3. Followers acknowledge the entry once it is on their disks, and `advanceCommit` commits it when a quorum has it.
 // 4. The new commit index travels with the next entries, or on its own after `commitNewsMs`.
 //
@@ -403,7 +403,7 @@ function onMatch(state: RaftState, progress: Progress, match: LogIndex): void {
   if (isNews) advanceCommit(state);
 }
 
-/** Sends each follower the entries, heartbeat or commit index that it is due. Called at the end of every step. */
+/** Sends each follower any entries, heartbeat or commit index that it needs. Called at the end of every step. */
 export function replicate(state: RaftState): void {
   const { deadlines, now, config, leading } = state;
   const isBeat = leading.mustBeat;
@@ -471,7 +471,7 @@ function mayFeed({ log }: RaftState, progress: Progress): boolean {
   return !progress.isLowOnSpace && !(progress.mode === 'probe' && progress.isProbeSent);
 }
 
-/** Sends the entries that `feed` has had read from disk. */
+/** Completes a disk read that `feed` started, by sending the entries to the follower. */
 export function onEntriesRead(state: RaftState, ticket: Ticket, entries: readonly Entry[] | undefined): void {
   const { log, leading } = state;
   const progress = [...leading.followers.values()].find(({ reading }) => reading === ticket);
@@ -601,7 +601,7 @@ const backOffMax = 32;
 
 /**
  * Starts a handover to `to`, or by default to the best successor. With `isLasting`, the target becomes a "chosen"
- * leader, which does not pass the leadership on merely because another server has a higher id.
+ * leader, which `considerTakeover` does not replace by a server with the same priority and a higher id.
  */
 export function requestHandover(state: RaftState, ticket: Ticket, to: ServerId | undefined, isLasting: boolean): void {
   if (state.role !== 'leader') return refuse(state, ticket, 'not-leader');

@@ -43,7 +43,7 @@ export class LogView {
   readonly #rules: Pick<Rules, 'durableThrough'>;
   /** The position before the first entry. */
   base: LogPosition;
-  /** The terms of all entries, which takes only a few bytes per election. */
+  /** The terms of all entries. Storing them as runs takes only a few bytes per election. */
   runs: TermRun[];
   lastIndex: LogIndex;
   /** The newest entries, ending at `lastIndex`. */
@@ -135,7 +135,7 @@ export class LogView {
 
   /**
    * Returns the entries that start at `from` and fit into `bytesMax`. The first entry is included even if it is larger.
-   * Returns undefined if that entry is not in the cache.
+   * Returns undefined if that entry has to be read from disk.
    */
   slice(from: LogIndex, bytesMax: number): readonly Entry[] | undefined {
     const start = from - this.cacheFrom;

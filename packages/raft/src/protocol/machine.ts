@@ -7,8 +7,8 @@
 // 2. `runDeadlines` fires the timers that are due.
 // 3. `endStep` sends, writes and applies what has changed. Doing this once per step batches the work of many inputs.
 //
-// This file only dispatches and reports the status. All state is in `RaftState` (state.ts), and the rules are functions
-// in the modules imported below.
+// This file also detects a stalled disk and reports the server's status. The protocol's state is in `RaftState`
+// (state.ts), and its rules are functions in the modules imported below.
 //
 // A bare section number such as §8 refers to the Raft paper (Ongaro and Ousterhout, 2014). "Ongaro 2014" is the
 // dissertation.
@@ -28,7 +28,7 @@ import { becomeFollower } from './roles.ts';
 import { considerYielding, recordStall, sitOutElection, wasSlow } from './slowness.ts';
 import { drop, emit, knownConfiguration, RaftState, refuse, send, type RaftMachineOptions } from './state.ts';
 
-/** If a timer fires more than this much too late, we assume that the process or its computer was paused. */
+/** If a timer is late by more than this, we assume that the process or its computer was paused. */
 const lateMs = 3;
 
 /** The status of a server at one moment: its role, its term, and how far its log has got. */
@@ -64,7 +64,7 @@ export interface RaftStatus extends recovery.RecoveryStatus {
   readonly isCaughtUp: boolean;
   /** True while this server recovers from a possible loss of log entries, or of its term and vote. */
   readonly isRecovering: boolean;
-  /** True while this server's disk is nearly full, which keeps it from leading. */
+  /** True while this server's disk is nearly full. It then accepts no entries, and does not stand for election. */
   readonly isLowOnSpace?: boolean;
   /**
    * True if, within the last minute, this server was the leader and its network, disk or CPU was too slow for the load.

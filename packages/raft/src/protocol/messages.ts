@@ -51,12 +51,12 @@ export interface AppendRequest {
   readonly rank: number;
   /**
    * Set if the receiver may have lost part of its log. It has recovered once it has all entries up to `through`. `life`
-   * is that of its `RecoveryRequest`, or `unnoticedLife` if only the leader has noticed the loss.
+   * echoes the receiver's `RecoveryRequest`, or is `unnoticedLife` if only the leader has noticed the loss.
    */
   readonly recovery?: { readonly life: number; readonly through: LogIndex };
   /**
-   * The leader is handing over to the receiver, which should keep the leadership even if another server has a higher
-   * id. Releases up to 0.3.0 ignore this flag.
+   * The leader is handing over to the receiver, which should keep the leadership even if another server with the same
+   * priority has a higher id. Releases up to 0.3.0 ignore this flag.
    */
   readonly isChosen?: boolean;
 }
@@ -74,8 +74,8 @@ export interface AppendResponse {
    */
   readonly mismatch?: { readonly previous: LogIndex; readonly hint: LogPosition };
   /**
-   * Set while the sender recovers from a possible loss of data, to the `life` of its `RecoveryRequest`. Its `match`
-   * must then not count towards commits.
+   * Set while the sender recovers from a possible loss of data, so its `match` must not count towards commits. The
+   * value is the `life` of its `RecoveryRequest`.
    */
   readonly recoveringLife?: number;
   /** The sender's disk is nearly full, so it accepts no entries. */

@@ -130,8 +130,8 @@ async function handOver(from: Server, to: Server, steps: Steps, cut: number, ben
 const snapshot: Probe = async (bench, steps) => {
   for (const cut of bench.cuts(steps.length)) {
     for (const behind of new Set([0, Math.floor(cut / 2), Math.max(0, cut - 1)])) {
-      // `behind` is how many steps the receiver has applied. It is empty after a crash, but has an older state if it
-      // was only disconnected, and `restore` must replace that state.
+      // `behind` is how many steps the receiver has applied. A server is empty after a crash, but one that was only
+      // disconnected has an older state, which `restore` must replace.
       const [from, to] = [await bench.start(), await bench.start({ isEmpty: behind === 0 })];
       play(to, steps.slice(0, behind), { queries: [] });
       const [one, other] = await handOver(from, to, steps, cut, bench);
@@ -228,7 +228,7 @@ const storesIndex: Probe = async (bench, steps) => {
   return undefined;
 };
 
-/** After a restore, a machine on disk must report the applied index that it had when the snapshot began. */
+/** After a restore, a machine on disk must report the applied index from the moment when the snapshot began. */
 const restoresIndex: Probe = async (bench, steps) => {
   const [from, to] = [await bench.start({ isEmpty: true }), await bench.start({ isEmpty: true })];
   if (from.values.onDisk === undefined) return undefined;
@@ -243,7 +243,7 @@ const restoresIndex: Probe = async (bench, steps) => {
   return `appliedIndex was ${wanted} when the snapshot began, but is ${found} after its restore. The snapshot must contain the index, and no later commands.`;
 };
 
-/** A machine on disk must have the same state after a restart, although the log is then replayed. */
+/** A machine on disk must have the same state after a restart, even though the restart replays the log. */
 const restarts: Probe = async (bench, steps) => {
   if (bench.reopen === undefined) return undefined;
   const server = await bench.start({ isEmpty: true });

@@ -168,8 +168,8 @@ export class Server {
     this.prepare(step);
     if (step === raise) return { what: show(step), digest: 0, shown: () => '', isRefused: false };
     const result = this.applyEntry(encodeValue(step, this.#codec), ++this.index);
-    // The first byte is 1 for a refused command, and 2 if the response could not be encoded. In the second case, all
-    // servers would seem to agree, so we fail the test by letting `decodeValue` throw.
+    // The first byte is 1 for a refused command, and 2 if the response is lost, for example because it cannot be
+    // encoded. All servers would lose it and seem to agree, so we fail the test by letting `decodeValue` throw.
     if (result[0] === 2) decodeValue(result, this.#codec, 'command');
     return { ...this.outcome(`the outcome of ${show(step)}`, result), isRefused: result[0] === 1 };
   }
