@@ -8,9 +8,9 @@
 // - `snapshot`: the follower needs entries that the leader has compacted, so it gets a snapshot, one chunk at a time.
 //   It moves to `replicate` when it has installed the snapshot.
 //
-// Several fields refer to a "round". The leader numbers its rounds of heartbeats, each request carries the current
-// number, and a response echoes the highest number that the follower has seen. This lets the leader tell stale
-// responses from fresh ones.
+// Several fields refer to a "round". The leader numbers its rounds of heartbeats. Each append or snapshot request
+// carries the current number, and a response echoes the highest number that the follower has seen. This lets the leader
+// tell stale responses from fresh ones.
 import { invariant, type Millis } from '@grp/core';
 import type { Ticket } from './effects.ts';
 import type { LogIndex, ServerId, SnapshotInfo } from './types.ts';
@@ -30,7 +30,8 @@ export interface SnapshotTransfer {
    */
   overtakenAt: Millis | undefined;
   /**
-   * How often the chunk at `offset` was sent on the current connection. Each copy doubles the wait for the next one.
+   * How many times the chunk at `offset` was sent on the current connection. Each copy doubles the wait before the next
+   * retransmission, up to a limit.
    */
   copies: number;
 }

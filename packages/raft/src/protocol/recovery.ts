@@ -14,7 +14,7 @@
 // `append-request`s as the "goal". By leader completeness, the goal covers every committed entry that the server had
 // acknowledged. The recovery ends when the server has stored the log up to the goal, or is elected itself.
 //
-// If there is no leader and no server can be elected, repair.ts fetches the missing entries.
+// While there is no leader, repair.ts fetches the missing entries from the other servers.
 import { below, invariant } from '@grp/core';
 import { allServers, allVoters } from './configurations.ts';
 import type { AppendRequest, RecoveryResponse } from './messages.ts';
@@ -67,8 +67,9 @@ export function mayVoteFor(state: RaftState, last: LogPosition, candidate = stat
  * Whether the entries that this server has lost are provably uncommitted, so that it may lead without them. This
  * matters if it has the only good snapshot.
  *
- * The proof has two parts. No other voter reports that it has held more than this server's usable log. And the voters
- * that are unsure where their log ended form no quorum, so every quorum has a voter that never had those entries.
+ * The proof has two parts. First, every other voter reports that it has held no more than this server's usable log.
+ * Second, this server and the voters that are unsure where their log ended do not form a quorum together. Every quorum
+ * therefore includes a voter that certainly never had the lost entries.
  */
 function lacksOnlyUncommitted(state: RaftState): boolean {
   const { recovery, repair, log, rules } = state;

@@ -88,7 +88,7 @@ export function onRepairRequest(state: RaftState, from: ServerId, request: Repai
 }
 
 /**
- * Starts reading entries from `wanted` on for `server`, from the usable log or from the corrupt part of the disk.
+ * Starts a disk read for `server` that begins at the entry `wanted`, which may lie beyond the end of the usable log.
  * Returns false if no entry is wanted, if this server doesn't have it, or if a read for `server` is already pending.
  */
 function readEntries(state: RaftState, server: ServerId, wanted: LogPosition | undefined): boolean {
@@ -155,8 +155,8 @@ function takeEntries(state: RaftState, source: ServerId, entries: readonly Entry
   // If this server is a candidate, its votes were granted for the log as it was before this change.
   stepDown(state);
   if (first.index <= log.lastIndex) truncateFrom(state, first.index);
-  // The new entries may differ from those of this term's leader. If it returns, its commit index must not apply to
-  // them.
+  // The new entries may differ from those of this term's leader. If that leader comes back, this server must neither
+  // acknowledge them nor commit them before it has compared them with the leader's log.
   following.verified = Math.min(following.verified, first.index - 1);
   following.acknowledged = Math.min(following.acknowledged, first.index - 1);
   appendToLog(state, end < 0 ? entries : entries.slice(0, end));
@@ -182,7 +182,8 @@ export function continueRepair(state: RaftState): void {
 function planRepairs(state: RaftState): Plan[] {
   const { log, recovery, repair } = state;
   if (state.isLowOnSpace || log.durable < log.lastIndex) return [];
-  // This server has lost its snapshot. A write would discard the stored entries after it, which may be the last copies.
+  // Append nothing if this server has lost its snapshot. A write would discard the stored entries that follow the lost
+  // snapshot, and they may be the last copies.
   if (log.lastIndex === recovery.damage.gapAfter) return [];
 
   const reports = [ownReport(state), ...repair.reports.values()];

@@ -48,7 +48,7 @@ function endLeadership(state: RaftState): void {
 
 /**
  * Ends the leadership handover, if there is one, and reports the result to the caller that requested it.
- * @param isDone whether this server has stopped leading, be it through the handover or for another reason
+ * @param isDone true if this server has stopped leading, whether through the handover or for another reason
  */
 export function endHandover(state: RaftState, isDone: boolean): void {
   const { target } = state.handover;
@@ -84,8 +84,8 @@ export function leaderTimeoutMs(state: RaftState, leader: ServerId): Millis {
 }
 
 /**
- * On a slow link, heartbeats queue up behind entries. Servers don't suspect each other while data keeps arriving (ADR
- * 38), but only up to this delay. A leader whose heartbeats take even longer is of no use.
+ * On a slow link, heartbeats queue up behind entries. Servers don't suspect each other while data keeps arriving
+ * (ADR 38), but only up to this delay. A leader whose heartbeats take even longer is of no use.
  */
 export const lagMsMax: Millis = 60_000;
 

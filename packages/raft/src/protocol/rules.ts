@@ -18,7 +18,10 @@ export interface OpenWrite {
 
 /** Raft's safety rules. Each comment describes the correct rule, which is the one in `paperRules`. */
 export interface Rules {
-  /** §5.4.1: the log with the later last term is more up to date. With equal terms, the longer log is. Ties pass. */
+  /**
+   * §5.4.1: whether the candidate's log is at least as up to date as the voter's. The log with the later last term is
+   * more up to date. With equal terms, the longer log is.
+   */
   readonly isUpToDate: (candidate: LogPosition, own: LogPosition) => boolean;
   /**
    * §5.2: a candidate needs the votes of a majority. During a joint change, it needs both the old and the new majority.
@@ -77,7 +80,7 @@ export interface Rules {
   readonly appendsWhileInstalling: boolean;
   /**
    * §6; Ongaro 2014, §4.2.3: a server that has heard from the leader within the minimum election timeout grants no
-   * vote.
+   * vote, except in a leadership handover.
    */
   readonly heedsLeader: (now: number, heardAt: number, electionTimeoutMs: number) => boolean;
   /**

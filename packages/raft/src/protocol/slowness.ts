@@ -98,9 +98,9 @@ export function wasSlow({ slowness, now }: RaftState): boolean {
 }
 
 /**
- * Whether this leader is too slow for the load. That is the case if its heartbeats are delayed by more than the normal
- * lag, and a request has arrived when an entry had already been queued behind another one for `queueAgeMsMax` (or for
- * the normal lag, if that is longer). Heartbeats that are delayed by more than `lagMsMax` are enough on their own.
+ * Whether this leader is too slow for the load. Two conditions must hold. First, its heartbeats are delayed by more
+ * than `normalLagMs`. Second, requests were still arriving after a queued entry had waited for `queueAgeMsMax` (or for
+ * `normalLagMs`, if that is longer). If heartbeats are delayed by more than `lagMsMax`, the second is not required.
  *
  * The conditions deliberately exclude these cases:
  * - A full link whose calls still finish in time. For example, eight writers that each wait for their response saturate
@@ -133,7 +133,8 @@ function canOthersServe(state: RaftState): boolean {
  * Returns the highest cooldown level in the group, which determines this leader's tenure.
  *
  * The leader's own cooldown is included only if it has followed no other leader since that cooldown began, or if a
- * transfer chose it. Otherwise, the group's only slow server could win a later election and then stay for 30 s.
+ * transfer chose it. If it were always included, the group's only slow server could win a later election and then stay
+ * for 30 s.
  */
 function levelOfGroup(state: RaftState): number {
   const { leading, election, slowness, handover, term } = state;

@@ -1,5 +1,5 @@
-// All the protocol state of one Raft server. `RaftMachine` (machine.ts) owns one `RaftState`, and the other files in
-// this directory are functions that take it as their first argument.
+// All the protocol state of one Raft server. `RaftMachine` (machine.ts) owns one `RaftState`, and most other files in
+// this directory consist of functions that take it as their first argument.
 //
 // The machine does no I/O. It runs in "steps": each step handles a batch of inputs, changes this state, and collects
 // "effects", such as messages to send and entries to write. The "host" is the code around the machine, which performs
@@ -7,7 +7,7 @@
 //
 // The file has three parts:
 // - `RaftState`, and the options and stored data from which it is built when the server starts.
-// - One class for each area of the protocol, which names the file that uses it.
+// - One class for the state of each area of the protocol, such as elections or reads.
 // - Helpers that emit effects, or that change the term, vote, commit index and log while checking Raft's invariants.
 import { Deadlines, invariant, type Millis, type Random } from '@grp/core';
 import type { RaftConfig } from '../config.ts';
@@ -85,7 +85,7 @@ export class RaftState {
   graceUntil: Millis = 0;
   /** Extends the timeouts for other servers after they were wrongly suspected. */
   readonly peerBackoff: TimeoutBackoff;
-  /** Extends the timeout for disk writes after a stalled write has completed after all. */
+  /** Extends the timeout for disk writes once a write that seemed stalled has completed. */
   readonly diskBackoff: TimeoutBackoff;
   readonly election = new ElectionState();
   readonly following = new FollowingState();
@@ -235,7 +235,7 @@ class ElectionState {
   rank: number | undefined;
   /** Peers with an open connection, if the host reports connections. */
   readonly connected = new Set<ServerId>();
-  /** Peers that timed out although their connection is open. A later message from one shows a false alarm. */
+  /** Peers that timed out although their connection is open. If one sends a message, it was a false alarm. */
   readonly doubted = new Set<ServerId>();
   /** How long this server has postponed its election because its own process was paused. */
   postponedMs: Millis = 0;
@@ -263,7 +263,7 @@ class ElectionState {
   hasObjected = false;
 }
 
-/** What a follower has received from its leader, and what it still has to respond. See follower.ts. */
+/** What a follower has received from its leader, and what its next response must contain. See follower.ts. */
 class FollowingState {
   /** The log is known to match that of the leader of `verifiedTerm` up to this index. */
   verified: LogIndex = 0;

@@ -86,7 +86,7 @@ export function entryBytes({ payload }: Entry): number {
 }
 
 /**
- * The content of a snapshot, which is read piece by piece while later commands are applied. Keep the pieces at about 64
- * KiB, so that producing one doesn't block the event loop for long.
+ * The content of a snapshot, which is read piece by piece while later commands are applied. Keep the pieces at about
+ * 64 KiB, so that producing one doesn't block the event loop for long.
  */
 export type SnapshotPieces = Iterable<Uint8Array> | AsyncIterable<Uint8Array>;

@@ -119,7 +119,7 @@ export type RaftEvent =
     }
   | { readonly type: 'configuration'; readonly index: LogIndex; readonly configuration: Configuration }
   | { readonly type: 'applied'; readonly index: LogIndex }
-  /** This server started with a log that was corrupt or incomplete, and has now recovered. */
+  /** This server has recovered from a possible loss of log entries, or of its term and vote. */
   | { readonly type: 'recovered' }
   /** Another server has connected and has sent its current address. */
   | { readonly type: 'heard'; readonly peer: ServerId; readonly address: string }
@@ -189,13 +189,14 @@ export interface Raft extends Listenable<RaftEvent>, Closable {
    */
   read<Value>(query: () => Value, options?: ReadOptions): Promise<Value>;
   /**
-   * Returns true if this server is the leader and holds a valid lease. You can then read the state machine immediately,
-   * and the read is linearizable without any message. Otherwise, use `read`. Leases rely on clocks: see the setting
-   * `clockDriftMax`.
+   * Returns true if this server is the leader, holds a valid lease, and has applied all committed entries. You can then
+   * read the state machine immediately, and the read is linearizable without any message. Otherwise, use `read`. Leases
+   * rely on clocks: see the setting `clockDriftMax`.
    */
   isLeased(): boolean;
   /**
    * Adds, removes, promotes or demotes servers. All steps take effect together, as one change of the configuration.
+   * If they change more than one voter, the group uses joint consensus.
    * @throws as `propose`, RAFT_CHANGE_REFUSED
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;

@@ -48,7 +48,7 @@ import {
 } from '../protocol/types.ts';
 import { readConfiguration, writeConfiguration, type PayloadCodec } from '../protocol/payload.ts';
 
-/** The log needn't copy payloads, which never change once encoded, or cache entries, which the machine does itself. */
+/** Encoded payloads never change, so the log need not copy them. It need not cache them, because the machine does. */
 const appendOptions = { copy: false, cache: false } as const;
 const readBytes = 1_048_576;
 /** The size of the pieces from which the state machine is restored. Larger pieces cause longer garbage collections. */
@@ -246,7 +246,7 @@ export class LogStorage implements RaftStorage {
         done(decoded.length === 0 ? undefined : decoded);
       },
       (cause: unknown) => {
-        // Hidden entries are already known to be damaged, so a failure to read them is not reported again.
+        // The hidden part of the log is already known to be damaged, so a failure to read it is not reported again.
         if (isUnreadable(cause) && isShown) this.onDamage(cause, from);
         done(undefined);
       },
@@ -274,7 +274,7 @@ export class LogStorage implements RaftStorage {
     this.#configuration = { index, configuration };
 
     // The first call skips the write if the same configuration is already stored, or if the server is new and has no
-    // term yet. In that case, the configuration is written together with the first term.
+    // term yet. A new server's configuration is written together with the first term.
     const stored = decodeHardState(this.#log.recovered.hardState).configuration;
     if (isFirst && (stored === undefined ? this.#hardState.term === 0 : stored.index === index)) return;
     this.#enqueue(() => this.#log.append([], this.#encode(this.#hardState)));
@@ -365,8 +365,8 @@ export class LogStorage implements RaftStorage {
 
   /**
    * Commits the received snapshot, and then empties the log. Returns the snapshot's content, or undefined if the
-   * snapshot is incomplete or a newer one exists. If the server crashes between the two steps, the constructor of
-   * `RaftState` finishes the installation.
+   * snapshot is incomplete or a newer one exists. If the server crashes between the two steps and the log doesn't
+   * match the snapshot, `openLog` empties the log at the next start.
    */
   async #install({ id, index, term, sizeBytes }: SnapshotInfo): Promise<SnapshotPieces | undefined> {
     const arriving = this.#arriving;

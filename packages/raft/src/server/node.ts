@@ -173,7 +173,7 @@ class RaftNode implements Raft {
   readonly #payloads = new PayloadCodec();
   readonly #report: Report;
   readonly #ending = new Ending();
-  /** The size limit for commands. It is lower than `commandBytesMax` if the log's limit for entries requires that. */
+  /** The size limit for commands. It is `commandBytesMax`, or less if the log only accepts smaller entries. */
   readonly #commandBytesMax: number;
   #parts: RunningParts | undefined;
   /** The reason why the server has ended, for error messages. Undefined until then. */
@@ -310,7 +310,7 @@ class RaftNode implements Raft {
     this.#events.emit(event);
   }
 
-  /** Wraps the application's state machine so that it supports client sessions, and so that a restore is noticed. */
+  /** Wraps the application's state machine to add client sessions, and to set `#isRestoring` when a restore begins. */
   #createSessionedMachine(): SessionedStateMachine {
     const { stateMachine, onDisk } = this.#options;
     const restore: StateMachine['restore'] = (piece, position) => {
@@ -338,7 +338,7 @@ class RaftNode implements Raft {
     });
   }
 
-  /** Starts the scrubber, handles corruption that is found while running, and logs any that was found at startup. */
+  /** Starts the scrubber, handles corruption that is found while running, and logs entries lost before the start. */
   #watchDamage(replica: Replica, storage: LogStorage): Scrubber {
     const { log, clock, logger } = this.#ports;
     const { id, group = 'raft' } = this.#options;
@@ -570,7 +570,7 @@ class RaftNode implements Raft {
     unknown: () => GrpError = outcomeUnknown,
   ): Promise<Extract<Result, { type: 'done' }>> {
     const { clock } = this.#ports;
-    // `namingCaller` yields to the event loop after many failures in a row. Without that, a caller that retries in a
+    // `namingCaller` yields to the event loop after many failures in one turn. Without that, a caller that retries in a
     // tight loop would keep the server from finishing its shutdown.
     if (this.#endedFor !== undefined) await namingCaller(undefined, () => this.#checkNotEnded());
     const { replica } = this.#running();
