@@ -1,18 +1,21 @@
+// Remembers what the most recent commands did on this server, so that replica-check.ts can compare that with other
+// servers. A command's "outcome" is a 32-bit digest of its result, by default of the response's bytes.
 import { mix } from '@grp/core/wire';
 import type { LogIndex } from '../../protocol/types.ts';
 
-/** The entries after `after`, up to `through`. */
+/** A range of log entries. It excludes `after` and includes `through`. */
 export interface Span {
   readonly after: LogIndex;
   readonly through: LogIndex;
 }
 
-/** The outcomes of so many entries are kept, in 1 MiB. Only a comparison of the states covers older ones. */
+/** How many entries' outcomes are kept (1 MiB). Older differences can be found only by comparing the whole state. */
 export const outcomesMax = 262_144;
 
 /**
- * The digests of the newest outcomes, as running sums. The digest of a span is a difference of two sums, so it does not
- * depend on the snapshot from which this server has started.
+ * A ring buffer that holds, for each recent entry, the running sum of the outcomes up to it. The digest of a span is
+ * the difference of two sums. Two servers therefore get the same digest even if they began summing at different
+ * snapshots.
  */
 export class Outcomes {
   #sums: Int32Array | undefined;
@@ -24,9 +27,13 @@ export class Outcomes {
     return { after: Math.max(this.#after, this.#through - outcomesMax + 1), through: this.#through };
   }
 
-  /** Notes the outcome of a command. The entries since the last one were no commands. */
+  /**
+   * Records the outcome of the command at `index`. Entries skipped since the last call were not commands, and add 0.
+   */
   add(index: LogIndex, digest: number): void {
-    const sums = (this.#sums ??= new Int32Array(outcomesMax));
+    this.#sums ??= new Int32Array(outcomesMax);
+    const sums = this.#sums;
+    // Start a new span if this is the first command, the index has gone back, or the gap is larger than the buffer.
     if (this.#through === 0 || index <= this.#through || index - this.#through >= outcomesMax) {
       this.#after = this.#through = index - 1;
     }
@@ -36,12 +43,12 @@ export class Outcomes {
     this.#through = index;
   }
 
-  /** A snapshot has replaced the state. */
+  /** Discards all outcomes, for example because a snapshot has replaced the state. */
   forget(): void {
     this.#after = this.#through = 0;
   }
 
-  /** The part of a span that is known, with its digest; undefined: no part is. */
+  /** Returns the part of `wanted` whose outcomes are known, with its digest, or undefined if no part is known. */
   within(wanted: Span): (Span & { readonly digest: number }) | undefined {
     const { span } = this;
     const [after, through] = [Math.max(span.after, wanted.after), Math.min(span.through, wanted.through)];

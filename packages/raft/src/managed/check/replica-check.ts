@@ -1,3 +1,18 @@
+// Detects replicas that have diverged. Raft keeps the logs equal, but a bug or a clock in a state machine can still
+// make the states differ. Each server runs one `ReplicaCheck`, which `ReplicaConsistency` (../consistency.ts) connects
+// to the network. See ADR 26, and "Comparing replicas" in PROTOCOL.md.
+//
+// There are two comparisons:
+// - Outcomes. A command's "outcome" is a digest of its result. Once a second, a server asks each voter for the digest
+//   of the new outcomes. If it differs from its own, a binary search finds the first entry that differs.
+// - States. Every ten minutes, or on `verify`, the leader appends a "mark", a log entry that changes nothing. Each
+//   server that applies the mark calculates the digest of its whole state at that point, and asks the others for
+//   theirs.
+//
+// A difference raises an alarm, which is stored on disk and spreads to the other servers. A server that disagrees with
+// a majority of the voters is "odd". If the state machine is strict, an odd server quarantines itself: it neither
+// serves reads nor leads. The alarm ends when an operator clears it, when only servers that agree are left in the
+// group, or, for a difference of states, when a later comparison finds the states equal.
 import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { checkOptions, waitChecks } from '@grp/core/edge';
 import { digestOfBytes, extendedLevel } from '@grp/core/wire';
@@ -28,53 +43,67 @@ import { StateDigest } from './state-digest.ts';
 
 interface CheckPorts {
   readonly state: CheckedState;
-  /** As in `CheckRequest`. Code of another version may keep the same state in another form. */
+  /** The state machine's version, as in `CheckRequest.state`. Versions may represent the same state differently. */
   readonly version: number;
   readonly level: Pick<GroupLevel, 'required' | 'raise'>;
   readonly group: () => string;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
-  /** `unable`: the server has an older release. Undefined: no response. Never rejects. */
+  /**
+   * Sends a request to another server. Resolves to `unable` if that server doesn't support the check, as with an older
+   * release, and to undefined if it doesn't respond. Never rejects.
+   */
   readonly ask: (id: ServerId, request: CheckRequest) => Promise<CheckResponse | 'unable' | undefined>;
-  /** `difference` or `isAside` has changed. */
+  /** Called when `difference` or `isAside` has changed. */
   readonly onChange: () => void;
-  /** Stores the alert for `resume`. Never rejects. */
+  /** Stores the alarm, which is passed to `resume` after a restart. Never rejects. */
   readonly save: (alarm: Alarm) => Promise<void>;
   readonly clock: Clock;
 }
 
 type Asked = Pick<CheckRequest, 'outcomes' | 'state' | 'begin'>;
 
+/** The pause between two rounds of checks. */
 const roundMs: Millis = 1_000;
+/** How often `verify` checks its progress. */
 const pollMs: Millis = 50;
-/** Pauses between comparisons of the state: `short` after a start and while replicas differ. */
+/**
+ * The pause between comparisons of the state. `short` applies after startup and while strict replicas' states differ.
+ */
 const pausesMs = { short: 60_000, long: 600_000 } as const;
-/** A pause is at least so many times as long as the last digest took. */
+/**
+ * The pause is also at least this many times as long as the last digest took, which limits the cost of large states.
+ */
 const pauseFactor = 100;
-const verifyMs: Millis = 60_000;
-/** `verify` asks servers without a digest again for so long, because they may be busy, or the leader may be changing. */
-const againMs: Millis = 2_000;
-/** A server that is further behind, as in a replay, calculates no digest. */
+const verifyTimeoutMs: Millis = 60_000;
+/** How long `verify` keeps asking servers that supplied no digest. They may be busy, or the leader may be changing. */
+const retryMs: Millis = 2_000;
+/** A server ignores a mark that is more than this many entries behind the commit index, as when it replays its log. */
 const lagMax = 10_000;
-/** An entry with this level begins a comparison of the states. It changes nothing, and all releases skip it. */
+/** A mark is encoded as the entry that raises the format level to 0, because every release skips that entry. */
 const markLevel = 0;
 
-/** Compares the replica of this server with the others: outcomes each second, and the whole state from time to time. */
+/** Compares this server's replica with those of the other servers, and keeps the resulting alarm. */
 export class ReplicaCheck {
   readonly #ports: CheckPorts;
   readonly #outcomes = new Outcomes();
-  /** The entry up to which the outcomes of each voter are compared. */
+  /** For each voter, the entry up to which its outcomes have been compared with this server's. */
   readonly #compared = new Map<ServerId, LogIndex>();
-  /** The last entry that began a comparison of the states. */
+  /**
+   * The latest mark (index 0 if there was none since startup). The pause before the next comparison counts from `at`.
+   * `isJudged` becomes true when the digests for this mark have been collected and compared.
+   */
   #mark = { index: 0, at: 0, isJudged: true };
+  /** This server's digest for the latest mark. */
   #digest: StateDigest | undefined;
-  /** The last entry after which the states were equal. */
+  /** The latest mark at which the states were found equal. */
   #equalAt: LogIndex = 0;
   #difference: ReplicaDifference | undefined;
   #isQuarantined = false;
+  /** Differences up to this entry are ignored. See `Alarm.cleared`. */
   #cleared: LogIndex = 0;
   #saving: Promise<void> = Promise.resolve();
-  /** Undefined: the server does not run. */
+  /** Cancels the timer of the next round. Undefined while the check is stopped. */
   #cancelRound: Cancel | undefined;
 
   constructor(ports: CheckPorts) {
@@ -90,7 +119,7 @@ export class ReplicaCheck {
     return this.#isQuarantined;
   }
 
-  /** Returns the state machine for the log. It tells this object about each outcome. */
+  /** Wraps a state machine, so that this object sees each outcome, each mark and each restored snapshot. */
   watch(machine: StateMachine): StateMachine {
     const { outcome, skippedThrough } = this.#ports.state;
     return {
@@ -99,7 +128,7 @@ export class ReplicaCheck {
         const response = machine.apply(command, index);
         if (index <= (skippedThrough?.() ?? 0)) return response;
         this.#outcomes.add(index, outcome?.() ?? (ArrayBuffer.isView(response) ? digestOfBytes(response) : 0));
-        if (levelInEntry(command) === markLevel) this.#marked(index);
+        if (levelInEntry(command) === markLevel) this.#onMark(index);
         return response;
       },
       restore: (piece, position) => {
@@ -110,7 +139,7 @@ export class ReplicaCheck {
     };
   }
 
-  /** Continues with what `save` has stored last. Call it before the log is opened. */
+  /** Restores the alarm that was last passed to `save`. Call this before the log is opened. */
   resume(alarm: Alarm | undefined): void {
     this.#difference = alarm?.difference;
     this.#isQuarantined = alarm?.isAside === true && this.#ports.state.isStrict;
@@ -118,7 +147,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * Clears the alert on all servers; one that is down learns it when it returns. A later difference raises a new alert.
+   * Clears the alarm on all servers. A server that is down learns of this when it returns. A difference at a later
+   * entry raises a new alarm.
    * @throws GrpError RAFT_NO_LEADER
    */
   async clear(): Promise<void> {
@@ -141,13 +171,15 @@ export class ReplicaCheck {
     this.#compared.clear();
   }
 
+  /** Responds to another server's request. */
   answer({ term, leader, outcomes, state, begin, cleared }: CheckRequest): CheckResponse {
     const status = this.#status();
     if (status?.leader === undefined || status.leader !== leader || status.term !== term) {
       return { isAside: this.#isQuarantined };
     }
     this.#clearThrough(cleared);
-    if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {}); // the peer asks again
+    // A failure can be ignored, because the peer asks again.
+    if (begin === true && status.role === 'leader') this.#begin(status).catch(() => {});
     return {
       isAside: this.#isQuarantined,
       applied: status.appliedIndex,
@@ -160,17 +192,22 @@ export class ReplicaCheck {
     };
   }
 
-  /** Compares the whole state of all servers. @throws GrpError RAFT_NOT_VERIFIED */
+  /**
+   * Compares the whole state of all servers now: has the leader append a mark, and then polls until the digests are
+   * ready.
+   * @throws GrpError RAFT_NOT_VERIFIED if the state machine has no digest, the digest fails, or the timeout expires
+   */
   async verify(options?: WaitOptions): Promise<Verification> {
-    const { signal, timeoutMs = verifyMs } = checkOptions('raft.verify', options, waitChecks);
+    const { signal, timeoutMs = verifyTimeoutMs } = checkOptions('raft.verify', options, waitChecks);
     const { clock, raft, group, state } = this.#ports;
     const failure = (problem: string, cause?: unknown): Error =>
       raftError('RAFT_NOT_VERIFIED', { context: { group: group(), problem }, cause });
     if (state.digests === undefined) throw failure('its state machine has no digest');
     const deadline = clock.now() + timeoutMs;
-    // The leader's word counts. A server that is behind still meets the entries of earlier comparisons.
+    // Only a mark after this index, which the leader supplies, is new. This server's own position would not do: if it
+    // is behind, it has yet to apply the marks of earlier comparisons.
     let after: LogIndex = Infinity;
-    let againUntil: Millis = deadline;
+    let retryUntil: Millis = deadline;
     for (let askedAt = -Infinity; ; await sleep(clock, pollMs, signal)) {
       signal?.throwIfAborted();
       const status = raft().status();
@@ -181,9 +218,9 @@ export class ReplicaCheck {
       }
       const digests = isBegun ? await this.#compareStates(index) : undefined;
       if (digests !== undefined) {
-        againUntil = Math.min(againUntil, clock.now() + againMs);
-        const isWhole = digests.size === allServers(status.configuration).length;
-        if (isWhole || clock.now() >= againUntil) return this.#verification(index, digests, status);
+        retryUntil = Math.min(retryUntil, clock.now() + retryMs);
+        const isComplete = digests.size === allServers(status.configuration).length;
+        if (isComplete || clock.now() >= retryUntil) return this.#verification(index, digests, status);
         continue;
       }
       if (clock.now() >= deadline) {
@@ -195,7 +232,8 @@ export class ReplicaCheck {
       }
       if (isBegun || clock.now() < askedAt + roundMs || status.leader === undefined) continue;
       askedAt = clock.now();
-      after = Math.min(after, await this.#begin(status).catch(() => Infinity)); // it fails if the leader has changed
+      // `#begin` fails if the leader has changed. In that case, the loop tries again after `roundMs`.
+      after = Math.min(after, await this.#begin(status).catch(() => Infinity));
     }
   }
 
@@ -214,12 +252,17 @@ export class ReplicaCheck {
   #nextRound(): void {
     const { clock } = this.#ports;
     const cancel = clock.wakeAt(clock.now() + roundMs, () => {
-      const next = (): void => void (this.#cancelRound === cancel && this.#nextRound());
-      this.#round().then(next, next); // it fails if the server stops or the leader changes
+      const next = (): void => {
+        // Don't continue if the check was stopped or restarted during the round.
+        if (this.#cancelRound === cancel) this.#nextRound();
+      };
+      // A round fails if the server stops or the leader changes, which needs no handling.
+      this.#round().then(next, next);
     });
     this.#cancelRound = cancel;
   }
 
+  /** The periodic work: updates the alarm, compares new outcomes, and finishes or begins a comparison of the states. */
   async #round(): Promise<void> {
     const { state } = this.#ports;
     const status = this.#ports.raft().status();
@@ -227,7 +270,7 @@ export class ReplicaCheck {
     if (known !== undefined && status.isCaughtUp && !isOpen(known, status.configuration)) {
       this.#clearThrough(known.index);
     }
-    // An operator may have cleared the alert while this server was away.
+    // An operator may have cleared the alarm while this server was down. The leader's response would say so.
     else if (known !== undefined && status.leader !== undefined && status.role !== 'leader') {
       await this.#ask(status.leader, {});
     }
@@ -241,7 +284,11 @@ export class ReplicaCheck {
     await this.#begin(status);
   }
 
-  /** Whether to compare the states again, after the comparison at `mark`. */
+  /**
+   * Whether this server should begin a new comparison of the states. Normally only the leader does, and only if
+   * commands were applied since `mark`. While the states of a strict state machine differ, any server does, to find out
+   * whether the alarm can end.
+   */
   #isComparisonDue(status: RaftStatus, mark: { readonly index: LogIndex; readonly at: Millis }): boolean {
     const { clock, state } = this.#ports;
     if (this.#lacksLevel || this.#digest?.value === 'pending') return false;
@@ -252,12 +299,13 @@ export class ReplicaCheck {
     return isDue && (isSuspect || hasNews);
   }
 
+  /** Looks for the first new entry whose outcome differs on some voter, and has all voters' outcomes for it judged. */
   async #compareOutcomes({ id: self, configuration }: RaftStatus): Promise<void> {
     const voters = configuration.voters.filter((id) => id !== self);
     for (const id of this.#compared.keys()) if (!voters.includes(id)) this.#compared.delete(id);
     const found = await Promise.all(voters.map((id) => this.#firstDifference(id, self)));
     const known = this.#difference;
-    // A server that was missing may complete a majority.
+    // If no majority agreed on an earlier difference, judge it again. A server that was missing then may decide it now.
     const undecided = known?.kind === 'outcome' && known.odd.length === 0 ? [known.index] : [];
     for (const index of new Set([...undecided, Math.min(...found)])) {
       if (index === Infinity) continue;
@@ -265,7 +313,7 @@ export class ReplicaCheck {
       const digests = new Map<ServerId, number>();
       const digestOn = async (id: ServerId): Promise<void> => {
         const outcomes =
-          id === self ? this.#outcomes.within(span) : (await this.#askAble(id, { outcomes: span }))?.outcomes;
+          id === self ? this.#outcomes.within(span) : (await this.#askIfSupported(id, { outcomes: span }))?.outcomes;
         if (outcomes !== undefined) digests.set(id, outcomes.digest);
       };
       await Promise.all([self, ...voters].map(digestOn));
@@ -273,7 +321,11 @@ export class ReplicaCheck {
     }
   }
 
-  /** The first new entry whose outcome differs on a voter; Infinity: there is none, or it would be no news. */
+  /**
+   * Returns the first entry, among those not compared yet, whose outcome differs between this server and the voter
+   * `id`. Returns Infinity if there is none, if the voter cannot be compared now, or if one of the two is already known
+   * to be odd.
+   */
   async #firstDifference(id: ServerId, self: ServerId): Promise<LogIndex> {
     const after = this.#compared.get(id);
     const { through } = this.#outcomes.span;
@@ -290,6 +342,7 @@ export class ReplicaCheck {
     return first ?? Infinity;
   }
 
+  /** Whether the response's outcomes differ from this server's. False if this server doesn't know that whole span. */
   #differs({ outcomes }: CheckResponse): boolean {
     const own = outcomes && this.#outcomes.within(outcomes);
     return (
@@ -300,11 +353,13 @@ export class ReplicaCheck {
     );
   }
 
-  /** Undefined: the server has stopped responding. */
+  /**
+   * Finds the first differing entry in a span that is known to differ. Returns undefined if the peer stops responding.
+   */
   async #bisect(id: ServerId, { after, through }: Span): Promise<LogIndex | undefined> {
     while (through - after > 1) {
       const middle = Math.floor((after + through) / 2);
-      const response = await this.#askAble(id, { outcomes: { after, through: middle } });
+      const response = await this.#askIfSupported(id, { outcomes: { after, through: middle } });
       if (response?.applied === undefined) return undefined;
       if (this.#differs(response)) through = middle;
       else after = middle;
@@ -312,7 +367,10 @@ export class ReplicaCheck {
     return through;
   }
 
-  /** Returns the digests of the servers that have one; undefined: some are still calculating. */
+  /**
+   * Collects the digests for the mark at `index`, and raises or ends the alarm accordingly. Returns the digests of the
+   * servers that have one, or undefined if some server is still calculating.
+   */
   async #compareStates(index: LogIndex): Promise<ReadonlyMap<ServerId, number> | undefined> {
     const status = this.#ports.raft().status();
     const own = this.#stateAt(index, status);
@@ -320,27 +378,35 @@ export class ReplicaCheck {
     const servers = allServers(status.configuration);
     const state = { index, version: this.#ports.version };
     const found = await Promise.all(
-      servers.map(async (id) => [id, id === status.id ? own : (await this.#askAble(id, { state }))?.state] as const),
+      servers.map(
+        async (id) => [id, id === status.id ? own : (await this.#askIfSupported(id, { state }))?.state] as const,
+      ),
     );
     if (found.some(([, digest]) => digest === 'pending')) return undefined;
     const digests = new Map(found.filter((pair): pair is [ServerId, number] => typeof pair[1] === 'number'));
     this.#judge({ kind: 'state', index, since: this.#equalAt + 1 }, digests);
     const known = this.#difference;
+    // To prove equality, every server involved in the known difference must take part, or all servers if there is none.
     const needed = known?.sides.flat().filter((id) => servers.includes(id)) ?? servers;
     const isEqual = new Set(digests.values()).size === 1 && needed.every((id) => digests.has(id));
     if (isEqual && index > Math.max(this.#equalAt, known?.index ?? 0)) {
       this.#equalAt = index;
-      // If outcomes differ, the cause may be a field that the snapshot forgets. Then equal snapshots prove nothing.
-      if (known?.kind === 'state') this.#set(undefined, false);
+      // Equal states don't end an alarm about outcomes. Its cause may be a field that snapshots omit, and which the
+      // digest of the state therefore doesn't cover.
+      if (known?.kind === 'state') this.#endAlarm();
     }
     return digests;
   }
 
+  /**
+   * This server's digest for the mark at `index`. It is `pending` while it is calculated or the mark is still to come.
+   */
   #stateAt(index: LogIndex, { appliedIndex, isCaughtUp }: RaftStatus): CheckResponse['state'] {
     if (this.#digest?.index === index) return this.#digest.value;
     return appliedIndex < index && isCaughtUp ? 'pending' : undefined;
   }
 
+  /** Raises the alarm if the digests differ. An existing alarm is updated only if more servers turn out to be odd. */
   #judge(found: Pick<ReplicaDifference, 'kind' | 'index' | 'since'>, digests: ReadonlyMap<ServerId, number>): void {
     const { id: self, configuration } = this.#ports.raft().status();
     const known = this.#difference;
@@ -348,11 +414,15 @@ export class ReplicaCheck {
     if (verdict === undefined || this.#isSettled(found)) return;
     if (known !== undefined && verdict.odd.every((id) => known.odd.includes(id))) return;
     const odd = [...new Set([...(known?.odd ?? []), ...verdict.odd])];
+    // An alarm about outcomes keeps its kind, so that equal states cannot end it later.
     const kind = known?.kind === 'outcome' ? known.kind : found.kind;
     this.#set({ ...found, kind, sides: verdict.sides, odd }, this.#isQuarantined || this.#isOdd(verdict, self));
   }
 
-  /** Takes over what a peer has found, for example before this server was started again. */
+  /**
+   * Adopts a difference that a peer has found, for example while this server was down. It replaces a known difference
+   * only if it names odd servers and the known one doesn't.
+   */
   #adopt(reported: ReplicaDifference | undefined, self: ServerId): void {
     const known = this.#difference;
     if (reported === undefined || this.#isSettled(reported)) return;
@@ -362,15 +432,21 @@ export class ReplicaCheck {
     }
   }
 
+  /** Whether a difference is obsolete, because it was cleared or the states have been found equal since. */
   #isSettled({ kind, index }: Pick<ReplicaDifference, 'kind' | 'index'>): boolean {
     return index <= this.#cleared || (kind === 'state' && index <= this.#equalAt);
   }
 
+  /** Marks all differences up to `index` as cleared, and ends the alarm if it is about one of them. */
   #clearThrough(index: LogIndex = 0): void {
     if (index <= this.#cleared || this.#cancelRound === undefined) return;
     this.#cleared = index;
-    if (this.#difference !== undefined && this.#isSettled(this.#difference)) this.#set(undefined, false);
+    if (this.#difference !== undefined && this.#isSettled(this.#difference)) this.#endAlarm();
     else this.#save();
+  }
+
+  #endAlarm(): void {
+    this.#set(undefined, false);
   }
 
   #save(): void {
@@ -381,24 +457,27 @@ export class ReplicaCheck {
     });
   }
 
+  /** Whether this server is odd and the state machine is strict, which makes it a candidate for quarantine. */
   #isOdd({ odd }: Pick<ReplicaDifference, 'odd'>, self: ServerId): boolean {
     return this.#ports.state.isStrict && odd.includes(self);
   }
 
   /**
-   * If chance decides the outcomes, several servers can each find themselves odd. A majority must continue all the
-   * same.
+   * Limits the quarantine to a minority of the voters. With a nondeterministic state machine, several servers can each
+   * find themselves odd, but a majority must keep serving. So an odd voter stays in quarantine only if the quarantined
+   * voters with lower ids leave room for it.
    */
   async #decideQuarantine({ id: self, configuration }: RaftStatus): Promise<void> {
     const known = this.#difference;
     if (known === undefined || !this.#isOdd(known, self) || !configuration.voters.includes(self)) return;
     const responses = await Promise.all(
-      configuration.voters.filter((id) => id < self).map((id) => this.#askAble(id, {})),
+      configuration.voters.filter((id) => id < self).map((id) => this.#askIfSupported(id, {})),
     );
     const quarantinedCount = responses.filter((response) => response?.isAside === true).length;
     if (this.#difference === known) this.#set(known, quarantinedCount < sparesOf(configuration));
   }
 
+  /** Updates the alarm, stores it and reports the change. Does nothing while the check is stopped. */
   #set(difference: ReplicaDifference | undefined, isQuarantined: boolean): void {
     if (this.#cancelRound === undefined || (difference === this.#difference && isQuarantined === this.#isQuarantined)) {
       return;
@@ -409,20 +488,25 @@ export class ReplicaCheck {
     this.#ports.onChange();
   }
 
+  /** Whether the group's format level is still too low for a mark. See `CheckedState.needsLevel`. */
   get #lacksLevel(): boolean {
     return this.#ports.state.needsLevel === true && this.#ports.level.required < extendedLevel;
   }
 
-  /** Returns an entry before the one that begins the comparison; Infinity: none may begin. */
+  /**
+   * Begins a comparison of the states, by appending a mark or asking the leader to. Returns an index that precedes the
+   * new mark, or Infinity if no comparison could be started.
+   */
   async #begin({ role, leader, lastIndex }: RaftStatus): Promise<LogIndex> {
     if (leader === undefined) return Infinity;
-    if (role !== 'leader') return (await this.#askAble(leader, { begin: true }))?.applied ?? Infinity;
+    if (role !== 'leader') return (await this.#askIfSupported(leader, { begin: true }))?.applied ?? Infinity;
     if (this.#lacksLevel && (await this.#ports.level.raise(extendedLevel)) !== undefined) return Infinity;
     await this.#ports.raft().propose(levelEntry(markLevel));
     return lastIndex;
   }
 
-  #marked(index: LogIndex): void {
+  /** Starts to calculate the digest of the state, unless this server is only catching up on old entries. */
+  #onMark(index: LogIndex): void {
     const { state, clock } = this.#ports;
     const status = this.#status();
     if (state.digests === undefined || status === undefined || status.commitIndex - index > lagMax) return;
@@ -432,6 +516,7 @@ export class ReplicaCheck {
     this.#mark = { index, at: clock.now(), isJudged: false };
   }
 
+  /** Sends a request. The two servers also exchange `cleared`, which is how the clearing of an alarm spreads. */
   async #ask(id: ServerId, asked: Asked): Promise<CheckResponse | 'unable' | undefined> {
     const { term, leader = null } = this.#ports.raft().status();
     const cleared = defined({ cleared: this.#cleared || undefined });
@@ -440,7 +525,8 @@ export class ReplicaCheck {
     return response;
   }
 
-  async #askAble(id: ServerId, asked: Asked): Promise<CheckResponse | undefined> {
+  /** Like `#ask`, but treats a server that doesn't support the check as if it had not responded. */
+  async #askIfSupported(id: ServerId, asked: Asked): Promise<CheckResponse | undefined> {
     const response = await this.#ask(id, asked);
     return response === 'unable' ? undefined : response;
   }

@@ -1,50 +1,59 @@
-// What servers tell each other to compare their replicas, and what follows from the digests. See PROTOCOL.md.
+// The messages and the pure decision rules with which the servers of a group compare their replicas. replica-check.ts
+// runs the comparison, and "Comparing replicas" in PROTOCOL.md specifies it.
+//
+// Servers compare two kinds of digest: that of each command's result (its "outcome"), and that of the whole state.
+// Servers with the same digest form a "side". If one side holds a majority of the voters, all servers outside it are
+// "odd". An odd server may be quarantined, which means that it neither serves reads nor leads.
 import { isRecord } from '@grp/core';
 import { allServers } from '../../protocol/configurations.ts';
 import type { Configuration, LogIndex, ServerId, Term } from '../../protocol/types.ts';
 import { isOptional, isWhole } from '../shapes.ts';
 import type { Span } from './outcomes.ts';
 
-/** The part of a state machine by which replicas are compared. Digests must not depend on the last snapshot. */
+/** How a state machine's replicas are compared. Digests must not depend on the snapshot that a server started from. */
 export interface CheckedState {
-  /** A server that differs from the majority is quarantined. Otherwise, there is only a warning. */
+  /** If true, a server that differs from the majority is quarantined. If false, a difference only causes a warning. */
   readonly isStrict: boolean;
-  /** The digest of the last command's outcome (default: that of the response's bytes). */
+  /** Returns the digest of the last command's outcome. The default is the digest of the response's bytes. */
   readonly outcome?: () => number;
   /**
-   * Numbers whose sum is the digest of the state. The first one is read at once, the others while later commands are
-   * applied. Absent: only outcomes are compared.
+   * Returns numbers whose sum is the digest of the current state. The first number is read immediately, and the others
+   * while later commands are being applied. Without this function, only outcomes are compared.
    */
   readonly digests?: () => Iterable<number> | AsyncIterable<number>;
   /**
-   * Older releases might take the entry that begins a comparison of states for a command. So it needs format level 4,
-   * which only a request raises (default false).
+   * Set this if older releases might mistake the log entry that begins a comparison of states for a command. States are
+   * then compared only from format level 4 on. `verify` raises the level, but periodic checks don't (default false).
    */
   readonly needsLevel?: boolean;
-  /** The program calculates the digests, so they cannot be compared with those of snapshots (default false). */
+  /** The program supplies its own digests, which cannot be compared with digests of snapshots (default false). */
   readonly hasOwnDigest?: boolean;
-  /** The state on disk had the entries up to here at its start, so their outcomes and states are not known. */
+  /**
+   * For a state that is kept on disk: returns the last entry that the state already contained at startup. Entries up to
+   * there are not applied again, so their outcomes and states are unknown.
+   */
   readonly skippedThrough?: () => LogIndex;
 }
 
 /** How the replicas of a group differ. */
 export interface ReplicaDifference {
-  /** `outcome`: of the command at `index`. `state`: after the entry at `index`. */
+  /** What differs: the `outcome` of the command at `index`, or the whole `state` after the entry at `index`. */
   readonly kind: 'outcome' | 'state';
   readonly index: LogIndex;
-  /** The first entry that may be the cause. */
+  /** The earliest entry that may have caused the difference. */
   readonly since: LogIndex;
-  /** The servers that were compared. Those in one list agree with each other. */
+  /** The servers that were compared, grouped so that the servers in each list agree with each other. */
   readonly sides: readonly (readonly ServerId[])[];
-  /** The servers that differ from a majority of the voters; empty: no majority agrees. */
+  /** The servers that differ from a majority of the voters. Empty if no majority agrees. */
   readonly odd: readonly ServerId[];
 }
 
-/** What a server stores about differences, so that a restart ends no alert. */
+/** What a server stores on disk about differences, so that an alarm survives a restart. */
 export interface Alarm {
   readonly difference?: ReplicaDifference | undefined;
+  /** Whether this server is quarantined. */
   readonly isAside: boolean;
-  /** Differences up to this entry are settled: an operator has cleared them, or the odd servers have left. */
+  /** Differences up to this entry are ignored, because an operator has cleared them or the odd servers have left. */
   readonly cleared: LogIndex;
 }
 
@@ -52,52 +61,63 @@ export interface Alarm {
 export interface Verification {
   /** The states after this entry were compared. */
   readonly index: LogIndex;
-  /** True: all servers were compared, and are equal. False: they differ, or a digest is null, so that it is not known. */
+  /** True if every server supplied a digest and all are equal. False can also mean that a digest is missing. */
   readonly isEqual: boolean;
-  /** The digest of each server; null: it does not respond, is behind, or has another release or version. */
+  /** Each server's digest, or null if it does not respond, is behind, or runs an incompatible release or version. */
   readonly digests: Readonly<Record<string, string | null>>;
-  /** Absent: none is known. */
+  /** The difference that this server knows of, if any. It may have been found by an earlier comparison. */
   readonly difference?: ReplicaDifference;
 }
 
-/** A release that changes a digest, or a response or record of one of grp's stores, must change this number. */
+/**
+ * Servers compare their replicas only if they have the same scheme. Increase this number in any release that changes
+ * how a digest is calculated, or changes a response or a record of one of grp's stores.
+ */
 export const checkScheme = 1;
 
-/** A request of one server to another. */
+/** Asks another server for digests. A request that asks for none still exchanges the state of the alarm. */
 export interface CheckRequest {
   readonly scheme: number;
-  /** Only servers that follow the same leader are sure to have the same log. */
+  /** The sender's term and leader. Only servers that agree on both are sure to have the same log. */
   readonly term: Term;
   readonly leader: ServerId | null;
+  /** Asks for the digest of the outcomes in this span. */
   readonly outcomes?: Span;
-  /** The digest of the state after this entry, from a server whose code has this version; negative: its own digest. */
+  /**
+   * Asks for the digest of the state after the entry at `index`. The receiver supplies it only if its state machine has
+   * the same `version`. A state machine with `hasOwnDigest` sends its version negated.
+   */
   readonly state?: { readonly index: LogIndex; readonly version: number };
-  /** For the leader: begin a comparison of the states. */
+  /** Asks the leader to begin a comparison of the states. */
   readonly begin?: boolean;
-  /** As in `Alarm`. */
+  /** The sender's `Alarm.cleared`. */
   readonly cleared?: LogIndex;
 }
 
-/** The response. Servers of older releases, or with another scheme, give none. */
+/** The response to a `CheckRequest`. Servers with an older release or a different scheme ignore the request. */
 export interface CheckResponse {
+  /** Whether the responder is quarantined. */
   readonly isAside: boolean;
-  /** Absent, with all that follows: it does not follow the same leader. */
+  /** The responder's last applied entry. If its term or leader is not the sender's, only `isAside` is sent. */
   readonly applied?: LogIndex;
   readonly difference?: ReplicaDifference;
-  /** As in `Alarm`. */
+  /** The responder's `Alarm.cleared`. */
   readonly cleared?: LogIndex;
+  /** The part of the requested span that the responder knows, with its digest. */
   readonly outcomes?: Span & { readonly digest: number };
+  /** `pending` means that the responder is still calculating the digest, or has yet to apply the entry. */
   readonly state?: number | 'pending';
 }
 
-/** The number of voters that may be missing. */
+/** How many voters the group can lose and still have a majority. */
 export function sparesOf({ voters }: Configuration): number {
   return Math.floor((voters.length - 1) / 2);
 }
 
 /**
- * Sorts servers by their digests. Undefined: all agree.
- * @param known servers that were found odd before. They do not count for a majority, or chance could make each server odd in turn.
+ * Groups servers into sides by their digests, and finds the odd servers. Returns undefined if all agree.
+ * @param known servers that were found odd earlier. They don't count towards a majority, because a nondeterministic
+ * state machine could otherwise make each server odd in turn.
  */
 export function judge(
   digests: ReadonlyMap<ServerId, number>,
@@ -109,19 +129,20 @@ export function judge(
   if (values.length < 2) return undefined;
   const sides = values.map((value) => ids.filter((id) => digests.get(id) === value));
   const { voters, outgoing } = configuration;
+  // During a joint configuration change, no side is treated as the majority.
   const isMajority = (side: readonly ServerId[]): boolean =>
     outgoing.length === 0 && side.filter((id) => voters.includes(id) && !known.includes(id)).length * 2 > voters.length;
   const majority = sides.find(isMajority);
   return { sides, odd: majority === undefined ? [] : ids.filter((id) => !majority.includes(id)) };
 }
 
-/** False: only servers that agree are left in the group. */
+/** Whether a difference still matters, because servers from at least two of its sides are still in the group. */
 export function isOpen({ sides }: ReplicaDifference, configuration: Configuration): boolean {
   const servers = allServers(configuration);
   return sides.filter((side) => side.some((id) => servers.includes(id))).length > 1;
 }
 
-/** Says for operators what differs. */
+/** Describes a difference in words, for operators. */
 export function differenceText({ kind, index, since, sides, odd }: ReplicaDifference): string {
   const what =
     kind === 'outcome'
@@ -147,7 +168,7 @@ export function isCheckRequest(value: unknown): value is CheckRequest {
   );
 }
 
-/** Whether a value from the network is a response. */
+/** Whether a value from the network is a valid `CheckResponse`. */
 export function isCheckResponse(value: unknown): value is CheckResponse {
   if (!isRecord(value)) return false;
   const { applied, cleared, difference, outcomes, state } = value;
@@ -159,7 +180,7 @@ export function isCheckResponse(value: unknown): value is CheckResponse {
   );
 }
 
-/** Whether a value from the disk is an alert. */
+/** Whether a value from the disk is a valid `Alarm`. */
 export function isAlarm(value: unknown): value is Alarm {
   if (!isRecord(value)) return false;
   const { difference, isAside, cleared } = value;

@@ -4,20 +4,26 @@ import { busyRhythm, idleRhythm, Pace } from '../../server/pace.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import type { CheckedState } from './rules.ts';
 
-/** A larger share than that of a snapshot, because `verify` waits for the result. */
+/** Under load, a digest may use a quarter of the thread's time. Snapshots get less, but `verify` waits for a digest. */
 const rhythm = busyRhythm(1 / 4);
 
-/** Calculates the digest of a state in the background. */
+/**
+ * Calculates the digest of the whole state in the background, by adding up the numbers from `CheckedState.digests`. The
+ * constructor reads the first number, so it must be called right after the entry at `index` was applied.
+ */
 export class StateDigest {
-  /** The last entry in the state. */
+  /** The digest describes the state after this entry. */
   readonly index: LogIndex;
-  /** Undefined: it has failed, or was cancelled. */
+  /** The digest, or undefined if the calculation failed or was cancelled. */
   value: number | 'pending' | undefined = 'pending';
-  /** Why it has failed. */
+  /** The error, if the calculation failed. */
   cause: unknown;
+  /** How long the calculation has taken so far, including its pauses. */
   tookMs: Millis = 0;
 
-  /** @param applied the last entry that was applied */
+  /**
+   * @param applied returns the index of the last applied command. While it keeps changing, the server is under load.
+   */
   constructor(index: LogIndex, digests: NonNullable<CheckedState['digests']>, clock: Clock, applied: () => LogIndex) {
     this.index = index;
     const pace = new Pace(clock, applied, (isBusy) => (isBusy ? rhythm : idleRhythm));

@@ -1,4 +1,5 @@
-// Why a server must not serve although its log is open, and what an operator can do. Hosts make sentences of this.
+// Works out why a server must not serve although its log is open, and what an operator can do about it. The result is
+// plain data, which the host turns into a message. The rules themselves are in copies.ts, identity.ts and takeover.ts.
 import { successorOf } from './copies.ts';
 import { maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { viewOf } from './machine.ts';
@@ -8,35 +9,40 @@ import { unreplacedRival } from './takeover.ts';
 /** What an operator should do. No action deletes data. */
 export interface GroupAdvice {
   /**
-   * `set-aside`: stop the node, move the group's data away, and start it as a new server. `fork`: stop the node, make its
-   * groups those of a new cluster, and start it. `wait`: the other group decides the conflict, by
-   * having a leader or not.
+   * - `set-aside`: stop the node, move the group's data out of the way, and start the node again as a new server.
+   * - `fork`: stop the node, turn its groups into those of a new cluster with `grp raft fork`, and start it again.
+   * - `wait`: do nothing yet. This group takes over if the other group stays without a leader.
    */
   readonly action: 'set-aside' | 'fork' | 'wait';
   /** The node on which to do it. */
   readonly node: string;
 }
 
-/** A server's directory does not fit the other servers of its cluster. */
+/** A conflict between a server's data directory and the other servers of its cluster. */
 export interface GroupConflict {
   /**
-   * `copy`: the directory is a copy of one that runs. `other-label`: the same, but in a cluster with another label.
-   * `superseded`: an operator has replaced its group. `other-group`: it is fenced by another group of the same name.
+   * - `copy`: the directory is a copy of one that is in use elsewhere, or an outdated copy from a group that still
+   *   runs.
+   * - `other-label`: the directory is a copy from a running cluster that has a different label.
+   * - `superseded`: an operator has replaced this server's group by a recovered one.
+   * - `other-group`: another group with the same name takes precedence over this server's group.
    */
   readonly cause: 'copy' | 'other-label' | 'superseded' | 'other-group';
   /** A node of the side that continues. */
   readonly other: string;
   /**
-   * The server must stop. A copy stays so until its process ends, a server of a replaced group also after a restart.
-   * Otherwise, it serves again if the cause ends.
+   * If true, the server must stop. For a copy, this holds until its process ends, and for a server of a replaced group
+   * even after a restart. If false, the server serves again as soon as the cause is gone.
    */
   readonly isFinal: boolean;
-  /** `other` does not respond, so it is not known whether its group still works. A restart forgets that group. */
+  /**
+   * True if `other` does not respond, so its group may no longer work. A restart makes this server forget that group.
+   */
   readonly isSilent?: boolean;
   readonly advice: GroupAdvice;
 }
 
-/** Undefined: nothing is known against this server. */
+/** Returns the conflict that prevents this server from serving, or undefined if none is known. */
 export function conflictOf(state: GroupState): GroupConflict | undefined {
   const { original, gaveWay, options } = state;
   const to = (action: GroupAdvice['action']): GroupAdvice => ({ action, node: options.name });
@@ -55,8 +61,8 @@ export function conflictOf(state: GroupState): GroupConflict | undefined {
   const rival = rivalOf(state, own) ?? unreplacedRival(state, own);
   if (rival === undefined) return undefined;
   const view = viewNow(state, rival);
-  // This group wins if the other one stays without a leader.
-  const isOpen = maySucceed(own, view) && (view.leaderlessMs ?? 0) > 0 && (own.commandIndex ?? 0) > 0;
-  const advice = to(isOpen ? 'wait' : 'set-aside');
+  // A restored or recovered group with data will win if the other group, which has no leader now, stays without one.
+  const mayStillWin = maySucceed(own, view) && (view.leaderlessMs ?? 0) > 0 && (own.commandIndex ?? 0) > 0;
+  const advice = to(mayStillWin ? 'wait' : 'set-aside');
   return { cause: 'other-group', other: rival.facts.node, isFinal: false, isSilent: rival.reach !== 'answers', advice };
 }

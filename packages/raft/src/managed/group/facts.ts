@@ -1,35 +1,45 @@
-// What the servers of a group tell each other about themselves, as JSON on the port of raft.
+// The messages in which the servers of a group describe themselves to each other. We call this description a server's
+// "facts". A server regularly sends each peer a `PeerQuestion` with its own facts. The `PeerAnswer` holds the peer's
+// facts and its `Verdict`, which says what the peer knows about the sender.
+//
+// The messages are JSON on the Raft port, but bypass the log, so they also work without a quorum. Servers of different
+// releases exchange them, and `GroupMemory` is also stored on disk, so the names of fields must not change. state.ts
+// introduces this directory.
 import { isRecord } from '@grp/core';
 import type { NodeName } from '@grp/core/judgement';
 import type { LogIndex, ServerId } from '../../protocol/types.ts';
 import { isListOf, isOptional, isText, isWhole } from '../shapes.ts';
 
-/** The identity of a group. Two groups with the same name have different ids. */
+/** Tells apart groups that have the same name. identity.ts explains how the voters agree on it. */
 export interface GroupId {
-  /** The time of its creation, random digits, and after a recovery a `successorMark`. The older group has the smaller value. */
+  /** The creation time, random digits and, after a recovery, a `successorMark`. An older group has a smaller value. */
   readonly value: string;
   /**
-   * `final`: all voters have stored this value, and it never changes. Before that, it is a proposal: `founded` in a
-   * group that has just been founded, and `assigned` in a group that may already have an id that this server lacks.
+   * - `final`: all voters have stored this value, and it never changes.
+   * - `founded`: a provisional id on a server that has just founded the group.
+   * - `assigned`: a provisional id on a server whose group may already have an id that the server doesn't know.
    */
   readonly state: 'founded' | 'assigned' | 'final';
 }
 
-/** A list that the leader writes, and that the other servers copy. */
+/** A list that only the leader changes. The other servers copy it from their peers' facts. */
 export interface LeaderList {
-  /** The leader's last log entry when it wrote this list. The list with the highest index counts. */
+  /** The list's version, normally the leader's last log index when it wrote the list. The highest version wins. */
   readonly index: LogIndex;
-  /** The ids of removed servers, or the first nodes of pinned ones. */
+  /** Server ids in `removals`. In `pinned`, the names of the nodes on which the servers were created. */
   readonly ids: readonly string[];
 }
 
-/** A restored or recovered group continues instead of a server's own. */
+/** Records that a restored or recovered group has permanently replaced a server's group. */
 export interface Replacement {
-  /** `superseded`: it was recovered from a server of this group. `other-group`: it took over while this one had no quorum. */
+  /**
+   * - `superseded`: the new group was recovered from a server of the old group.
+   * - `other-group`: the new group took over while the old group had no quorum.
+   */
   readonly cause: 'superseded' | 'other-group';
-  /** One of its nodes. */
+  /** A node of the new group. */
   readonly node: string;
-  /** The lineage that has given way. A fork of the directory has another one, and serves again. */
+  /** The lineage that was replaced. Forking the directory gives it a new lineage, so that it can serve again. */
   readonly lineage?: string | undefined;
 }
 
@@ -38,120 +48,127 @@ export interface GroupMemory {
   readonly groupId?: GroupId | undefined;
   /** The servers that an operator has removed. The leader does not add them again by itself. */
   readonly removals?: LeaderList | undefined;
-  /** The names of the nodes whose servers stay learners until an operator promotes them. */
+  /** The nodes whose servers are "pinned", which means that they stay learners until an operator promotes them. */
   readonly pinned?: LeaderList | undefined;
-  /** This server's directory comes from a release before 0.1.0, to which an operator may take it back. */
+  /** This server's directory was created by a "preview", a release before 0.1.0, to which an operator may roll back. */
   readonly isFromPreview?: boolean | undefined;
-  /** This server has founded the group, with a release whose groups begin at this format level. */
+  /** Set on a founder of the group: the format level at which it offers to begin. See `GroupManager.firstLevel`. */
   readonly firstLevel?: number | undefined;
-  /** This server never serves again. */
+  /** Set if this server's group was replaced. The server then no longer serves, even after a restart. */
   readonly gaveWay?: Replacement | undefined;
-  /** The groups from which this one has taken over, as `groupKey` names them. */
+  /** The `groupKey` of each group that this group has replaced. */
   readonly replaced?: readonly string[] | undefined;
 }
 
 /**
- * `starting`: it reads its directory. `looking`: its directory is empty, and it looks for the group. `new`: it waits to be
- * added. `member`: it knows a configuration.
+ * How far a server has got in joining its group.
+ * - `starting`: it is reading its directory or opening its log.
+ * - `looking`: its directory is empty, and it is looking for the group.
+ * - `new`: it has an id and an empty log, and waits for the leader to add it.
+ * - `member`: it knows a configuration of the group.
  */
 export type Phase = 'starting' | 'looking' | 'new' | 'member';
 
-/** A server's view of its group. Older releases leave out the optional fields: see `abilitiesOf`. */
+/** A server's view of itself and its group. Older releases omit optional fields; see `abilitiesOf`. */
 export interface GroupFacts extends GroupMemory {
   readonly phase: Phase;
-  /** Nodes with different labels ignore each other. */
+  /** The name of the cluster. Nodes with different labels ignore each other. */
   readonly label: string;
-  /** Set in a group that was created again from one server or from a backup. */
+  /** A tag that a group gets when it is restored, recovered or forked. It tells the new log from the original one. */
   readonly lineage?: string | undefined;
   readonly lastIndex: LogIndex;
-  /** The last command that it or its leader has applied; 0: the group has no data, or is unused. */
+  /** The last command that the server or its leader has applied, or 0 if the group has no data (see unused.ts). */
   readonly commandIndex?: LogIndex | undefined;
-  /** The leader that it follows or is. */
+  /** The leader that the server knows, which may be the server itself. */
   readonly leader?: ServerId | undefined;
-  /** For how long it has known no leader, at most since its start. */
+  /** How long the server has been without a leader, counted from its startup at the earliest. */
   readonly leaderlessMs?: number | undefined;
-  /** Its log has another address for it. */
+  /** The server's current address differs from the one in its log. */
   readonly isMoved?: boolean | undefined;
-  /** The start of a server of `openRaft`, in Unix ms. Only servers whose operator changes the group send this. */
+  /** When the server started, in Unix ms. Only servers of `openRaft` without autopilot send this (see copies.ts). */
   readonly startedAt?: number | undefined;
   readonly isCaughtUp: boolean;
-  /** The index of its newest configuration, or of a later snapshot. */
+  /** The log index of the server's newest configuration, or of a later snapshot. */
   readonly configurationIndex?: LogIndex | undefined;
   readonly isRecovering?: boolean | undefined;
-  /** Its disk is full or fails. */
+  /** The server's disk is full or failing. */
   readonly isFull?: boolean | undefined;
-  /** Its state differs from that of the majority. */
+  /** The server is quarantined, because its state differs from that of the majority. */
   readonly isAside?: boolean | undefined;
-  /** It stops or retires, and wants to give up its vote. */
+  /** The server is stopping or retiring, and wants to give up its vote. */
   readonly isLeaving: boolean;
-  /** It leaves permanently. Releases up to 0.7.0 do not say. */
+  /** The server is leaving permanently. Releases up to 0.7.0 don't send this. */
   readonly isRetiring?: boolean | undefined;
-  /** Its replica has only had its group's own bookkeeping. Releases up to 0.7.0 do not say. */
+  /**
+   * The server has applied only the group's own bookkeeping, and no user data. Releases up to 0.7.0 don't send this.
+   */
   readonly isUnused?: boolean | undefined;
-  /** Its node was told never to vote. */
+  /** The server's node is configured never to vote. */
   readonly neverVotes?: boolean | undefined;
-  /** Whether it was told to join other nodes. */
+  /** The server's node is configured to join other nodes. */
   readonly hasSeeds: boolean;
   /** The group must not shrink below this number of voters. */
   readonly votersMin: number;
-  /** The servers of its group that respond, including itself. */
+  /** How many servers of the group respond to this server, including itself. A removed server reports 0. */
   readonly runningCount: number;
-  /** The addresses of the voters, for new servers. */
+  /** The addresses of up to `referralsMax` voters, through which new servers find the leader. */
   readonly voters: readonly string[];
 }
 
 /** The facts that a server sends about itself. */
 export interface PeerFacts {
-  /** The name of its node. */
+  /** The name of the server's node. */
   readonly node: NodeName;
-  /** Its id in the group; null: it has no log yet. */
+  /** The server's id in the group, or null if it has none yet or has found that it is a copy. */
   readonly id: ServerId | null;
-  /** Its address for other servers. */
+  /** The address at which other servers reach it. */
   readonly peer: string;
-  /** It has an empty log and waits to be added. */
+  /** The server has an empty log and waits to be added. */
   readonly wantsIn: boolean;
-  /** Absent: its node has no such group, or has an older release. */
+  /** Absent if the node has no such group, or runs a release before 0.1.0. */
   readonly view?: GroupFacts | undefined;
 }
 
-/** What a response says about the server that has asked. */
+/** What a response says about the server that sent the request, called "the sender" below. */
 export interface Verdict {
-  /** It was removed from the group, and is not added again by itself. */
+  /** The sender was removed from the group, and will not be added again automatically. */
   readonly hasRemovedYou: boolean;
-  /** An operator has replaced its group by a new one, to which it does not belong. */
+  /** The responder's group has replaced the sender's group. */
   readonly isSuperseded?: boolean | undefined;
-  /** It is in the configuration. */
+  /** The sender is in the responder's configuration. */
   readonly hasYou?: boolean | undefined;
-  /** It is a voter of the configuration. Read it with `countsAsVoter`. */
+  /** The sender is a voter in that configuration. Older releases omit this, so read it with `countsAsVoter`. */
   readonly isVoter?: boolean | undefined;
-  /** A server with the same id runs at this address. */
+  /** Another server with the sender's id runs at this address. */
   readonly twinAt?: string | undefined;
-  /** From the leader: it need not wait for a change of the voters before it stops. */
+  /** The leader's permission for a leaving sender to stop. It need not wait for any further change of the voters. */
   readonly mayLeave?: boolean | undefined;
 }
 
-/** "Which server are you?" Older releases send no `from`. */
+/** Asks a server for its facts, and for its verdict on the sender. */
 export interface PeerQuestion {
+  /** The sender's server id, or the name of its node if it has no id yet. */
   readonly id?: ServerId | undefined;
   /** The index of the newest configuration that the sender knows. */
   readonly configurationIndex?: LogIndex | undefined;
+  /** The sender's own facts. Older releases omit them. */
   readonly from?: PeerFacts | undefined;
-  /** The sender was told that the receiver belongs to its cluster: by seeds, the membership or a list of servers. */
+  /** The sender's seeds, membership or server list say that the receiver belongs to its cluster. See invitations.ts. */
   readonly isInvited?: boolean | undefined;
-  /** The invitation holds only for a server with this `groupKey`. Releases up to 0.7.0 ignore that. */
+  /** Restricts the invitation to a receiver with this `groupKey`. Releases up to 0.7.0 ignore the restriction. */
   readonly invitedGroup?: string | undefined;
 }
 
 /** The response to a `PeerQuestion`. */
 export type PeerAnswer = PeerFacts & Verdict;
 
-/** Removed servers that a group remembers. Of more, the oldest is forgotten. */
+/** How many removed servers a group remembers. Beyond that, it forgets the oldest. */
 export const removalsMax = 64;
-/** Pinned learners of a group. An operator's change that would pin more is refused. */
+/** How many pinned learners a group can have. An operator's change that would pin more is refused. */
 export const pinnedMax = 64;
-/** Replaced groups that a group remembers. Of more, the oldest is forgotten. */
+/** How many replaced groups a group remembers. Beyond that, it forgets the oldest. */
 export const replacedMax = 16;
-/** Addresses of voters in the facts. */
+/** How many voter addresses `GroupFacts.voters` can hold. */
 export const referralsMax = 16;
 const phases: readonly unknown[] = ['starting', 'looking', 'new', 'member'];
 const idStates: readonly unknown[] = ['founded', 'assigned', 'final'];

@@ -1,8 +1,19 @@
-// Which group a server belongs to: how a group gets its id, and what happens when servers of two groups meet.
+// Decides which group a server belongs to: how a group gets its id, and what happens when two groups with the same name
+// meet. These are functions of `GroupState` without side effects, used mainly by machine.ts and manager.ts. See ADR 24,
+// and "The id of a group" in PROTOCOL.md.
 //
-// The id is not in the log, because older releases must be able to apply every entry. Instead, each voter proposes one,
-// and takes the smallest that it hears from another voter. When all voters have stored the same id, it is final.
-// An id never changes and tells the group's age, so a proposal starts as a mere reading of one clock, until it is compared.
+// The id is not in the log, because older releases must be able to apply every entry. Instead, the voters agree on it
+// through the status messages ("facts") that they exchange:
+// 1. Each voter stores a "reading": `f`, the time on its clock, and random digits.
+// 2. A voter turns the median of the voters' readings into a "proposal", which starts with `0`. The id also tells the
+//    group's age, and the median keeps a single wrong clock from deciding that.
+// 3. Each server adopts the smallest proposal that it hears from a voter.
+// 4. When all voters have stored the same proposal, the id is final and never changes.
+//
+// A group that is restored, recovered or forked also gets a new "lineage", a random tag. Servers with different final
+// ids or lineages hold unrelated logs. If two such groups meet in one cluster, `compareGroups` ranks them, and the
+// weaker one is "fenced": it keeps running, but refuses to serve. Only peers that are known to belong to this cluster
+// ("invited" peers, see invitations.ts) can cause that.
 import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
 import { successorMark } from '@grp/core/internal';
 import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
@@ -22,18 +33,23 @@ import {
   type ServerIdentity,
 } from './state.ts';
 
-/** How long a majority of the listed servers waits for the others, one of which may have a group already. */
+/** How long a majority of the listed first voters waits for the rest, one of which may already have a group. */
 const listTimeoutMs: Millis = 3_000;
 
-/** A group that has had no leader for this time counts as being without a quorum. Elections take less. */
+/** A group that has had no leader for this long is assumed to have lost its quorum. An election takes less time. */
 export const noQuorumMs: Millis = 10_000;
 
-/** Readings agree if they are this close. Servers start at different times, and each reads its clock then. */
+/**
+ * Two readings agree if they are this close. The limit is generous because each server reads its clock when it starts.
+ */
 const agreeingMs: Millis = 3_600_000;
-/** After this time, a server no longer waits for the clocks of missing voters. */
+/** This long after its start, a server makes a proposal from as few as two readings. */
 const clockTimeoutMs: Millis = 60_000;
 
-/** A reading of this server's clock. Its first digit makes it greater than every proposal, so no release takes it over. */
+/**
+ * Creates a reading of this server's clock. The leading `f` makes it greater than every proposal, so even a release
+ * that doesn't know about readings never adopts it as the smallest id.
+ */
 export function newGroupId(
   { random, now, wallOffsetMs }: Pick<GroupState, 'random' | 'now' | 'wallOffsetMs'>,
   state: GroupId['state'],
@@ -44,8 +60,8 @@ export function newGroupId(
 }
 
 /**
- * What a copied directory remembers after `grp raft fork`. Its voters agree on a new id, as founders do. Otherwise, a server
- * of an earlier fork with the same label would mix its log with theirs.
+ * Returns what a copied directory stores after `grp raft fork`. Its id is reset, so that the voters agree on a new one
+ * as founders do. Otherwise, a server from an earlier fork with the same label could mix its log with theirs.
  */
 export function forkedMemory(memory: GroupMemory, random: Random, wallMs: number): GroupMemory {
   return { ...memory, groupId: newGroupId({ random, now: 0, wallOffsetMs: wallMs }, 'founded') };
@@ -56,8 +72,10 @@ function isReading({ value }: Pick<GroupId, 'value'>): boolean {
 }
 
 /**
- * The proposal that follows from the median of the voters' readings; undefined: more of them are needed. Of two, the later
- * one counts, because a group that seems older than it is could beat the real one.
+ * Makes a proposal from the median of the voters' readings, or returns undefined if more readings are needed. Of two
+ * middle readings, the later is used, because a group that seems older than it is could win against the real group. A
+ * sole voter's proposal is final immediately.
+ * @param others the id of each other voter, or undefined where it is not known
  */
 function comparedId({ now, startedAt, identity }: GroupState, own: GroupId, others: readonly (GroupId | undefined)[]) {
   const values = [own, ...others].flatMap((id) => (id !== undefined && isReading(id) ? id.value : [])).toSorted();
@@ -70,21 +88,26 @@ function comparedId({ now, startedAt, identity }: GroupState, own: GroupId, othe
     (values.length > 1 && now - startedAt >= clockTimeoutMs);
   if (!isEnough) return undefined;
 
+  // A recovered group's id also names the group that it came from, so that clients recognize it as the successor.
   const mark = identity?.formerStore === undefined ? '' : successorMark(identity.formerStore);
   return { value: `0${median.slice(1)}${mark}`, state: others.length === 0 ? 'final' : own.state } satisfies GroupId;
 }
 
-/** The group's id in the greeting of a stream; empty: this server has none. */
+/** The group id as it is sent when a Raft stream opens: `=ID` if final, `?ID` if not, and empty if there is none. */
 export function greetingOf({ groupId }: GroupMemory): string {
   return groupId === undefined ? '' : `${groupId.state === 'final' ? '=' : '?'}${groupId.value}`;
 }
 
-/** Whether a server may send the messages of raft to this one. Older releases, and new servers, greet without an id. */
+/**
+ * Whether to accept Raft messages from the server `from`, which has sent `greeting` (see `greetingOf`). Different ids
+ * are accepted only while neither is final. Older releases and new servers send no id, and pass that test.
+ */
 export function admits(state: GroupState, from: ServerId, greeting: string): boolean {
   const { status, memory } = state;
   if (status === undefined) return false;
   if (mayHaveLostDisk(state) && !hasCleared(state, from)) return false;
-  // Nobody can lead a group without its only voter. This holds even before the group has an id.
+  // No other server can lead a group whose only voter is this server, so an unknown sender must be from another group.
+  // This check works even before the group has an id.
   const isOnlyVoter = allVoters(status.configuration).join(' ') === status.id && status.loss === undefined;
   if (isOnlyVoter && !hasServer(state, from)) return false;
   const own = greetingOf(memory);
@@ -92,13 +115,20 @@ export function admits(state: GroupState, from: ServerId, greeting: string): boo
   return own.startsWith('?') && greeting.startsWith('?');
 }
 
-/** Whether this empty server waits to be added under an id that an earlier disk of its node may have had. */
+/**
+ * Whether this empty server waits to be added under its node's plain name. An earlier disk of the node may have voted
+ * under that id, and this server would not remember those votes.
+ */
 function mayHaveLostDisk(state: GroupState): boolean {
   const id = state.identity?.id ?? '';
   return phaseOf(state) === 'new' && firstNodeOf(id) === id;
 }
 
-/** Whether this peer has said, as the leader, that this server is no voter. A follower may not know the newest voters. */
+/**
+ * Whether the peer `id` has confirmed that this server is not a voter, which makes its empty log harmless. The peer
+ * must be the leader, because a follower may not know the newest voters. That is not required of releases that don't
+ * report their leader, and those that refuse all requests need not confirm anything.
+ */
 function hasCleared(state: GroupState, id: ServerId): boolean {
   const peer = peerOf(state, id);
   if (peer === undefined) return hasMutePeer(state);
@@ -107,7 +137,7 @@ function hasCleared(state: GroupState, id: ServerId): boolean {
   return !abilitiesOf(verdict.view).reportsQuorum || verdict.view?.leader === id;
 }
 
-/** Whether another server counts the id under which this one has asked as a voter. */
+/** Whether some peer has responded that this server's id belongs to a voter. */
 export function isCountedAsVoter(state: GroupState): boolean {
   return knownPeers(state).some(
     ({ verdict }) => verdict !== undefined && countsAsVoter(verdict, state.options.address),
@@ -124,13 +154,18 @@ function isOfOtherGroup(state: GroupState, { facts, verdict, unconfirmedSince }:
   if (status === undefined || status.lastIndex === 0 || view.lastIndex === 0) return false;
   if (view.lineage !== identity?.lineage) return true;
   if (own.value === other.value || (own.state !== 'final' && other.state !== 'final')) return false;
-  // A server with an assigned id may belong to the group with the final one, or may have been removed from it.
+  // From here on, the ids differ and at least one is final. A server with an `assigned` id may just not have learned
+  // the final id yet. It is foreign only if the other side doesn't list it and cannot have removed it.
   if (own.state === 'assigned') return verdict?.hasYou === false && !verdict.hasRemovedYou;
   if (other.state === 'assigned') return !hasServer(state, facts.id) && status.configurationIndex === 0;
+  // A founder's proposal may be stale: it may have adopted our final id since. See `Peer.unconfirmedSince`.
   return other.state === 'final' || unconfirmedSince === undefined;
 }
 
-/** Whether a server may hold the log of this group. Older releases report no view or no id, and proposals may differ. */
+/**
+ * Whether a server may belong to the group that the second argument describes. The answer is yes in case of doubt:
+ * older releases report no view or no id, and ids may differ while neither is final.
+ */
 export function mayBeInGroup({ view }: PeerFacts, { groupId, lineage }: GroupFacts): boolean {
   if (view === undefined) return true;
   if (view.phase !== 'member' || view.lineage !== lineage) return false;
@@ -142,31 +177,37 @@ function hasMoved(peer: KnownPeer | undefined): boolean {
   return peer?.facts.view?.isMoved === true;
 }
 
-/** The newest news of a server of this group, from whichever address. */
+/**
+ * Finds the peer that is the server `id` of this group. If several addresses have claimed that id, prefers one that
+ * responds, then one that has not moved, and then the one that was heard last.
+ */
 export function peerOf(state: GroupState, id: ServerId): KnownPeer | undefined {
   let best: KnownPeer | undefined;
-  // One pass without copies, because the leader of 50 servers asks this some thousand times a second.
+  // A single pass without allocations, because the leader of 50 servers calls this thousands of times a second.
   for (const peer of state.peers.values()) {
     if (!isKnown(peer) || peer.facts.id !== id || isOfOtherGroup(state, peer)) continue;
     const reachOrder = Number(peer.reach === 'answers') - Number(best?.reach === 'answers');
-    // A copy of its directory may run at another address.
+    // If two addresses respond, the server that has moved is probably a copy of the other.
     const moveOrder = peer.reach === 'answers' ? Number(hasMoved(best)) - Number(hasMoved(peer)) : 0;
     if (best === undefined || (reachOrder || moveOrder || peer.heardAt - best.heardAt) > 0) best = peer;
   }
   return best;
 }
 
-/** The node that runs a server now, as far as this one knows. */
+/** The node that currently runs the server `id`, as far as this server knows. */
 export function nodeOf(state: GroupState, id: ServerId): NodeName {
   return id === state.identity?.id ? state.options.name : currentNodeOf(id, [peerOf(state, id)?.facts]);
 }
 
-/** Tells a group from all others, also from its forks. Undefined: it has no id yet. */
+/** Combines id and lineage into a key that tells a group even from its forks. Undefined if the group has no id yet. */
 export function groupKey({ groupId, lineage }: Pick<GroupFacts, 'groupId' | 'lineage'>): string | undefined {
   return groupId && `${groupId.value}+${lineage ?? ''}`;
 }
 
-/** Whether a server's group is the one that this one has left by `grp raft recover`, or has replaced. It must stop. */
+/**
+ * Whether the server `id` must stop, because this group was recovered from its group (`grp raft recover`) or has taken
+ * over from it (takeover.ts).
+ */
 export function supersedes(
   { identity, options, memory }: GroupState,
   id: ServerId,
@@ -174,29 +215,31 @@ export function supersedes(
 ): boolean {
   if (view === undefined || view.label !== options.label || view.lineage === identity?.lineage) return false;
   if (view.phase === 'member' && memory.replaced?.includes(groupKey(view) ?? '') === true) return true;
-  // A server with a third lineage was recovered or restored, too. Neither of the two replaces the other.
+  // A server with a third lineage comes from a separate recovery or restore. Neither group supersedes the other.
   const isOfFormerGroup = view.lineage === undefined || view.lineage === identity?.formerLineage;
   return isOfFormerGroup && identity?.former?.includes(id) === true && mayBeFormerStore(identity, view);
 }
 
 /**
- * Whether a server may belong to the store from which this one was recovered.
+ * Whether `view` may come from the group that this group was recovered from. `formerStore` is that group's `groupKey`.
  *
- * Invariant: the ids of servers decide only if a store id is missing. Example: staging and production both have the servers
- * a, b and c. A recovery of staging must not stop production. But an early release has stored no id with its recovery.
+ * Matching server ids are not enough: staging and production may both have the servers a, b and c, and a recovery of
+ * staging must not stop production. So the keys are compared where possible. If a key is missing or provisional, as
+ * after a recovery by an early release, this returns true and leaves the decision to the server ids.
  */
 function mayBeFormerStore({ formerStore, formerLineage = '' }: ServerIdentity, view: GroupFacts): boolean {
   const key = groupKey(view);
   if (formerStore === undefined || key === undefined || view.groupId?.state === 'assigned') return true;
   if (isReading({ value: formerStore.slice(0, formerStore.indexOf('+')) })) return true;
-  // A recovered store names the one before it, whose servers a repeated recovery still fences.
+  // A recovered group's id names its predecessor, so a second recovery still fences the servers of the first group.
   if (formerStore === key || formerStore.includes(`${successorMark(key)}+`)) return true;
-  // After three recoveries in a row, the id of the first store is no longer known.
+  // After three recoveries in a row, `formerStore` no longer names the first group, so only its lineage can be
+  // compared.
   const isKnownStore = formerStore.endsWith(`+${formerLineage}`) || formerStore.includes(`-${formerLineage}+`);
   return !isKnownStore && (view.lineage ?? '') === formerLineage;
 }
 
-/** The servers of other groups that claim to belong to this cluster. */
+/** The invited peers that belong to another group, except those whose group has already been replaced. */
 export function foreignServersOf(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
     (peer) =>
@@ -220,12 +263,15 @@ export function maySucceed(a: GroupFacts, b: GroupFacts): boolean {
   return a.lineage !== undefined && a.lineage !== b.lineage && hasQuorum(a);
 }
 
-/** Whether `a` has data, a quorum and at least three voters, and no restore or recovery lies between it and `b`. */
+/**
+ * Whether `a` has data, a quorum and at least three voters, and has the same lineage as `b`. Such a group is never
+ * fenced by `b`.
+ */
 function isEstablished(a: GroupFacts, b: GroupFacts): boolean {
   return hasData(a) && hasQuorum(a) && a.voters.length >= 3 && a.lineage === b.lineage;
 }
 
-/** The reasons for which group `a` beats group `b`, the strongest first. */
+/** The reasons why group `a` wins against group `b`. The first that holds for only one of them decides. */
 const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
   hasData,
   (a, b) => maySucceed(a, b) && !hasQuorum(b),
@@ -233,14 +279,14 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
 ];
 
 /**
- * Negative: when two groups meet, `a` continues and `b` refuses to serve. So one stray server cannot stop a cluster.
- * After `merits`, the group with more running servers wins, then the one with more voters, then the one that was
- * joined, then the older one.
+ * Ranks two groups that have met. A negative result means that `a` continues and `b` is fenced. The order is chosen so
+ * that one stray server cannot stop a cluster. If `merits` don't decide, the group with more running servers wins, then
+ * the one with more voters, then the one that has no seeds (the other has joined it), and then the older one.
  */
 export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
   const other = b.groupId?.value ?? '';
-  // Both sides must reach the same result.
+  // Both sides must reach the same result, so skip the merits if one side's release doesn't report what they need.
   const known = abilitiesOf(a).reportsQuorum && abilitiesOf(b).reportsQuorum ? merits : [];
   return (
     known.reduce((order, has) => order || Number(has(b, a)) - Number(has(a, b)), 0) ||
@@ -251,24 +297,26 @@ export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   );
 }
 
-/** The view of a peer that has one. The time for which it has been silent counts as time without a leader. */
+/**
+ * A peer's last view, which must exist. If the peer is silent, the time since is added to its time without a leader.
+ */
 export function viewNow({ now }: GroupState, { facts, reach, heardAt }: KnownPeer): GroupFacts {
   const view = facts.view as GroupFacts;
   return reach === 'answers' ? view : { ...view, leaderlessMs: (view.leaderlessMs ?? 0) + now - heardAt };
 }
 
-/** The server of the strongest group among these. */
+/** The peer whose group ranks highest by `compareGroups`. */
 function strongest(state: GroupState, peers: readonly KnownPeer[]): KnownPeer | undefined {
   return peers.toSorted((a, b) => compareGroups(viewNow(state, a), viewNow(state, b)))[0];
 }
 
-/** A server of the group that fences this one; undefined: this server's group continues. */
+/** Returns a server of the group that fences this server's group, or undefined if this group may serve. */
 export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefined {
   const foreignServers = foreignServersOf(state);
   const groupOf = ({ facts }: KnownPeer): string | undefined => facts.view?.groupId?.value;
   const responding = new Set(foreignServers.filter(({ reach }) => reach === 'answers').map(groupOf));
   const stronger = foreignServers.filter((peer) => {
-    // The last facts of a silent server may show its group stronger than its other servers do now.
+    // Ignore a silent server if others of its group respond. Its stale facts may make the group look too strong.
     if (peer.reach !== 'answers' && responding.has(groupOf(peer))) return false;
     const view = viewNow(state, peer);
     return !isEstablished(own, view) && compareGroups(view, own) < 0;
@@ -276,14 +324,14 @@ export function rivalOf(state: GroupState, own: GroupFacts): KnownPeer | undefin
   return strongest(state, stronger);
 }
 
-/** The servers of this cluster that belong to some group and respond. */
+/** The invited peers that respond and are members of a group, whether this one or another. */
 export function invitedMembers(state: GroupState): readonly KnownPeer[] {
   return knownPeers(state).filter(
     ({ isInvited, reach, facts }) => isInvited && reach === 'answers' && facts.view?.phase === 'member',
   );
 }
 
-/** The id that this server should store next. It equals the stored one if there is nothing to do. */
+/** The group id that this server should store next. It equals the stored id if there is nothing to do. */
 export function nextGroupId(state: GroupState): GroupId | undefined {
   const { groupId: own } = state.memory;
   const phase = phaseOf(state);
@@ -295,16 +343,16 @@ export function nextGroupId(state: GroupState): GroupId | undefined {
   }
   if (phase !== 'member' || own?.state === 'final') return own;
   if (own === undefined) return newGroupId(state, 'assigned');
-  // The voters of a fork do not wait for its learners.
+  // The voters of a fork agree on an id without its learners, so a learner must be ready to accept any final id.
   if (own.state === 'founded' && isLearnerOfFork(state)) return { ...own, state: 'assigned' };
   return agreedId(state, own);
 }
 
 /**
- * The group that this new server has chosen, once that group has added it.
+ * For a new server: returns the view of the group that it has chosen, as soon as that group has added it.
  *
- * Invariant: a server with an empty log takes the lineage of this group, whichever it had. Example: a and b are both
- * recovered, and a calls the empty c first. Then b wins, and adds c. With the lineage of a, c would wait for ever.
+ * The server must then adopt this group's lineage, even if it already has another. Example: a and b are both recovered,
+ * and a contacts the empty server c first. Then b wins and adds c. If c kept a's lineage, it would wait forever.
  */
 export function addingGroup(state: GroupState): GroupFacts | undefined {
   const { groupId: own } = state.memory;
@@ -319,13 +367,15 @@ function isLearnerOfFork({ identity, status }: GroupState): boolean {
   return identity?.lineage !== undefined && status?.configuration.learners.includes(status.id) === true;
 }
 
+/** Takes the next step towards a final id (steps 2 to 4 in the overview). Returns `own` if none is possible yet. */
 function agreedId(state: GroupState, own: GroupId): GroupId {
   const { identity, status } = state;
   const fellows = knownPeers(state).filter(
     ({ facts, verdict }) =>
       facts.view?.phase === 'member' && facts.view.lineage === identity?.lineage && verdict?.hasYou === true,
   );
-  // A server that has founded the group has helped to make its id final. So another final id is that of another group.
+  // Adopt a peer's final id. A founder does so only if the value is its own: its group cannot finalize an id without
+  // it, so any other final id belongs to another group.
   const final = fellows
     .map(({ facts }) => facts.view?.groupId)
     .find((id) => id?.state === 'final' && (id.value === own.value || own.state === 'assigned'));
@@ -344,8 +394,10 @@ function agreedId(state: GroupState, own: GroupId): GroupId {
 }
 
 /**
- * Whether this server has the id of a voter whose disk is lost, or has begun as a first voter although the group exists,
- * because no other server responded when it started. It has stored nothing, so it can still become a new server.
+ * Whether this server must give up its id and join as a new server, which is possible because its log is empty. There
+ * are two cases:
+ * - It waits to be added under the id of a voter, whose disk must therefore have been lost.
+ * - It began as a first voter because no other server responded, and has now found that the group already exists.
  */
 export function mustStartOver(state: GroupState): boolean {
   if (state.status?.loss !== undefined) return false;
@@ -358,15 +410,16 @@ export function mustStartOver(state: GroupState): boolean {
   );
 }
 
-/** Whether a contact has not said yet which group it has. */
+/** Whether the server at `address` has yet to say which group it has, if any. */
 function isUndecided(state: GroupState, address: string): boolean {
   const peer = state.peers.get(address);
   return peer?.reach !== 'answers' || peer.facts?.view?.phase === 'starting';
 }
 
 /**
- * What a server with an empty directory becomes if a list names it as a first voter; undefined: it must wait. If the group
- * exists, this server may have lost its disk, and must not vote again with the same id (Ongaro 2014, §11.7.2).
+ * Decides how a server with an empty directory begins if a list names it as one of the group's first voters. Returns
+ * undefined if it must wait for more responses. If the group already exists, this server may have lost its disk, and
+ * must not vote again under the same id (Ongaro 2014, §11.7.2).
  */
 export function listedBeginning(state: GroupState): 'first-voter' | 'new-server' | undefined {
   const { surroundings, peers, now, startedAt, search } = state;
@@ -381,15 +434,16 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
   const contacts = surroundings.contacts.map((address) => peers.get(address));
   if (contacts.some((peer) => peer === undefined || peer.reach === 'unknown')) return undefined;
   const presentCount = 1 + contacts.filter((peer) => peer?.reach === 'answers' && peer.facts !== undefined).length;
-  // A minority cannot elect a leader, so it can still start over.
+  // A minority cannot elect a leader, so the log stays empty. If the group turns up later, `mustStartOver` applies.
   if (presentCount < majority(search?.listedCount ?? 1)) return 'first-voter';
   const isMissing = surroundings.contacts.some((address) => isUndecided(state, address));
   return isMissing && now - startedAt < listTimeoutMs ? undefined : 'first-voter';
 }
 
 /**
- * Whether a single voter still waits for the responses of its contacts. It needs nobody to serve, but its directory may
- * be left from a trial, while the other nodes have the real group.
+ * Whether a sole voter must still wait for its contacts to respond before it serves. It needs no other server for a
+ * quorum, but its directory may be left over from a trial run, while the other nodes have the real group. The wait is
+ * limited to `foundingPatienceMs`. A server with a lineage follows the rules in restored.ts instead.
  */
 export function isChecking(state: GroupState): boolean {
   if (state.identity?.lineage !== undefined) return isSearchingRestored(state);

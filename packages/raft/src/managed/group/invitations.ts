@@ -1,27 +1,39 @@
-// Which servers count as part of this cluster (`Peer.isInvited`). Only their groups can fence this one, or be replaced by it.
+// Decides which servers are treated as part of this cluster, or "invited" (`Peer.isInvited`). Only the group of an
+// invited server can stop this group from serving, or be replaced by it. A server is invited mainly if its address is a
+// "contact", that is, it comes from the seeds, the membership or a list of servers, or if its requests invite this
+// server.
 //
-// Invariant: once an address is no contact any more, its invitation holds only for the group that was there.
+// Invariant: once an address is no longer a contact, its invitation holds only for the group that used to be there.
 //
-// Example: production loses two of its three hosts, and a recovered server of staging gets one of their addresses. The last
-// server of production still asks there. If that were an invitation, staging would replace production permanently.
+// Example: production loses two of its three hosts, and a recovered server of staging gets one of their addresses. The
+// last server of production still sends requests there. If they invited whoever receives them, staging would replace
+// production permanently.
 import type { PeerFacts, PeerQuestion } from './facts.ts';
 import { groupKey } from './identity.ts';
 import { isAwaited } from './pinned.ts';
 import type { GroupState, Peer } from './state.ts';
 
-/** Undefined: the server can still change its group, or has a release without ids. */
+/**
+ * The `groupKey` of a server's group. Undefined if the server can still change its group, or its release has no ids.
+ */
 function finalGroupOf({ view }: PeerFacts): string | undefined {
   return view?.phase === 'member' && view.groupId?.state === 'final' ? groupKey(view) : undefined;
 }
 
-/** Whether an address may have passed to another server. Two clusters can have the same names of nodes. */
+/**
+ * Whether two successive facts from one address may come from different servers. Comparing the node names is not
+ * enough, because two clusters can use the same names.
+ */
 export function mayBeOtherServer(before: PeerFacts, now: PeerFacts): boolean {
   if (before.node !== now.node) return true;
   const group = finalGroupOf(before);
   return group !== undefined && group !== groupKey(now.view ?? {});
 }
 
-/** What a request to this peer says. A server with a leader does not invite one back that has merely invited it. */
+/**
+ * The invitation to put into a request to `peer`. Contacts are always invited, and so are new servers that an operator
+ * has added by name. Any other peer that is marked as invited gets an invitation only while this server has no leader.
+ */
 export function invitationFor(state: GroupState, peer: Peer): Pick<PeerQuestion, 'isInvited' | 'invitedGroup'> {
   const { address, facts } = peer;
   if (state.surroundings.contacts.includes(address)) return { isInvited: true };
@@ -30,7 +42,7 @@ export function invitationFor(state: GroupState, peer: Peer): Pick<PeerQuestion,
   return { isInvited: true, invitedGroup: facts && finalGroupOf(facts) };
 }
 
-/** Whether a request has an invitation that is meant for this server. */
+/** Whether a request carries an invitation that applies to this server's group. */
 export function invitesThisServer(
   { memory, identity }: GroupState,
   { isInvited, invitedGroup }: PeerQuestion,

@@ -1,5 +1,9 @@
-// The leader's care for its group: it adds new servers, moves the votes, forgets dead learners, and tells a server that
-// stops when it may go.
+// Plans the configuration changes that the leader makes without an operator (ADR 24). machine.ts calls `nextSteps`,
+// which promotes and demotes servers by the rules in votes.ts, records new addresses, removes learners that are gone,
+// and adds new servers as learners. `mayLeave` tells a server that is shutting down when it can go.
+//
+// The inputs are Raft's own status and the "facts" that each server reports about itself (facts.ts). Several rules
+// exist for "previews", the releases before 0.1.0, which report few facts or none.
 import type { Millis } from '@grp/core';
 import { mayGetVote } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
@@ -13,19 +17,21 @@ import { isPinned, neverVotes } from './pinned.ts';
 import { hasServer, isFull, knownPeers, type GroupState, type KnownPeer, type RunningServer } from './state.ts';
 import { absenceLimits, isForgotten, voteSteps, type ServerHealth, type VoteSituation } from './votes.ts';
 
-/** A follower that has not responded to the leader for this time, and does not respond to requests, is missing. */
+/**
+ * A follower is missing if it doesn't respond to requests for its facts, and Raft has not heard from it for this long.
+ */
 const silenceMs: Millis = 1_500;
-/** Most servers in the configuration to which the leader adds more by itself. */
+/** The leader stops adding servers automatically when the configuration has this many. */
 const serversMax = 256;
 
 function isRunning(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   if (id === status.id || peerOf(state, id)?.reach === 'answers') return true;
-  // A mute server does not respond to requests.
+  // The oldest release refuses all requests for facts, so also accept Raft traffic as a sign of life.
   const follower = status.followers[id];
   return follower !== undefined && follower.mode !== 'probe' && (follower.silentMs ?? 0) < silenceMs;
 }
 
-/** Notes since when each server has been missing or leaving. */
+/** Records since when each server has been missing (`absentSince`), and missing or leaving (`goingSince`). */
 export function noteAbsences(state: GroupState, status: RaftStatus): void {
   const note = (since: Map<ServerId, Millis>, ids: readonly ServerId[]): void => {
     for (const id of since.keys()) if (!ids.includes(id)) since.delete(id);
@@ -45,7 +51,8 @@ function wantsToLeave(state: GroupState, id: ServerId): boolean {
 }
 
 /**
- * Whether a server of the group is older than 0.1.0. As leader, it would not take back servers or return their votes.
+ * Whether a running server of the group is a preview. If it became the leader, it would neither add dropped servers
+ * again nor give them back their votes.
  */
 function hasPreview(state: GroupState, status: RaftStatus): boolean {
   return allServers(status.configuration).some((id) => {
@@ -71,7 +78,10 @@ function peerCondition(state: GroupState, status: RaftStatus, id: ServerId): Con
   };
 }
 
-/** The health of each server. The leader knows the progress of its followers; other servers go by their responses. */
+/**
+ * Returns a function that looks up a server's health. On the leader, it also uses Raft's progress of each follower.
+ * Other servers have only the facts to go by.
+ */
 export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) => ServerHealth {
   const servers = allServers(status.configuration);
   const running = servers.filter((id) => isRunning(state, status, id));
@@ -80,6 +90,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
     servers.map((id): [ServerId, ServerHealth] => {
       const facts = peerOf(state, id)?.facts;
       const isSelf = id === status.id;
+      // A learner whose facts have not arrived yet must not be promoted, because it may be configured never to vote.
       const isUnknown = !isSelf && facts === undefined && !hasMutePeer(state);
       const isLearner = status.configuration.learners.includes(id);
       return [
@@ -97,7 +108,7 @@ export function healthIn(state: GroupState, status: RaftStatus): (id: ServerId) 
   return (id) => healths.get(id) ?? { absentMs: 0, isCaughtUp: false, isLeaving: false, isReplaced: false };
 }
 
-/** Undefined: only an operator changes the servers of this group. */
+/** Collects the input for votes.ts. Returns undefined if only an operator may change this group's servers. */
 function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | undefined {
   const { voters: own } = state.options;
   if (own === undefined) return undefined;
@@ -105,15 +116,18 @@ function voteSituation(state: GroupState, status: RaftStatus): VoteSituation | u
   const minima = allServers(configuration).map((id) => peerOf(state, id)?.facts.view?.votersMin ?? 0);
   const isGone = (id: ServerId): boolean =>
     state.now - (state.goingSince.get(id) ?? state.now) >= absenceLimits.shrinkMs;
-  // In a rolling upgrade or rollback, a server that stops returns soon, and one older than 0.1.0 may lead by then.
+  // Don't shrink the group during a rolling upgrade or rollback with previews. A server that stops will return soon,
+  // but a preview may lead by then, and would not promote it again. This ends once a voter has been away for
+  // `shrinkMs`.
   const kept = hasPreview(state, status) && !configuration.voters.some(isGone) ? configuration.voters.length : 0;
   const bounds = { min: Math.max(own.min, kept, ...minima), max: own.max };
   return { configuration, isFirst: configurationIndex === 0, healthOf: healthIn(state, status), bounds };
 }
 
 /**
- * Whether a server outside the configuration is new and asks to be added, or was dropped and has returned. One that
- * retires is added again, too: its node needs the leader to move its data.
+ * Whether a peer should be added if it is outside the configuration: it is either a new server that has chosen this
+ * group, or a former member that was dropped and has returned. Even a retiring member is added again, because its node
+ * needs the leader to move its data elsewhere.
  */
 function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }: KnownPeer): boolean {
   const { groupId: own } = state.memory;
@@ -121,7 +135,8 @@ function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }:
   if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && !view.isLeaving && chosen === (own?.state === 'final' ? own.value : undefined);
-  // This leader's directory may be a copy from before the group grew. It must not take the servers of the real group.
+  // This leader's directory may be a copy from before the group grew. It must not take servers away from the real
+  // group.
   const isAhead = status.configuration.voters.length === 1 && view.lastIndex > status.lastIndex;
   if (isAhead || (view.leader ?? status.id) !== status.id) return false;
   return (
@@ -135,7 +150,8 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
   const asking = peers
     .filter((peer) => asksToJoin(state, status, peer))
     .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
-  const isOld = ({ address }: RunningServer): boolean => {
+  // Previews may not ask to join through their facts. The host reports them in `announced` instead.
+  const isPreview = ({ address }: RunningServer): boolean => {
     const peer = state.peers.get(address);
     return (
       peer !== undefined &&
@@ -143,20 +159,20 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
     );
   };
   const removed = state.memory.removals?.ids ?? [];
-  const wanted = [...asking, ...state.surroundings.announced.filter(isOld)].filter(
+  const wanted = [...asking, ...state.surroundings.announced.filter(isPreview)].filter(
     ({ id }) => id !== '' && !hasServer(state, id) && !removed.includes(id),
   );
   const room = Math.max(0, serversMax - allServers(status.configuration).length);
   return [...new Map(wanted.map((server) => [server.id, server])).values()].slice(0, room);
 }
 
-/** The steps that store new addresses, so that servers that were not running find the others. */
+/** The steps that record changed addresses in the log, so that a server that was down can still find the others. */
 function addressSteps(state: GroupState, { configuration, id: self }: RaftStatus): readonly MembershipStep[] {
   return allServers(configuration).flatMap((id): MembershipStep[] => {
     const peer = peerOf(state, id);
     const reported = peer?.reach === 'answers' ? peer.facts.peer : undefined;
     const address = id === self ? state.options.address : reported;
-    // For a server that the group has, this step changes only the address.
+    // For a server that is already in the group, `add-learner` changes only the address, even if it is a voter.
     return address === undefined || address === configuration.addresses[id]
       ? []
       : [{ type: 'add-learner', id, address }];
@@ -168,8 +184,8 @@ export function isChangePending({ configuration, configurationIndex, commitIndex
 }
 
 /**
- * Whether a server that stops stays in the configuration, as one that has crashed does. A quarantine, and a hold on the
- * format level, last only while their server is in it.
+ * Whether a server that shuts down must stay in the configuration, as if it had crashed. Removing it would end its
+ * quarantine, or its hold on the format level, because both last only while the server is in the group.
  */
 function mustOutlastRestart(peer: KnownPeer | undefined): boolean {
   const view = peer?.facts.view;
@@ -177,7 +193,10 @@ function mustOutlastRestart(peer: KnownPeer | undefined): boolean {
   return view?.isAside === true || (peer?.verdict as LevelFacts | undefined)?.isLevelHeld === true;
 }
 
-/** The next change of the configuration; no steps: the group is in order, or another change is under way. */
+/**
+ * Returns the steps of the next configuration change. There are none if nothing needs to change, or if another change
+ * is in flight. Changes of the voters come first, and are not combined with other steps.
+ */
 export function nextSteps(state: GroupState, status: RaftStatus): readonly MembershipStep[] {
   const situation = voteSituation(state, status);
   if (situation === undefined || !status.isCaughtUp || isChangePending(status)) return [];
@@ -188,7 +207,8 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
   const forgotten = status.configuration.learners.filter((id) => {
     const health = situation.healthOf(id);
     if (health.isReplaced) return true;
-    // It may return with a release before 0.1.0, which cannot ask to be added again.
+    // A learner that shuts down is normally removed right away. Keep it if it may return as a preview, which cannot ask
+    // to be added again.
     const mayRollBack = peerOf(state, id)?.facts.view?.isFromPreview === true || hasPreview(state, status);
     const isLeaving = health.isLeaving && !mayRollBack && !mustOutlastRestart(peerOf(state, id));
     return mayForget && !isPinned(state, id) && isForgotten({ ...health, isLeaving });
@@ -201,20 +221,20 @@ export function nextSteps(state: GroupState, status: RaftStatus): readonly Membe
 }
 
 /**
- * Whether a server that stops need not wait any longer: the group has committed a configuration without its vote, or
- * there is no successor for it.
+ * Whether the server `id`, which is shutting down, can stop waiting. It can when the group has committed a
+ * configuration in which it has no vote, or when no other server can be expected to take its vote.
  */
 export function mayLeave(state: GroupState, status: RaftStatus, id: ServerId): boolean {
   const situation = voteSituation(state, status);
   if (situation === undefined) return true;
-  // A change that is under way may be the one that gives it a vote.
+  // A change that is in flight may be about to give the server a vote.
   if (state.isChanging || !status.isCaughtUp || isChangePending(status)) return false;
   if (!allVoters(status.configuration).includes(id)) return true;
   if (voteSteps(situation).length > 0) return false;
-  const isComing = (learner: ServerId): boolean => {
+  const isCatchingUp = (learner: ServerId): boolean => {
     const health = situation.healthOf(learner);
     const isBarred = isPinned(state, learner) || neverVotes(state, learner);
     return health.absentMs === undefined && !health.isCaughtUp && mayGetVote({ ...health, isBarred });
   };
-  return !status.configuration.learners.some(isComing) && newServers(state, status).length === 0;
+  return !status.configuration.learners.some(isCatchingUp) && newServers(state, status).length === 0;
 }

@@ -1,3 +1,17 @@
+// The deterministic state machine that manages one server's membership in its Raft group (ADR 24). It decides which
+// group the server belongs to (identity.ts) and, on the leader, which servers belong to the group and which of them
+// vote (leader.ts). It does no I/O: `GroupManager` (manager.ts) feeds it inputs and performs its effects. state.ts
+// describes the state and its invariants.
+//
+// The machine has two sources of information:
+// - Polls. Its timer causes the effect `observe`, and the manager responds with the Raft status and the known
+//   addresses.
+// - Peers. It regularly sends each peer a request with this server's "facts", its description of itself. The response
+//   holds the peer's facts and its "verdict", which says what the peer knows about this server (facts.ts).
+//
+// Each step first records its inputs (`handleInput`). Then `decide` works out what to do from the state alone: ask
+// peers, store something, or change the configuration. The functions at the end of the file, from `viewOf` on, build
+// this server's facts and verdicts.
 import type { Machine, Millis, Random, Wake } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { allServers, allVoters, majority } from '../../protocol/configurations.ts';
@@ -46,22 +60,27 @@ import { isUnused, reportedCommandIndex } from './unused.ts';
 
 /** An input of `ManagerMachine`. */
 export type GroupInput =
-  /** The directory is empty. `listedCount`: the length of the list of first voters, if that list names this server. */
+  /**
+   * The directory is empty, so look for the group. If a list names this server as a first voter, `listedCount` is the
+   * length of that list.
+   */
   | { readonly type: 'look'; readonly listedCount: number | undefined }
-  /** This server has an identity, and opens its log. `hasChecked`: see `isChecking`. */
+  /** This server has an identity, and is about to open its log. If `hasChecked` is true, `isChecking` is skipped. */
   | {
       readonly type: 'identified';
       readonly identity: ServerIdentity;
       readonly memory: GroupMemory;
       readonly hasChecked: boolean;
-      /** The directory has run before, perhaps at another address (default false). */
+      /** The directory has been used before, perhaps at another address, so check for copies (default false). */
       readonly mayBeCopy?: boolean;
     }
+  /** The current Raft status. With `surroundings`, this input is a poll. */
   | { readonly type: 'observed'; readonly status: RaftStatus | undefined; readonly surroundings?: Surroundings }
-  /** Like `observed`, but decisions wait for the next input, which follows at once. */
+  /** Updates the status like `observed`, but leaves all decisions to the next input, which follows immediately. */
   | { readonly type: 'glanced'; readonly status: RaftStatus | undefined }
+  /** A peer has sent a request. */
   | { readonly type: 'asked'; readonly request: PeerQuestion }
-  /** `refused`: the server closes the stream: see `hasMutePeer`. */
+  /** A request has ended. `refused` means that a running server closed the stream, as old ones do (`hasMutePeer`). */
   | { readonly type: 'answered'; readonly from: string; readonly response: PeerAnswer | 'silent' | 'refused' }
   | { readonly type: 'saved'; readonly memory: GroupMemory }
   | { readonly type: 'changed' }
@@ -70,14 +89,13 @@ export type GroupInput =
   /** Ask all peers now. */
   | { readonly type: 'survey' };
 
-/** How long the facts about an address are kept after it was last needed. */
+/** How long a peer is remembered after the last reason to ask it has gone. */
 const keepMs: Millis = 30_000;
-/** A server that stops waits this long for an election. */
+/** How long a leaving server waits for a leader that can take its vote. */
 const electionMs: Millis = 2_000;
-/** Addresses about which facts are kept. Further ones are ignored until others are forgotten. */
+/** How many peers are tracked. Further addresses are ignored until others have been forgotten. */
 export const peersMax = 1_024;
 
-/** The options of a `ManagerMachine`. */
 export interface ManagerMachineOptions extends GroupOptions {
   readonly random: Random;
   readonly now: Millis;
@@ -85,11 +103,7 @@ export interface ManagerMachineOptions extends GroupOptions {
   readonly wallMs: number;
 }
 
-/**
- * Manages one server's membership in its group: which group it belongs to (`identity.ts`), and on the leader, which
- * servers belong to the group and vote (`leader.ts`, `votes.ts`). All decisions come from the status of the server's
- * log, and from facts that the servers exchange at regular intervals. A request carries the facts of its sender, too.
- */
+/** Manages one server's membership in its group. The manager reads `state` directly to answer queries. */
 export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
   readonly state: GroupState;
   #pollAt: Millis | undefined;
@@ -130,7 +144,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
   step(inputs: readonly (GroupInput | Wake)[], now: Millis): readonly GroupEffect[] {
     const { state } = this;
     state.now = now;
-    for (const input of inputs) take(state, input);
+    for (const input of inputs) handleInput(state, input);
     const hasBegun = state.identity !== undefined || state.search !== undefined;
     if (hasBegun && !(inputs.length === 1 && inputs[0]?.type === 'glanced')) {
       const isPoll = inputs.some((input) => input.type === 'observed' && input.surroundings !== undefined);
@@ -146,7 +160,7 @@ export class ManagerMachine implements Machine<GroupInput, GroupEffect> {
   }
 }
 
-function take(state: GroupState, input: GroupInput | Wake): void {
+function handleInput(state: GroupState, input: GroupInput | Wake): void {
   switch (input.type) {
     case 'wake':
       state.effects.push({ type: 'observe' });
@@ -156,6 +170,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       break;
     case 'identified':
       state.identity = input.identity;
+      // A stored replacement applies only to the lineage that was replaced. After a fork, the directory serves again.
       state.gaveWay = input.memory.gaveWay?.lineage === input.identity.lineage ? input.memory.gaveWay : undefined;
       state.memory = { ...input.memory, gaveWay: state.gaveWay };
       state.hasChecked = input.hasChecked;
@@ -180,6 +195,7 @@ function take(state: GroupState, input: GroupInput | Wake): void {
       onResponse(state, input.from, input.response);
       break;
     case 'saved':
+      // The id has just become final, so the proposals last heard from the peers may be stale.
       if (input.memory.groupId?.state === 'final' && state.memory.groupId?.state !== 'final') {
         for (const peer of state.peers.values()) peer.unconfirmedSince = state.now;
       }
@@ -210,30 +226,40 @@ function observe(state: GroupState, status: RaftStatus | undefined): void {
   }
   if (status?.leader !== undefined) state.ledAt = state.now;
   if (status?.leader !== undefined && status.leader !== status.id) state.followed = status.leader;
-  // A leader sends only to servers of the group, so this server was added again, or the verdict was outdated.
+  // A leader sends only to members. So if this server has a leader, it was added again, or the report of its removal
+  // was stale.
   if (status?.leader !== undefined && hasServer(state, status.id)) state.isRemoved = false;
   if (status?.leader !== before?.leader || status?.isCaughtUp !== before?.isCaughtUp) notifyPeers(state, needsProgress);
 }
 
+/** Adds the servers that a configuration change has removed to `state.dropped` and `state.forgotten`. */
 function noteDropped(state: GroupState, before: RaftStatus, status: RaftStatus): void {
   const nodes: readonly string[] = allServers(status.configuration).map(firstNodeOf);
-  // A pinned name stood for a server whose id was not known yet. It still means that node.
+  // An operator can add a learner by its node's name, as a placeholder until the server's id is known. Replacing the
+  // placeholder with the real id does not drop a server.
   const wasName = (id: ServerId): boolean => nodes.includes(id) && state.memory.pinned?.ids.includes(id) === true;
   const gone = allServers(before.configuration).filter((id) => !wasName(id));
   const outside = (ids: readonly ServerId[]): readonly ServerId[] =>
     [...new Set(ids)].filter((id) => !hasServer(state, id)).slice(-removalsMax);
-  const isRelease = (id: ServerId | undefined): boolean =>
+  // Whether a server runs 0.1.0 or later. Earlier releases don't tell an operator's removal from an automatic one.
+  const isModern = (id: ServerId | undefined): boolean =>
     id !== undefined && (id === status.id || abilitiesOf(peerOf(state, id)?.facts.view).reportsView);
   state.dropped = outside([...state.dropped, ...gone]);
-  state.forgotten = outside([...state.forgotten, ...(isRelease(status.leader) ? gone.filter(isRelease) : [])]);
+  state.forgotten = outside([...state.forgotten, ...(isModern(status.leader) ? gone.filter(isModern) : [])]);
 }
 
-/** The facts of this server have changed, so each peer is asked as soon as its last request has ended. */
+/**
+ * Called when this server's facts have changed. Each peer that `needsIt` is asked as soon as no request to it is in
+ * flight, unless it refuses requests.
+ */
 function notifyPeers(state: GroupState, needsIt: typeof needsProgress = () => true): void {
   for (const peer of state.peers.values()) if (needsIt(state, peer)) peer.hasNews = peer.refusals === 0;
 }
 
-/** Undefined: there are too many peers. */
+/**
+ * Returns the peer at `address`, creating it if necessary, and notes that it is still needed. Returns undefined if
+ * there are too many peers, or for this server's own address unless that is listed as a contact.
+ */
 function want(state: GroupState, address: string): Peer | undefined {
   const { peers, now } = state;
   if (address === state.options.address && !state.surroundings.contacts.includes(address)) return undefined;
@@ -262,14 +288,17 @@ function isRelevant({ options }: GroupState, { node, peer, view }: PeerFacts): b
   return (node !== options.name || peer !== options.address) && (view?.label ?? options.label) === options.label;
 }
 
+/** Whether a peer still has the same server id, phase and group id as before. */
 function hasSameMembership(before: PeerFacts | undefined, { id, view }: PeerFacts): boolean {
   if (before?.id !== id) return false;
   return before.view?.phase === view?.phase && before.view?.groupId?.value === view?.groupId?.value;
 }
 
-function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
+/** Records a peer's facts, which have arrived in a request or in a response. */
+function recordFacts(state: GroupState, peer: Peer, facts: PeerFacts): void {
   const before = peer.facts;
-  // A request brings new facts but no verdict. The last one may be that of a server that had not read its log yet.
+  // A request brings new facts, but no new verdict. Discard the old verdict if it is stale, for example because the
+  // peer gave it before it had read its log.
   if (!hasSameMembership(before, facts)) peer.verdict = undefined;
   if (before !== undefined && mayBeOtherServer(before, facts)) {
     peer.isInvited = state.surroundings.contacts.includes(peer.address);
@@ -281,7 +310,8 @@ function hear(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.refusals = 0;
   state.gaveWay ??= replacementIn(state, facts);
   const { id } = facts;
-  // The server may have moved. Its old address is polled at once, so that it soon stops counting as running.
+  // The server may have moved here. Ask its old address immediately, so that it soon stops being treated as running
+  // there.
   if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
   if (id !== null && hasServer(state, id) && peerOf(state, id) === peer) {
     state.effects.push({ type: 'learn', id, address: facts.peer });
@@ -292,7 +322,7 @@ function onRequest(state: GroupState, request: PeerQuestion): void {
   const { from } = request;
   const peer = from !== undefined && isRelevant(state, from) ? want(state, from.peer) : undefined;
   if (from === undefined || peer === undefined) return;
-  hear(state, peer, from);
+  recordFacts(state, peer, from);
   peer.isInvited ||= invitesThisServer(state, request);
 }
 
@@ -314,15 +344,15 @@ function onResponse(state: GroupState, from: string, response: PeerAnswer | 'sil
     if (isOriginWithOtherLabel(state, from, response)) state.original ??= { node: response.node, hasOtherLabel: true };
     return;
   }
-  hear(state, peer, response);
+  recordFacts(state, peer, response);
   peer.verdict = response;
   if (peer.askedAt >= (peer.unconfirmedSince ?? Infinity)) peer.unconfirmedSince = undefined;
   if (phaseOf(state) === 'member') heedVerdict(state, peer, response);
 }
 
-/** A peer may say that the group of this server was replaced, or has removed it. */
+/** Acts on a peer's report that this server's group was replaced, or that this server was removed from it. */
 function heedVerdict(state: GroupState, peer: Peer, response: PeerAnswer): void {
-  // A first voter that has stored nothing joins as a new server instead.
+  // A server that can still start over has nothing to lose, so it joins the new group instead of stopping.
   if (response.isSuperseded === true && !mustStartOver(state)) {
     state.gaveWay ??= { cause: 'superseded', node: response.node, lineage: state.identity?.lineage };
   }
@@ -331,6 +361,7 @@ function heedVerdict(state: GroupState, peer: Peer, response: PeerAnswer): void 
   state.isRemoved ||= response.hasRemovedYou && isFellow;
 }
 
+/** Emits the effects that the current state calls for. */
 function decide(state: GroupState, isPoll: boolean): void {
   const { status, effects } = state;
   if (status !== undefined && !isChecking(state)) state.hasChecked = true;
@@ -344,7 +375,7 @@ function decide(state: GroupState, isPoll: boolean): void {
     effects.push({ type: 'start-over' });
     return;
   }
-  remember(state);
+  updateMemory(state);
   if (status.role !== 'leader' || isIsolated(state)) {
     state.goingSince.clear();
     return state.absentSince.clear();
@@ -352,7 +383,10 @@ function decide(state: GroupState, isPoll: boolean): void {
   if (isPoll || !plansAtPolls(state)) planChange(state, status);
 }
 
-/** The leader begins the next change of the servers, unless one is under way. */
+/**
+ * On the leader: begins the next configuration change, unless a change or a write is in flight. If the list of pinned
+ * learners is out of date, it is stored first.
+ */
 function planChange(state: GroupState, status: RaftStatus): void {
   noteAbsences(state, status);
   if (state.isSaving || state.isChanging || state.operatorChanges > 0 || state.now < state.changeAt) return;
@@ -364,11 +398,13 @@ function planChange(state: GroupState, status: RaftStatus): void {
   state.effects.push({ type: 'change', steps });
 }
 
+/** Stores that this server's group was replaced, so that the server stays stopped after a restart. */
 function rememberGivingWay(state: GroupState): void {
   const { memory, gaveWay, isSaving } = state;
   if (memory.gaveWay === undefined && !isSaving) save(state, { ...memory, gaveWay });
 }
 
+/** Checks whether this server's directory is a copy of one that runs elsewhere. See copies.ts. */
 function searchForOriginal(state: GroupState): void {
   if (state.original !== undefined) return;
   for (const address of addressesOfOriginal(state)) want(state, address);
@@ -381,7 +417,7 @@ function searchForOriginal(state: GroupState): void {
   notifyPeers(state);
 }
 
-/** Notes the addresses that are worth asking, and forgets the others after some time. */
+/** Tracks the addresses that are worth asking, and forgets the others after `keepMs`. */
 function findPeers(state: GroupState): void {
   const { surroundings, peers, now, status } = state;
   for (const address of [...surroundings.members, ...voterAddressesOfRivalGroups(state)]) want(state, address);
@@ -391,16 +427,18 @@ function findPeers(state: GroupState): void {
   }
   if (status?.leader === undefined) followReferrals(state);
   for (const { address, wantedAt, facts, reach } of peers.values()) {
-    const isNewest = typeof facts?.id === 'string' && hasServer(state, facts.id) && reach === 'answers';
-    if (now - wantedAt > keepMs && !isNewest) peers.delete(address);
+    const isRunningMember = typeof facts?.id === 'string' && hasServer(state, facts.id) && reach === 'answers';
+    if (now - wantedAt > keepMs && !isRunningMember) peers.delete(address);
   }
 }
 
 /**
- * A seed need not be the leader, so a server that knows no leader also asks the voters that its contacts name.
+ * A contact, such as a seed, need not be the leader. So a server without a leader also asks the voters that its
+ * contacts name.
  *
- * Invariant: such an address is invited only if a server of that contact's group responds there. Example: a voter has moved,
- * and the log still has its old address. An empty server of another cluster starts there, and must not join this group.
+ * Such an address is treated as part of this cluster ("invited") only if a server of that contact's group responds
+ * there. Example: a voter has moved, and the log still has its old address. An empty server of another cluster starts
+ * at that address, and must not join this group.
  */
 function followReferrals(state: GroupState): void {
   const contacts = knownPeers(state).filter(({ address }) => state.surroundings.contacts.includes(address));
@@ -428,13 +466,17 @@ function askPeers(state: GroupState): void {
   }
 }
 
-/** Stores a new id of the group, newer lists of the leader, or that the group has replaced another one. */
-function remember(state: GroupState): void {
+/**
+ * Stores `memory` if it needs to change: because the group id has advanced, a peer has a newer version of one of the
+ * leader's lists, or the group has replaced another group.
+ */
+function updateMemory(state: GroupState): void {
   const { memory } = state;
   const groupId = nextGroupId(state);
   const views = knownPeers(state).flatMap(({ facts: { view } }) =>
     groupId !== undefined && view?.groupId?.value === groupId.value ? view : [],
   );
+  // A new server that switches to another group forgets what it had copied from the first.
   const own: GroupMemory = phaseOf(state) === 'new' && groupId?.value !== memory.groupId?.value ? {} : memory;
   const newest = (name: 'removals' | 'pinned'): LeaderList | undefined =>
     views.reduce((best, { [name]: list }) => ((list?.index ?? -1) > (best?.index ?? -1) ? list : best), own[name]);
@@ -469,6 +511,7 @@ function voterAddresses(state: GroupState): readonly string[] {
   });
 }
 
+/** This server's view of itself and its group, which is the main part of its facts. */
 export function viewOf(state: GroupState): GroupFacts {
   const { options, status, identity, memory } = state;
   const leader = status?.leader;
@@ -488,7 +531,7 @@ export function viewOf(state: GroupState): GroupFacts {
     isRecovering: status?.isRecovering,
     isFull: isFull(state),
     isAside: state.surroundings.isAside,
-    // A leader that does not pin learners promotes each learner that has caught up.
+    // A 0.1.0 leader promotes any learner that has caught up, so a server that must never vote denies that it has.
     isCaughtUp: status?.isCaughtUp === true && !status.isRecovering && options.neverVotes !== true,
     neverVotes: options.neverVotes === true,
     isLeaving: state.leavingSince !== undefined,
@@ -504,7 +547,7 @@ export function viewOf(state: GroupState): GroupFacts {
 export function factsOf(state: GroupState): PeerFacts {
   const { options, identity } = state;
   const view = viewOf(state);
-  // A server whose directory is a copy reports no id, so that no release takes it for the original.
+  // A copy reports no id, so that no peer, of whichever release, mistakes it for the original.
   const id = state.original === undefined ? (identity?.id ?? null) : null;
   return { node: options.name, id, peer: options.address, wantsIn: view.phase === 'new', view };
 }
@@ -527,21 +570,26 @@ export function verdictOn(state: GroupState, request: PeerQuestion): Verdict {
   };
 }
 
+/** Whether to tell the sender of a request that it was removed from the group and will not be added again. */
 function hasRemoved(state: GroupState, id: ServerId, request: PeerQuestion): boolean {
   const { status, memory, options, forgotten } = state;
   if (status === undefined || request.configurationIndex === undefined) return false;
   const { index, configuration } = status.committedConfiguration;
-  // The index in the request may be that of a snapshot. Index 0 is the first configuration of the group.
+  // This server cannot know of a removal if the group still has its first configuration (index 0), or if the sender's
+  // configuration is newer than what is committed here. The sender's index may be that of a snapshot, so it is compared
+  // with the commit index and not with `index`.
   const isOutdated = index === 0 || status.commitIndex < request.configurationIndex;
   if (isOutdated || allServers(configuration).includes(id)) return false;
   const view = request.from?.view;
   // A new server may have been added by the time that it gets this response.
   if (view !== undefined && view.phase !== 'member') return false;
   const theirs = view?.groupId;
+  // Without the group's id, the sender cannot prove that it belongs here, so the leader won't add it again. The
+  // exception is a server in `forgotten` that has returned with a release before 0.1.0, and so sends no view.
   if (theirs === undefined || theirs.state === 'assigned') {
     if (view !== undefined || !forgotten.includes(id)) return true;
   } else if (theirs.value !== memory.groupId?.value) return false;
-  // A server that the leader has only dropped is added again.
+  // If the leader manages the servers, it adds a dropped server again unless an operator has removed it.
   return options.voters === undefined || memory.removals?.ids.includes(id) === true;
 }
 
@@ -560,7 +608,8 @@ export function hasLeft(state: GroupState): boolean {
     return !hasVote || !hasMajority || now - ledAt >= electionMs;
   }
   const leader = peerOf(state, status.leader);
-  // A leader of an older release does not know that this server stops.
+  // A leader of a release before 0.1.0 never sends `mayLeave`, so don't wait for that from a leader that sends no facts
+  // or no view.
   if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
   return (
     !abilitiesOf(leader.facts.view).reportsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)

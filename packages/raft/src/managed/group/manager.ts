@@ -1,3 +1,14 @@
+// `GroupManager` connects the state machine that manages a server's membership (machine.ts) to the outside world. It
+// performs the machine's effects, such as requests to peers, writes of group.json and configuration changes, and
+// answers the host's queries from the machine's state. It also executes an operator's configuration changes. Each
+// `ManagedServer` has one manager. state.ts introduces the design.
+//
+// A server uses it in this order:
+// 1. With an empty directory, `look` or `mayBeFirstVoter` asks the other nodes whether the group already exists.
+// 2. `identify` supplies the server's identity, before the log is opened.
+// 3. `notice` polls the running server, which the manager then repeats on a timer. `answer` handles the peers'
+//    requests, in which servers exchange descriptions of themselves ("facts", see facts.ts).
+// 4. `leave` or `retire` hands the server's vote to another server, and `stop` ends the manager.
 import {
   drive,
   GrpError,
@@ -54,11 +65,13 @@ import {
   type Surroundings,
 } from './state.ts';
 
-/** Why a server must keep running. */
+/** A reason why a server should not be stopped now. */
 export interface Obstacle {
-  /** A sentence for operators, with what to do. */
+  /** A sentence for operators, which also says what to do. */
   readonly reason: string;
-  /** After about this time, the obstacle ends by itself. Absent: it needs an operator, or the time is not known. */
+  /**
+   * Roughly how long until the obstacle goes away by itself. Absent if it needs an operator, or the time is unknown.
+   */
   readonly waitMs?: number;
 }
 
@@ -67,26 +80,28 @@ export interface ManagerPorts {
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** Undefined: the log is not open. */
+  /** Returns the Raft server, or undefined while the log is not open. */
   readonly raft: () => Raft | undefined;
   readonly surroundings: () => Surroundings;
-  /** Rejects if there is no valid response within about a second. */
+  /** Sends a request to the address `to`. Must reject if there is no valid response within about a second. */
   readonly ask: (to: string, request: PeerQuestion) => Promise<PeerAnswer>;
-  /** Resolves when the data is synced. After the error DISK_FULL, it is called again. */
+  /** Stores `memory`, and resolves when it is synced. The manager handles the error DISK_FULL by retrying later. */
   readonly save: (memory: GroupMemory) => Promise<void>;
-  /** A server of the group has responded at this address. */
+  /** Called with the address at which a server of the group has been heard. */
   readonly learn: (id: ServerId, address: string) => void;
   /** Closes the empty log, and opens it again as a new server with another id. */
   readonly startOver: () => void;
-  /** Called after each poll; conflicts emit no event. */
+  /** Called after each poll. There is no event for conflicts, so this is the time to check `conflict()`. */
   readonly onPoll: () => void;
-  /** The disk has failed, or there is a bug. */
+  /** Called if the disk has failed, or on a bug. */
   readonly onFatal: (cause: unknown) => void;
 }
 
 /**
- * Where a server's identity comes from. `founded`: it is a first voter of a group that begins now. `stored`: it was in
- * the directory, or the server cannot know whether the group exists. `new`: it waits to be added.
+ * Where a server's identity comes from.
+ * - `founded`: the server is one of the first voters of a group that is being created now.
+ * - `stored`: the identity was in the directory, or the server cannot know whether the group exists.
+ * - `new`: the server waits to be added to an existing group.
  */
 export type Origin = 'founded' | 'stored' | 'new';
 
@@ -95,25 +110,26 @@ const isolatedGreeting = '=none';
 /** The pause before a write to a full disk is repeated. */
 const fullDiskRetryMs = 1_000;
 const changeTimeoutMs = 5_000;
-/** An operator's change waits this long for the running voters to store its lists. */
+/** How long an operator's change waits for the running voters to store the new list of pinned learners. */
 const spreadMs = 1_000;
 
 function isDiskFull(cause: unknown): boolean {
   return cause instanceof GrpError && cause.code === 'DISK_FULL';
 }
 
-/** Runs a `ManagerMachine` for one server, and responds to requests about its findings. */
+/** Manages one server's membership in its Raft group, and reports what it knows about the other servers. */
 export class GroupManager {
   readonly #ports: ManagerPorts;
   readonly #group: string;
   readonly #state: GroupState;
   readonly #driver: Driver<GroupInput>;
-  /** Each returns true when its condition holds; it is then removed. */
+  /** The pending calls of `#until`. Each function resolves its promise and returns true once its condition holds. */
   readonly #waiting = new Set<() => boolean>();
+  /** The end of the queue of writes, which run one at a time. Never rejects. */
   #saves: Promise<void> = Promise.resolve();
   /** Set while a write waits for space on the disk. */
   #cancelRetry: Cancel | undefined;
-  /** Cached at each poll, because every request of a client checks it. */
+  /** Whether this server may serve clients. Cached at each poll, because every client request checks it. */
   #mayServe = false;
   #isStopped = false;
 
@@ -122,13 +138,14 @@ export class GroupManager {
     const machine = new ManagerMachine({ ...options, random, now: clock.now(), wallMs: clock.wallMs() });
     this.#ports = ports;
     this.#group = group;
-    // A server of `openRaft` without autopilot has no label, and may belong to a group of nodes that have one.
+    // A server of `openRaft` without autopilot announces no label, because it may share a group with nodes that have
+    // one.
     if (options.voters !== undefined) this.groupId.label = options.label;
     this.#state = machine.state;
     this.#driver = drive({ machine, clock, perform: (effect) => this.#perform(effect), onFatal });
   }
 
-  /** The option `groupId` of `createRaft`. */
+  /** Pass this as the option `groupId` of `createRaft`, so that the server refuses streams from other groups. */
   readonly groupId = {
     greeting: (): string => (isIsolated(this.#state) ? isolatedGreeting : greetingOf(this.#state.memory)),
     admits: (from: ServerId, greeting: string): boolean =>
@@ -144,7 +161,10 @@ export class GroupManager {
     return groupId?.state === 'final' ? groupId.value : undefined;
   }
 
-  /** What this server says to clients about its group. A new server may still take the lineage of its leader. */
+  /**
+   * The name by which clients recognize this group. It is provisional until the group id is final and this server may
+   * serve. It is also provisional on a new server, which may still adopt the lineage of its leader.
+   */
   get storeName(): StoreName {
     const { memory, identity } = this.#state;
     const id = identity && groupKey({ groupId: memory.groupId, lineage: identity.lineage });
@@ -156,12 +176,15 @@ export class GroupManager {
     return this.#state.isRemoved;
   }
 
-  /** Whether an operator has replaced this server's group by a new one. */
+  /** Whether a restored or recovered group has replaced this server's group. */
   get isSuperseded(): boolean {
     return this.#state.gaveWay !== undefined;
   }
 
-  /** Whether this server must not serve yet, because other nodes may have another group, or its own directory. */
+  /**
+   * Whether this server must not serve yet, because it is still checking at startup whether other nodes have a rival
+   * group, or run a copy of its directory.
+   */
   get isChecking(): boolean {
     return isChecking(this.#state) || isCheckingMove(this.#state);
   }
@@ -171,7 +194,7 @@ export class GroupManager {
     return this.#state.leavingSince !== undefined;
   }
 
-  /** The servers of other groups with this name in the same cluster. */
+  /** The servers in this cluster that belong to a different group with the same name. */
   strangers(): readonly PeerFacts[] {
     return foreignServersOf(this.#state).map(({ facts }) => facts);
   }
@@ -181,12 +204,14 @@ export class GroupManager {
     return foreignServersOf(this.#state).flatMap(({ reach, facts }) => (reach === 'answers' ? facts.node : []));
   }
 
-  /** A server of the other group that fences this one. Then this server must not serve. */
+  /**
+   * Returns a server of a group that takes precedence over this one. While there is one, this server must not serve.
+   */
   rival(): PeerFacts | undefined {
     return foreignServersOf(this.#state).length === 0 ? undefined : rivalOf(this.#state, viewOf(this.#state))?.facts;
   }
 
-  /** Why this server must not serve, with what to do; undefined: nothing is known against it. */
+  /** Returns why this server must not serve and what to do about it, or undefined if no conflict is known. */
   conflict(): GroupConflict | undefined {
     return conflictOf(this.#state);
   }
@@ -203,7 +228,7 @@ export class GroupManager {
     );
   }
 
-  /** Whether a server of this cluster that belongs to a group has responded. Older releases do not say which. */
+  /** Whether a known peer in this cluster has said that it is a member of some group, even if it is silent now. */
   hasMetServer(): boolean {
     return knownPeers(this.#state).some(
       ({ isInvited, facts }) =>
@@ -211,12 +236,12 @@ export class GroupManager {
     );
   }
 
-  /** For an empty server: whether the group has a voter with the name of its node as the id. */
+  /** For an empty server: whether the group already has a voter whose id is this node's name. */
   isCountedAsVoter(): boolean {
     return isCountedAsVoter(this.#state);
   }
 
-  /** For a new server: the group that it has chosen, once that group has added it. */
+  /** For a new server: returns the view of the group that it has chosen, as soon as that group has added it. */
   addingGroup(): GroupFacts | undefined {
     return addingGroup(this.#state);
   }
@@ -226,7 +251,7 @@ export class GroupManager {
     return peerOf(this.#state, id);
   }
 
-  /** The node that runs a server now. */
+  /** The node that currently runs the server `id`. */
   nodeOf(id: ServerId): NodeName {
     return nodeOf(this.#state, id);
   }
@@ -242,12 +267,15 @@ export class GroupManager {
     return runningServers(this.#state);
   }
 
-  /** Asks the other nodes while the directory is empty, and tells them so. */
+  /** Starts to look for the group while the directory is empty. Peers see this server in the phase `looking`. */
   look(): void {
     this.#push({ type: 'look', listedCount: undefined });
   }
 
-  /** For an empty directory: whether a server that a list of `count` first voters names may be one of them. */
+  /**
+   * For a server with an empty directory that is on a list of `count` first voters: asks the other nodes, and resolves
+   * to false if the group already exists. The server must then join as a new server.
+   */
   async mayBeFirstVoter(count: number): Promise<boolean> {
     this.#push({ type: 'look', listedCount: count });
     this.notice();
@@ -256,9 +284,10 @@ export class GroupManager {
   }
 
   /**
-   * Call this before the log is opened.
-   * @param stored what `save` has stored last
-   * @param levelMax the held format level. A founder stores it, so that the end of the hold raises nothing.
+   * Tells the manager who this server is. Call this before the log is opened.
+   * @param stored what was last passed to `ManagerPorts.save`
+   * @param levelMax the format level at which an operator holds this server. A founder stores no higher `firstLevel`,
+   * so that ending the hold does not by itself raise the group's level.
    */
   async identify(
     identity: ServerIdentity,
@@ -280,10 +309,13 @@ export class GroupManager {
   }
 
   /**
-   * The format level at which the group begins; 1: that of older releases, or it is not known yet. Each founder must have
-   * offered a level, because one that was never seen may have an older release. The lowest offer counts: 5 beside a founder
-   * of 0.4.0. Servers that were added while a founder was missing must accept that level, too.
-   * @param founders empty: this server has restored the group alone, or is no founder
+   * Returns the format level at which a newly founded group can begin. Each founder offers a level in its facts, and
+   * the lowest offer wins. For example, the result is 5 if one founder runs 0.4.0.
+   *
+   * Returns 1, the level of older releases, if a founder's offer is missing, because a founder that was never seen may
+   * run an older release. It also returns 1 without a leader, on a server that is not a founder, or if a server that
+   * was added in the meantime cannot read the level.
+   * @param founders the first voters. Empty if this server has restored the group alone, or is not a founder.
    */
   firstLevel(founders: readonly ServerId[]): number {
     const { status, memory } = this.#state;
@@ -296,7 +328,10 @@ export class GroupManager {
     return added.every((id) => levelReadBy((this.peer(id)?.verdict ?? {}) as LevelFacts) >= level) ? level : 1;
   }
 
-  /** The lowest format level that a founder is known to offer; 1 without an offer. */
+  /**
+   * The lowest format level that a founder is known to offer, or 1 if no offer is known. Unlike `firstLevel`, this
+   * ignores founders that have not been heard yet.
+   */
   offeredLevel(founders: readonly ServerId[]): number {
     const { memory, identity } = this.#state;
     const servers = this.servers();
@@ -309,7 +344,7 @@ export class GroupManager {
     return offers.length === 0 ? 1 : Math.min(...offers);
   }
 
-  /** Resolves when a restored server has ended its search for others of its kind, or has stopped. */
+  /** Resolves when a restored server has finished looking for other restored servers (restored.ts), or has stopped. */
   async awaitRestoredSearch(): Promise<void> {
     const state = this.#state;
     if (state.identity?.lineage === undefined) return;
@@ -332,8 +367,8 @@ export class GroupManager {
   }
 
   /**
-   * Asks the group to take this server's vote. Resolves when that is committed, or cannot be done now. The server does
-   * not get a vote again until `stay` is called.
+   * Asks the group to take away this server's vote. Resolves when that is committed, or turns out to be impossible for
+   * now. The server is not promoted again until `stay` is called.
    */
   leave(): Promise<void> {
     this.#observe();
@@ -341,24 +376,24 @@ export class GroupManager {
     return this.#until(() => hasLeft(this.#state));
   }
 
-  /** As `leave`, for a server that does not return. When it has stopped, the leader removes it at once. */
+  /** Like `leave`, for a server that will not return. The leader removes it as soon as it has stopped. */
   retire(): Promise<void> {
     this.#observe();
     this.#push({ type: 'leave', isLeaving: true, isRetiring: true });
     return this.leave();
   }
 
-  /** Takes back `leave` and `retire`. */
+  /** Cancels `leave` or `retire`. */
   stay(): void {
     this.#push({ type: 'leave', isLeaving: false, isRetiring: false });
   }
 
-  /** Polls all peers, and resolves when each has responded or timed out. */
+  /** Asks all peers for their facts now, and resolves when each has responded or timed out. */
   survey(): Promise<void> {
     return this.#survey(() => false);
   }
 
-  /** @param isEnough ends the wait early */
+  /** @param isEnough ends the wait early if it returns true. It receives the time at which the survey began. */
   #survey(isEnough: (since: Millis) => boolean): Promise<void> {
     const since = this.#ports.clock.now();
     this.#push({ type: 'survey' });
@@ -369,13 +404,13 @@ export class GroupManager {
     return this.#until(() => this.isSuperseded || isEnough(since) || isDone());
   }
 
-  /** What the nodes have said about this group, for `judgeGroup`. After `survey`, nothing in it is old. */
+  /** What the nodes have said about this group, as input for `judgeGroup`. Call `survey` first for fresh reports. */
   reports(): GroupReports {
     const state = { ...this.#state, status: this.#status(), now: this.#ports.clock.now() };
     return { name: this.#group, reports: reportsOf(state) };
   }
 
-  /** Whether the group has no data yet, and waits for nodes that run without its role. */
+  /** Whether the group has no data yet, and is waiting for nodes that are running but don't have its role. */
   awaitsOthers(): boolean {
     return awaitsOthers(this.#state);
   }
@@ -386,18 +421,21 @@ export class GroupManager {
     return found && { reason: found.reason, ...(found.waitMs !== null && { waitMs: found.waitMs }) };
   }
 
-  /** The learners that get no vote by themselves: they are pinned, or their nodes never vote. */
+  /** The learners that are never promoted automatically: an operator has pinned them, or their nodes never vote. */
   permanentLearners(): readonly ServerId[] {
     const state = this.#state;
     return (state.status?.configuration.learners ?? []).filter((id) => isPinned(state, id) || neverVotes(state, id));
   }
 
-  /** The servers that a step means by an id or by the name of a node; none: the group knows no such server. */
+  /** Resolves a step's `id`, which may also be a node name, to server ids. Empty if the group knows no such server. */
   serversMeant(step: Pick<MembershipStep, 'type' | 'id'>): readonly ServerId[] {
     return serversMeant(this.#state, step);
   }
 
-  /** The same steps, with ids instead of the names of nodes. A name stays if no server of its node is known. */
+  /**
+   * Returns the steps with node names replaced by server ids. If a step has an address, the server there is asked for
+   * its id. A name is kept if no server of that node is known.
+   */
   async withIds(steps: readonly MembershipStep[]): Promise<readonly MembershipStep[]> {
     const found = steps.map(async (step) => {
       const address = 'address' in step ? step.address : undefined;
@@ -410,14 +448,14 @@ export class GroupManager {
   }
 
   /**
-   * Executes an operator's change on the leader. A step names a server or its node. The servers that it removes are
-   * not added again by themselves, and the learners that it adds or demotes are pinned.
-   * @throws as `change` of `Raft`, but a change that the group has already made by itself succeeds. RAFT_CHANGE_REFUSED also
-   * if no majority of the new voters runs
+   * Executes an operator's change on the leader. Each step names a server or its node. The leader will not undo the
+   * change automatically: it doesn't add the removed servers again, and doesn't promote the added or demoted learners.
+   * @throws GrpError as `Raft.change`, except that a change that the group has already made succeeds. Also
+   * RAFT_CHANGE_REFUSED if a majority of the new voters is not running.
    */
   async changeByOperator(named: readonly MembershipStep[], wait: WaitOptions): Promise<void> {
     const state = this.#state;
-    // Only one change can be under way, so the manager's own ones pause.
+    // Raft allows only one change at a time, so suspend the automatic changes.
     state.operatorChanges++;
     try {
       const isSettled = (): boolean => !state.isChanging && state.status?.configuration.outgoing.length === 0;
@@ -429,6 +467,8 @@ export class GroupManager {
       const needed = (): readonly MembershipStep[] =>
         steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
       await this.#requireMajority(needed());
+      // Store the lists first, or the leader could undo the change as soon as it is committed. If Raft refuses the
+      // change, the old list of removals is put back.
       const before = state.memory.removals?.ids ?? [];
       await this.#storeLists((status) => listsAfter(state, status, steps));
       try {
@@ -445,12 +485,19 @@ export class GroupManager {
     }
   }
 
-  /** Whether this server has seen the other one leave the configuration. An operator may still want to remove it. */
+  /**
+   * Whether this server has seen `id` leave the configuration. An operator can still remove it, to keep it from
+   * returning.
+   */
   hasDropped(id: ServerId): boolean {
     return this.#state.dropped.includes(id);
   }
 
-  /** Asks the servers anew, because one may just have crashed. @throws GrpError RAFT_CHANGE_REFUSED */
+  /**
+   * Refuses steps after which a majority of the voters would not be running. Asks the servers again first, because one
+   * may just have crashed.
+   * @throws GrpError RAFT_CHANGE_REFUSED
+   */
   async #requireMajority(steps: readonly MembershipStep[]): Promise<void> {
     const state = this.#state;
     const status = this.#status();
@@ -464,10 +511,13 @@ export class GroupManager {
     if (missing.length > 0) throw majorityLost(missing.map((id) => this.nodeOf(id)));
   }
 
-  /** Stores lists on the leader, and waits for the voters that may lead next. */
+  /**
+   * On the leader: stores the lists of removed and pinned servers. Then waits up to `spreadMs` for the running voters
+   * to copy the pins, because one of them may be the next leader.
+   */
   async #storeLists(listsOf: (status: RaftStatus) => GroupMemory): Promise<void> {
     const state = this.#state;
-    // Another change may begin to write between the end of the wait and this function's next step.
+    // Wait for the write in flight. This is a loop, because another write can begin before this function resumes.
     while (state.isSaving && !this.#isStopped) {
       if (this.#cancelRetry === undefined) await this.#until(() => !state.isSaving || this.#cancelRetry !== undefined);
       else if (this.#status()?.role === 'leader') throw changeRefused('disk-full');
@@ -492,7 +542,10 @@ export class GroupManager {
     await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
   }
 
-  /** Resolves when nothing is written any more. Those who wait for the manager continue. */
+  /**
+   * Stops the manager, and resolves when its last write has ended. Calls that are waiting for it, like `leave`,
+   * resolve.
+   */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelRetry?.();
@@ -501,7 +554,11 @@ export class GroupManager {
     await this.#saves;
   }
 
-  /** An empty server sends no messages of raft before it is added, so its node's announcement shows that it runs. */
+  /**
+   * Classifies a failed request: `refused` if an old server that is running closed the connection, and otherwise
+   * `silent`. Normally, Raft messages from that address prove that it runs. An empty server sends none before it is
+   * added, so its node's announcement is accepted instead.
+   */
   #failureOf(to: string, cause: unknown): 'refused' | 'silent' {
     if (isFromMuteServer(cause)) return 'refused';
     const isAnnounced = this.#state.surroundings.announced.some(({ address }) => address === to);
@@ -539,7 +596,10 @@ export class GroupManager {
     }
   }
 
-  /** As the log does, this waits while the disk is full. The machine decides nothing until the write is done. */
+  /**
+   * Stores `memory`, and retries while the disk is full, as the log does. Until the write is done, the machine begins
+   * no other write and no configuration change.
+   */
   #saveWhenSpace(memory: GroupMemory): void {
     const { clock, logger, onFatal } = this.#ports;
     const onSaved = (): void => {
@@ -572,15 +632,17 @@ export class GroupManager {
     this.#push({ type: 'observed', status: this.#status() });
   }
 
-  /** Passes on a request, or the result of an effect. The server's status may have changed meanwhile. */
+  /** Passes a peer's request or an effect's result to the machine, after refreshing its copy of the Raft status. */
   #report(input: GroupInput): void {
     this.#push({ type: 'glanced', status: this.#status() });
     this.#push(input);
   }
 
   #push(input: GroupInput): void {
+    // The second argument makes the driver accept the input even if its queue is full.
     this.#driver.push(input, true);
-    // During a step, the driver queues the input. It is handled by the next microtask, so the waiters are checked then.
+    // If a step is running, the driver only queues the input. So check the waiters in a microtask, when it has been
+    // handled.
     if (this.#waiting.size > 0) void Promise.resolve().then(() => this.#wake());
   }
 
@@ -588,6 +650,9 @@ export class GroupManager {
     for (const isDone of this.#waiting) if (isDone()) this.#waiting.delete(isDone);
   }
 
+  /**
+   * Resolves as soon as `holds` returns true, or the manager stops. The condition is checked again after each input.
+   */
   #until(holds: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       const isDone = (): boolean => {

@@ -1,4 +1,5 @@
-// The leader's rules for an operator's change of the servers.
+// The leader's checks and bookkeeping for a configuration change that an operator requests.
+// `GroupManager.changeByOperator` calls them before it proposes the change.
 import { firstNodeOf } from '@grp/core/judgement';
 import type { Millis } from '@grp/core';
 import { changeRefused } from '../../errors.ts';
@@ -12,7 +13,12 @@ import { listAfter, pinnedNodes } from './pinned.ts';
 import { reportsOf } from './reports.ts';
 import type { GroupState } from './state.ts';
 
-/** The leader's lists for an operator's steps. @throws GrpError RAFT_CHANGE_REFUSED */
+/**
+ * Returns the lists that the leader must store so that it doesn't undo an operator's steps automatically. Removed
+ * servers go into `removals`, and leave it when a later step adds them again. Servers that are demoted or added as
+ * learners go into `pinned`, which prevents their promotion.
+ * @throws GrpError RAFT_CHANGE_REFUSED if too many learners would be pinned
+ */
 export function listsAfter(state: GroupState, status: RaftStatus, steps: readonly MembershipStep[]): GroupMemory {
   const { memory, dropped } = state;
   const isKnown = (id: ServerId): boolean => [...allServers(status.configuration), ...dropped].includes(id);
@@ -41,7 +47,7 @@ export function votersAfter(
   return target.voters.join(' ') === configuration.voters.toSorted().join(' ') ? undefined : target.voters;
 }
 
-/** Whether a majority of these voters has sent its facts after `since`, with an open log. */
+/** Whether a majority of `voters` has reported after `since` that it is a member. This server always counts. */
 export function hasHeardMajority(state: GroupState, voters: readonly ServerId[], since: Millis): boolean {
   const isHeard = (id: ServerId): boolean => {
     const peer = peerOf(state, id);
@@ -53,10 +59,11 @@ export function hasHeardMajority(state: GroupState, voters: readonly ServerId[],
 }
 
 /**
- * After a survey: the voters that do not run, if the others are no majority. Otherwise, the result is empty.
+ * Returns the servers among `voters` that are not running, if the rest are not a majority, and otherwise an empty list.
+ * Call `GroupManager.survey` first, so that the facts are fresh.
  *
- * Invariant: the group can commit the change. A configuration is in force before it is committed, so no later change could
- * undo it. Example: of a, b and c, the host of c is lost. Without b, the group would need c for each write.
+ * A configuration takes effect before it is committed, so a change that the group cannot commit could not be undone
+ * either. Example: the voters are a, b and c, and the host of c is lost. After removing b, every write would need c.
  */
 export function missingMajority(state: GroupState, voters: readonly ServerId[]): readonly ServerId[] {
   const running = reportsOf(state).filter((report) => report.ageMs !== Infinity && report.state !== 'starting');
