@@ -1,3 +1,5 @@
+// Outgoing connections to Raft servers over the sockets of Node.js: `connectRaft` for clients, and `dialRequests` for
+// recovery commands that have to query running servers.
 import { defined, jsonCodec, systemClock, type Address, type OpenOptions } from '@grp/core';
 import { checkOptions, is, type OptionChecks } from '@grp/core/edge';
 import { dialStreams, resolveSeeds } from '@grp/transport-udp';
@@ -6,15 +8,19 @@ import { dialer } from '../network/dial.ts';
 import { PeerRequests } from '../network/peer-requests.ts';
 import { keyChecks, protection, type KeyOptions } from './keys.ts';
 
-/** The port of addresses without one. */
+/** The port to use if an address doesn't name one. */
 const defaultPort = 7_950;
 
-/** Looks up the host names in addresses. */
+/** Resolves a `host:port` string to IP addresses. */
 export async function resolve(address: string): Promise<readonly Address[]> {
   return (await resolveSeeds([address], { defaultPort })).addresses;
 }
 
-/** Lets a stopped server ask the running ones while `use` runs. */
+/**
+ * Calls `use` with a `PeerRequests` that can query running servers, and closes its connections afterwards. This is for
+ * code that works on a stopped server, and therefore has no network of its own.
+ * @param call the name of the calling function, for error messages
+ */
 export async function dialRequests<Value>(
   call: string,
   keys: KeyOptions,
@@ -24,13 +30,14 @@ export async function dialRequests<Value>(
   return use(new PeerRequests({ dial: dialer({ streams, clock }, resolve), clock })).finally(() => streams.close());
 }
 
-/** The options of a client. */
+/** The options of `connectRaft`. */
 export interface ConnectRaftOptions extends RaftClientOptions, KeyOptions, Pick<OpenOptions, 'signal'> {}
 
 const connectChecks: OptionChecks<ConnectRaftOptions> = { ...clientChecks, ...keyChecks, signal: is.signal };
 
 /**
- * Creates a client with its own connections. It connects at the first request; `close` ends all connections.
+ * Creates a client that has its own connections to the servers. It connects when it gets its first request. Call
+ * `close` to close all its connections.
  * @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, KEY_SIZE
  * @example
  * const client = connectRaft<{ add: number }, number>({ servers: ['127.0.0.1:7950'] });
@@ -43,6 +50,6 @@ export function connectRaft<Command = unknown, Answer = unknown, Query = Command
   const { signal, keys, key, oldHandshake, ...own } = checkOptions('connectRaft', options, connectChecks);
   signal?.throwIfAborted();
   const streams = protection('connectRaft', defined({ keys, key, oldHandshake }))(dialStreams());
-  // Released programs get bytes with `codec: undefined`.
+  // An explicit `codec: undefined` overrides the JSON default and yields raw bytes. Existing programs rely on this.
   return new RaftClient({ streams, clock: systemClock(), resolve, ownsStreams: true }, { codec: jsonCodec, ...own });
 }

@@ -1,4 +1,13 @@
-// Starts the server of a node. With an empty directory, it becomes a first voter, or a new server that waits to be added.
+// Starts the Raft server of a node (a process run by `@grp/host`), and decides what that server becomes if its
+// directory is empty. Servers of `openRaft` don't use this file.
+//
+// A server whose directory contains an identity simply resumes. Otherwise it becomes either a "first voter", one of the
+// voters with which a new group begins, or a "newcomer" that waits to be added to an existing group. There are two ways
+// to decide:
+// - Usually the node's options decide, through `firstIdentity`.
+// - With the option `expect` and no cluster file, the nodes decide among themselves. They look for an existing group,
+//   and if there is none, they create one together once `expect` nodes are running. This is called a "founding", and
+//   its protocol is in managed/founding.ts.
 import type { Clock, Logger, Millis, Random } from '@grp/core';
 import {
   answerAsMember,
@@ -11,11 +20,17 @@ import {
 import type { ManagedServer } from './managed-server.ts';
 import { newcomer, type Identity, type ServerFolder } from './server-folder.ts';
 
-/** The file with a node's promise to take part in a founding. With it, a crash does not lead to a second group. */
+/**
+ * The file in which a node records its promise to take part in a founding. It prevents a node that crashes and restarts
+ * from helping to create a second group.
+ */
 export interface PromiseFile {
-  /** `exists`: the node has looked for the group before. @throws GrpError if the file is corrupt */
+  /**
+   * Reads the promise, as `memory`. If the file `exists`, the node has looked for the group before.
+   * @throws GrpError if the file is corrupt
+   */
   read(): Promise<{ readonly exists: boolean; readonly memory: FoundingMemory | undefined }>;
-  /** Resolves when the data is synced. */
+  /** Stores the promise, or clears it if `memory` is undefined. Resolves when the data is synced. */
   write(memory: FoundingMemory | undefined): Promise<void>;
 }
 
@@ -27,28 +42,33 @@ export interface FounderPorts {
   readonly server: ManagedServer;
   readonly folder: ServerFolder;
   readonly promises: PromiseFile;
-  /** The names and Raft addresses of the nodes that the membership knows. */
+  /** Returns the name and Raft address of each node that the membership protocol knows. */
   readonly nodes: () => Iterable<readonly [name: string, address: string]>;
-  /** Rejects if there is no valid response. */
+  /** Sends a message of the founding protocol to another node. Rejects if there is no valid response. */
   readonly ask: (to: string, question: FoundingQuestion, timeoutMs: Millis) => Promise<FoundingAnswer>;
-  /** `poll` reads the cluster file and looks up the seeds. `lookedUp` also waits for a slow name server. */
+  /**
+   * The source of other nodes' addresses. `poll` reads the cluster file and looks up the seeds in the DNS. `lookedUp`
+   * also waits for lookups that a slow name server has not yet answered.
+   */
   readonly contacts: { poll(): Promise<void>; lookedUp(): Promise<void> };
-  /** The directory names no server. */
+  /** Called if the directory turns out to contain no identity. */
   readonly onEmpty?: () => void;
-  /** Decides the identity for an empty directory. If it returns undefined, the options decide. */
+  /** Lets the node choose the identity for an empty directory. If it returns undefined, the options decide. */
   readonly begin?: () => Promise<Identity | undefined> | undefined;
-  /** The founding has failed after `start` has resolved. */
+  /** Called if the founding fails in the background, after `start` has resolved. */
   readonly onFatal: (cause: unknown) => void;
 }
 
 /** How a node was told to find its group. */
 export interface FounderOptions {
   readonly self: FoundingPeer;
-  /** The servers of the cluster file. */
+  /** The servers that the cluster file lists, with their Raft addresses. Empty if there is no cluster file. */
   readonly cluster: readonly { readonly id: string; readonly peer: string }[];
+  /** Whether the node was given addresses of other nodes to join. */
   readonly hasSeeds: boolean;
+  /** How many nodes must be running before they create a group. */
   readonly expect?: number | undefined;
-  /** With false, the node creates no group. */
+  /** If false, the node waits to be added instead of creating a group. */
   readonly bootstrap?: boolean | undefined;
   readonly neverVote?: boolean | undefined;
 }
@@ -56,8 +76,11 @@ export interface FounderOptions {
 const responseTimeoutMs: Millis = 1_000;
 
 /**
- * The identity of a server with an empty directory that does not found a group with others. The servers of the cluster file
- * are the first voters. Without this file, a node without seeds creates a group alone, and a node with seeds joins one.
+ * Chooses the identity for an empty directory when there is no founding. The first case that applies wins:
+ * - With `bootstrap: false`, the server waits to be added.
+ * - If the cluster file lists this node, the servers in that file are the first voters.
+ * - If the node has seeds, the server waits to be added.
+ * - Otherwise, it creates a group of which it is the only voter.
  */
 export function firstIdentity({ self, cluster, hasSeeds, bootstrap }: FounderOptions, folder: ServerFolder): Identity {
   const { name, address } = self;
@@ -70,14 +93,14 @@ export function firstIdentity({ self, cluster, hasSeeds, bootstrap }: FounderOpt
   return { id: name, bootstrap: { voters: [name], addresses: { [name]: address } } };
 }
 
-/** Starts one server of a node. With `expect` and without a cluster file, it creates the group with other nodes. */
+/** Starts one Raft server of a node, and responds to other nodes that are looking for its group. */
 export class Founder {
   readonly #ports: FounderPorts;
   readonly #options: FounderOptions;
-  /** The promise that is on disk. */
+  /** The promise that is currently stored in the promise file. */
   #memory: FoundingMemory | undefined;
   #founding: Founding | undefined;
-  /** The directory was read, and names no server. */
+  /** True once `start` has read the directory and found no identity in it. */
   #isEmpty = false;
   #isStopped = false;
 
@@ -86,32 +109,38 @@ export class Founder {
     this.#options = options;
   }
 
-  /** What the founding waits for. It is undefined if this node takes part in none. */
+  /** Tells an operator what the founding is waiting for. Undefined if this node has not started a founding. */
   get waitsFor(): string | undefined {
     return this.#founding && `the Raft group is not founded yet: ${this.#founding.waitsFor}`;
   }
 
   /**
-   * Opens the server that the directory names, or begins a new one. With the result `founding`, the group must first be
-   * found or created with other nodes, which continues in the background.
-   * @throws GrpError as `resume` and `begin` of the server
+   * Starts the server, and returns what happened:
+   * - `resumed`: the directory had an identity, and the server is running with it.
+   * - `begun`: the server is running with a new identity.
+   * - `founding`: the group must first be found or created with other nodes, which continues in the background.
+   * - `stopped`: `stop` was called before the server got an identity.
+   * @throws GrpError the errors of `ManagedServer.resume` and `ManagedServer.begin`
    */
   async start(): Promise<'resumed' | 'begun' | 'founding' | 'stopped'> {
     const { server, folder, promises, contacts, onEmpty, begin, onFatal } = this.#ports;
     const { cluster, expect, bootstrap, neverVote } = this.#options;
-    const isNeeded = expect !== undefined && cluster.length === 0 && bootstrap !== false && neverVote !== true;
+    const wantsFounding = expect !== undefined && cluster.length === 0 && bootstrap !== false && neverVote !== true;
     const { exists: hasLooked, memory } = await promises.read();
     this.#memory = memory;
 
-    // A server that was started without `expect` by mistake looks for the group at the next start with it.
-    if (isNeeded && !hasLooked) await folder.forgetUnused();
+    // If an operator forgot `expect` at an earlier start, the server may have become a newcomer that nobody will add.
+    // Delete such an unused identity, so that the node can now take part in the founding.
+    if (wantsFounding && !hasLooked) await folder.forgetUnused();
     await contacts.poll();
     if (await server.resume()) return 'resumed';
 
     this.#isEmpty = true;
     onEmpty?.();
-    const isFounding = isNeeded || memory !== undefined;
-    // Only a server that waits to be added needs no late seed: the others may create a group.
+    // A stored promise still binds the node, even if the options have changed since.
+    const isFounding = wantsFounding || memory !== undefined;
+    // A node that may create a group has to know all its seeds first, because one of them may already have the group. A
+    // node that only waits to be added can start without them.
     if (isFounding || cluster.length > 0) await contacts.lookedUp();
     const given = await begin?.();
     if (this.#isStopped) return 'stopped';
@@ -121,7 +150,7 @@ export class Founder {
     }
 
     server.manager.look();
-    this.#found()
+    this.#findOrFoundGroup()
       .then((identity) => server.begin(identity, { isAgreed: true }))
       .catch((cause: unknown) => {
         if (!this.#isStopped) onFatal(cause);
@@ -130,16 +159,19 @@ export class Founder {
   }
 
   /**
-   * Responds to another node that looks for the group. Returns undefined if this node has none and founds none.
+   * Responds to another node that is looking for the group. Returns undefined if this node has no group and is not
+   * founding one.
    *
-   * Invariant: a node says that it has no group only after it has read its directory. Example: three nodes need a minute
-   * to load their state, and three new ones start beside them. Otherwise, the new ones would found an empty group.
+   * A node must not say that it has no group until it has read its directory, so it responds `pending` until then.
+   * Suppose that three nodes need a minute to load their state, and three new nodes start in the meantime. Without this
+   * rule, the new nodes would found a second, empty group.
    */
   async respond(request: FoundingQuestion): Promise<FoundingAnswer | undefined> {
     const { server } = this.#ports;
     const status = server.status();
     if (status === undefined && this.#founding !== undefined) return this.#founding.answer(request);
-    // The final id is known before the log is open. A new server that has chosen one is evidence that the group exists.
+    // `finalId` is the group id on which the voters have agreed, and is available before the log is open. Even a
+    // newcomer can have it, if it has chosen a group to join, which also proves that the group exists.
     const knowsGroup = server.manager.finalId !== undefined || (status?.configuration.voters.length ?? 0) > 0;
     if (knowsGroup) return answerAsMember(request, this.#memory);
     const isLoading = server.current === undefined && !this.#isEmpty;
@@ -151,8 +183,11 @@ export class Founder {
     this.#founding?.stop();
   }
 
-  /** Returns the identity of this node in the group: one of the first voters, or a new server that waits to be added. */
-  async #found(): Promise<Identity> {
+  /**
+   * Runs the founding protocol, and returns the resulting identity: a first voter if this node has helped to create the
+   * group, or a newcomer if it has found an existing group.
+   */
+  async #findOrFoundGroup(): Promise<Identity> {
     const { clock, random, logger, server, folder, ask } = this.#ports;
     const { self, expect = 1 } = this.#options;
     const { group } = server;
@@ -180,9 +215,11 @@ export class Founder {
     return { id: self.name, bootstrap: { voters, addresses } };
   }
 
+  /** Returns the nodes to contact during the founding. */
   #peers(): readonly FoundingPeer[] {
     const { server, nodes } = this.#ports;
-    // A seed may have the group although it does not run the membership.
+    // Include the seeds that have a group or are still starting. A seed that doesn't run the membership protocol is
+    // missing from `nodes()`.
     const seeds = server.manager
       .invitedPeers()
       .filter(({ view }) => view?.phase === 'member' || view?.phase === 'starting');

@@ -1,5 +1,5 @@
 /**
- * Opens a Raft server or client on the sockets and disks of Node.js.
+ * Opens a Raft server or client that uses the sockets and the file system of Node.js.
  *
  * {@link openRaft} starts a {@link RaftServer} with your state machine, and {@link connectRaft} connects a client.
  * {@link restoreRaft} and {@link recoverRaft} begin a new group if the majority is lost.

@@ -1,5 +1,6 @@
 /**
- * The assembly of a server, for the host of a node. These names can change in any release.
+ * The building blocks from which `@grp/host` assembles the Raft servers of a node. This is not a public API, and these
+ * names can change in any release.
  *
  * @module
  */

@@ -1,13 +1,19 @@
-// Replaces the log and the identity of a stopped server together.
+// Atomically replaces both the log and the identity files of a stopped server. Recoveries use this, and so do some
+// forks and restores (see new-group.ts). Wherever the process crashes, the server later starts either with its old log
+// and old identity, or with the new log and new identity.
 //
-// Invariant: a server starts with the old log and the old identity, or with both new ones. One rename decides: that of the
-// old log into the finished draft. Before it, only the draft is written. After it, `finishSwap` can repeat each step. In
-// between, the directory has no log, so an older release refuses it.
+// The swap has three steps:
+// 1. Write the new log and identity into a "draft", the subdirectory `log.recovering`. Nothing in use changes yet.
+// 2. "Decide" the swap with a single rename, which moves the old log into the draft. This is the point of no return.
+// 3. `finishSwap` moves the new identity files and the new log into place, and removes the draft. Each of its steps can
+//    be repeated, and every start calls it.
 //
-// Example: the process is killed after the first identity file. The next start finds the old log in the draft, writes both
-// files, and moves the new log into place.
+// For example, if the process is killed after it has moved the first identity file, the next start finds the old log in
+// the draft. It therefore moves the second file and the new log. While the directory has no log, between steps 2 and 3,
+// an older release that doesn't know about drafts refuses to start on it.
 //
-// A log that is a link or a mount cannot be renamed. Its files move one by one, and the journal of `decideMoves` decides.
+// If the log's directory is a "volume", meaning a link or a mount point, it cannot be renamed. Its files then move one
+// by one. In that case, step 2 writes a journal of these moves (`decideMoves`), and step 3 carries them out.
 import { dirname, join, relative } from 'node:path';
 import { causeText, defineErrors, systemErrorCode, unlessMissing } from '@grp/core';
 import { decideMoves, movesOf, volumeDraftName } from '@grp/storage/internal';
@@ -16,12 +22,16 @@ import { groupFiles, identityFiles, type Identity, type ServerFolder } from './s
 /** The new log and identity of a server. */
 interface Swap {
   readonly identity: Identity;
-  /** Writes the new log into the draft. */
+  /** Writes the new log into the directory `draft`. */
   readonly write: (draft: ServerFolder) => Promise<void>;
-  /** This new directory gets the old log with its small files; undefined: the log is deleted. */
+  /** A new directory in which to keep the old log and its `keptFiles`. If undefined, the old log is deleted. */
   readonly keepIn: string | undefined;
 }
 
+/**
+ * Returns the paths that a swap uses. `volumeDraft` takes the new log if `log` is a volume, so that its files stay on
+ * the same disk. `keepInFile` records `Swap.keepIn`, so that `finishSwap` knows it after a crash.
+ */
 function pathsOf({ path }: ServerFolder) {
   const draft = join(path, 'log.recovering');
   const old = join(draft, 'old');
@@ -29,7 +39,11 @@ function pathsOf({ path }: ServerFolder) {
   return { ...logs, draft, old, volumeDraft: join(logs.log, volumeDraftName), keepInFile: join(draft, 'keep-in') };
 }
 
-/** @throws GrpError RAFT_RECOVERY_UNFINISHED. After any other error, the server has its old log and identity */
+/**
+ * Replaces the log and the identity in `folder`, after cleaning up any earlier swap that was interrupted.
+ * @throws GrpError RAFT_RECOVERY_UNFINISHED if the swap may be incomplete. After any other error, the server still has
+ * its old log and identity
+ */
 export async function swapLog(folder: ServerFolder, swap: Swap): Promise<void> {
   const { makeFolder, isVolume } = folder.system;
   const { log, old } = pathsOf(folder);
@@ -39,13 +53,15 @@ export async function swapLog(folder: ServerFolder, swap: Swap): Promise<void> {
     await makeFolder(old);
     await ((await isVolume(log)) ? decideByJournal : decideByRename)(folder, swap);
   } catch (cause) {
-    await finishSwap(folder).catch(() => {}); // frees the space of the draft, or the next start does
+    // Free the disk space of the draft. If that fails too, the next start tries again.
+    await finishSwap(folder).catch(() => {});
     throw cause;
   }
 
   await finishSwap(folder);
 }
 
+/** Steps 1 and 2 for a log in an ordinary directory. */
 async function decideByRename(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
   const { makeFolder, copyFiles, replaceFile, renameFile } = folder.system;
   const { log, oldLog, draft, old, keepInFile } = pathsOf(folder);
@@ -59,6 +75,7 @@ async function decideByRename(folder: ServerFolder, { identity, write, keepIn }:
   await renameFile(log, oldLog);
 }
 
+/** Steps 1 and 2 for a log on a volume. */
 async function decideByJournal(folder: ServerFolder, { identity, write, keepIn }: Swap): Promise<void> {
   const { removeFolder, makeFolder, copyFiles, keptPlace, logFiles } = folder.system;
   const { log, draft, old, volumeDraft } = pathsOf(folder);
@@ -77,15 +94,20 @@ async function decideByJournal(folder: ServerFolder, { identity, write, keepIn }
     ...movesOf(identityFiles, draft, folder.path),
     ...movesOf(await logFiles(newLog), newLog, log),
   ]).catch((cause: unknown) => {
-    throw unfinished(folder, cause); // a disk that has failed may have kept the journal
+    // A failing disk may have stored the journal despite the error, in which case the swap is decided.
+    throw unfinished(folder, cause);
   });
 }
 
-/** What a server needs to run on its old log. The directory of a program may have other files, such as its database. */
+/**
+ * The files besides the log that a server needs in order to run on its old log again. They are listed by name, because
+ * the directory may also contain a program's own files, such as its database.
+ */
 const keptFiles = new Set([...identityFiles, 'group.json', 'first-limits.json']);
 
 /**
- * Completes a swap that is decided, and deletes the draft of one that is not. Call it before the directory is read.
+ * Completes a swap that was decided, or deletes the draft of a swap that was not. Does nothing if there is no draft.
+ * Call this before reading anything else in the directory.
  * @throws GrpError RAFT_RECOVERY_UNFINISHED
  */
 export async function finishSwap(folder: ServerFolder): Promise<void> {
@@ -105,19 +127,26 @@ export async function finishSwap(folder: ServerFolder): Promise<void> {
   }
 }
 
+/**
+ * Moves the new identity files and the new log into place. The log moves last, because `finishSwap` calls this again
+ * for as long as the new log is still in the draft.
+ */
 async function installDraft(folder: ServerFolder): Promise<void> {
   const { syncFolder, renameFile } = folder.system;
   const { log, newLog, draft, old } = pathsOf(folder);
+  // Make the deciding rename durable before changing anything else.
   for (const path of [old, folder.path]) await syncFolder(path);
 
   await folder.forgetGroup();
-  // A rename needs no free space, which the new log may have used up.
+  // Rename the files instead of writing them, because the new log may have filled the disk. A file is missing from the
+  // draft if an interrupted attempt has already moved it.
   for (const name of identityFiles) await renameFile(join(draft, name), join(folder.path, name)).catch(unlessMissing);
   await syncFolder(folder.path);
 
   await renameFile(newLog, log);
 }
 
+/** Moves the old log from the draft to `Swap.keepIn`, if the swap has asked for that. */
 async function keepOld(folder: ServerFolder): Promise<void> {
   const { readText, keptPlace, renameFile, copyFiles, syncFolder } = folder.system;
   const { old, oldLog, keepInFile } = pathsOf(folder);
@@ -126,7 +155,8 @@ async function keepOld(folder: ServerFolder): Promise<void> {
 
   const keepIn = await keptPlace(folder.path, join(folder.path, path));
   await renameFile(old, keepIn).catch(async (cause: unknown) => {
-    if (systemErrorCode(cause) !== 'EXDEV') throw cause; // otherwise, the disks are joined, as by mergerfs
+    if (systemErrorCode(cause) !== 'EXDEV') throw cause;
+    // A file system that joins several disks, such as mergerfs, can refuse a rename within one mount. Copy instead.
     await copyFiles(old, keepIn);
     await copyFiles(oldLog, join(keepIn, 'log'));
   });
@@ -137,7 +167,6 @@ function unfinished({ path }: ServerFolder, cause: unknown): Error {
   return swapError('RAFT_RECOVERY_UNFINISHED', { context: { folder: path, problem: causeText(cause) }, cause });
 }
 
-/** The error of a recovery whose last steps are still to do. */
 const swapError = defineErrors({
   RAFT_RECOVERY_UNFINISHED: {
     kind: 'failure',

@@ -1,4 +1,20 @@
-// Assembles a Raft server from its parts. `openRaft` and the host of a node both use it.
+// A complete Raft server: the log, the protocol (`createRaft`), and the parts that let a group run without an operator.
+// It is run either by a node (`@grp/host`) or by a program that calls `openRaft`. See ADR 24.
+//
+// Three parts work beside the protocol:
+// - `manager` decides which group this server belongs to and, on the leader, which servers vote. For this, the servers
+//   regularly exchange "facts" about themselves outside the log. The manager also drives `#poll`.
+// - `consistency` compares the replicas, and manages the "format level", which says what features the log may contain.
+// - `budget` keeps the state small enough for the memory of every server.
+//
+// The life cycle is:
+// 1. Starting. The owner calls `resume`, and then `begin` if the directory has no identity. Either opens the log.
+// 2. Open. The server serves unless it has a `refusal`: it is still checking its group, or it has found a conflict,
+//    such as another group of the same name or a running copy of its own directory.
+// 3. Reopening. While its log is empty, the server may have to take another id or "lineage" (the tag that distinguishes
+//    a restored, recovered or forked group from its original). It then replaces its `Raft`, and is open again.
+// 4. Fenced or stopped. A final conflict "fences" the server, which stops its `Raft` for good. `stop` closes
+//    everything.
 import { causeText, defined, sleep, type Clock, type GrpError, type Logger, type Millis, type Random } from '@grp/core';
 import { nextTurn, within, type MemorySize, type SizedState } from '@grp/core/edge';
 import { firstNodeOf } from '@grp/core/judgement';
@@ -36,26 +52,29 @@ export interface ServerPorts {
   readonly network: RaftNetwork;
   readonly folder: ServerFolder;
   readonly ask: AskServer;
-  /** Calls a function in the next turn of the event loop (default: that of this process). */
+  /** Schedules a callback for the next turn of the event loop (default: the real event loop). */
   readonly defer?: (callback: () => void) => void;
-  /** The default of `members` is where the network reaches the servers of the configuration. */
+  /**
+   * Returns the addresses of other servers, and whatever else the owner knows without asking them. If `members` is left
+   * out, it defaults to the addresses that the network has for the servers in the configuration.
+   */
   readonly surroundings: () => Pick<Surroundings, 'contacts'> & Partial<Surroundings>;
-  /** Another server of the group has reported its address. */
+  /** Called when another server of the group has reported its address. */
   readonly learn: (id: ServerId, address: string) => void;
-  /** Further facts for the other servers. */
+  /** Returns extra fields for the facts that this server sends to other servers. */
   readonly facts?: () => object;
-  /** What the leader tells the operator after a change of the servers. */
+  /** Returns the status that the leader sends to an operator after a membership change or a leadership transfer. */
   readonly document?: () => object;
-  /** Why the server is not ready, for errors (default: the reason of `notReady`). */
+  /** Says why the server is not ready, for error messages (default: the reason from `notReady`). */
   readonly explain?: () => string | undefined;
-  /** The size of this state that this process can hold now. */
+  /** Returns how large a state this process can currently hold in memory. */
   readonly ownBytes: () => MemorySize;
-  /** The log was opened. This happens again if an empty server takes another id or lineage. */
+  /** Called when the log has been opened, and again each time an empty server reopens it with another id or lineage. */
   readonly onOpen: (raft: Raft, origin: Origin) => void;
   /** Called at least once a second, because conflicts and readiness change without an event. */
   readonly onPoll: () => void;
   readonly onEvent: (event: RaftEvent) => void;
-  /** The disk has failed, or there is a bug. */
+  /** Called if the disk has failed, or if there is a bug. */
   readonly onFatal: (cause: unknown) => void;
   readonly onError: ((error: GrpError) => void) | undefined;
 }
@@ -65,17 +84,23 @@ export interface ServerOptions extends GroupOptions {
   readonly group: string;
   readonly stateMachine: StateMachine;
   readonly state: ConsistentState;
-  /** With it, the leader keeps the state within the memory of the smallest server. */
+  /** Measures the state. If it is set, the leader keeps the state within the memory of the smallest server. */
   readonly sized: SizedState | undefined;
-  /** Whether the state has only had the group's own bookkeeping. Such a group counts as one without data. */
+  /**
+   * Returns whether the state contains nothing but the group's own bookkeeping. When two groups conflict, such a group
+   * is treated as having no data.
+   */
   readonly isUnused?: (() => boolean) | undefined;
-  /** Nobody reads the logger, so warnings go to the process. */
+  /** True if nobody reads the logger's output. Warnings are then emitted as process warnings. */
   readonly isUnread: boolean;
   readonly raft: Pick<RaftOptions, 'priority' | 'preset' | 'config' | 'clients'>;
   readonly log?: Partial<LogConfig>;
-  /** The directory that an operator knows, for texts. */
+  /** The data directory as the operator knows it. It is only used in messages. */
   readonly dataDir: string;
-  /** The command of a node that gives up lost entries. Absent: a program runs this server, so errors name functions. */
+  /**
+   * The command with which a node's operator can give up lost entries, for error hints. Its absence means that a
+   * program runs this server, so that hints name functions instead of commands.
+   */
   readonly recoverCommand?: string;
 }
 
@@ -87,20 +112,17 @@ interface OpenServer {
 
 const responseTimeoutMs: Millis = 1_000;
 const pollMs: Millis = 20;
-/** A backup waits this long for a leader. */
-const electionMs: Millis = 2_000;
+/** How long `openBackup` waits for a leader to be elected. */
+const leaderWaitMs: Millis = 2_000;
 
-/**
- * One server of a group, with its identity, its log and all guards. `manager` decides to which group it belongs and who
- * votes, `consistency` keeps the replicas equal, and `budget` limits the state.
- */
+/** One server of a Raft group, with its identity and its log. */
 export class ManagedServer {
   readonly group: string;
   readonly manager: GroupManager;
   readonly consistency: ReplicaConsistency;
-  /** Undefined: the size of the state is not known. */
+  /** Undefined if the option `sized` is not set. */
   readonly budget: Budget | undefined;
-  /** The fsync latency of its log. */
+  /** The fsync latency of the log, in seconds. */
   readonly syncs = new Histogram();
   readonly clock: Clock;
   readonly ask: AskServer;
@@ -108,16 +130,18 @@ export class ManagedServer {
   readonly #ports: ServerPorts;
   readonly #options: ServerOptions;
   readonly #stateMachine: StateMachine;
-  readonly #repeatedBefore = roleNews();
+  /** Limits how often role changes are logged. Returns undefined for a change that should not be logged. */
+  readonly #countUnloggedRoles = roleNews();
   #identity: Identity | undefined;
   #open: OpenServer | undefined;
-  /** The last opening of the log. */
+  /** The latest attempt to open or reopen the log, which may still be in progress. */
   #opening: Promise<void> = Promise.resolve();
+  /** True if `resume` found a log with data, but no identity files. */
   #hasOrphanedLog = false;
   #slowFollowers: readonly string[] = [];
   #conflict: GroupConflict | undefined;
   #refusal: NotReady | undefined;
-  /** A conflict has stopped this server permanently. */
+  /** True once a conflict has stopped this server permanently. */
   #isFenced = false;
   #isStopped = false;
 
@@ -136,29 +160,29 @@ export class ManagedServer {
     options.state.onDisk?.useMark(ports.folder.unfinished);
   }
 
-  /** Undefined: the log was not opened yet. */
+  /** Undefined until the log has been opened for the first time. */
   get identity(): Identity | undefined {
     return this.#identity;
   }
 
-  /** The group's name on the wire. */
+  /** The group's name as it appears in messages, which includes the lineage. */
   get wireName(): string {
     return wireGroup(this.group, this.#identity?.lineage);
   }
 
-  /** The server of the open log, also while it must not serve. */
+  /** The current `Raft`, even while it must not serve. Undefined before the log is open, and while it is reopened. */
   get current(): Raft | undefined {
     return this.#open?.raft;
   }
 
-  /** @throws GrpError RAFT_STARTING before it runs, and while it must not serve */
+  /** The current `Raft`. @throws GrpError RAFT_STARTING if the log is not open, or the server must not serve */
   get raft(): Raft {
-    return this.#started(this.#refusal === undefined).raft;
+    return this.#requireOpen(this.#refusal === undefined).raft;
   }
 
   /**
-   * A linearizable read. A server with an empty log can begin again meanwhile, and the read then goes to its successor.
-   * @throws GrpError as `Raft.read`; RAFT_STARTING
+   * Performs a linearizable read. If the server reopens its log in the meantime, the read is retried on the new `Raft`.
+   * @throws GrpError RAFT_STARTING, and the errors of `Raft.read`
    */
   read<Value>(query: () => Value, options?: ReadOptions): Promise<Value> {
     const { raft } = this;
@@ -173,17 +197,20 @@ export class ManagedServer {
     return this.#refusal;
   }
 
-  /** The cause of `refusal`, unless the server only checks its group. */
+  /** The conflict that causes `refusal`. Undefined if there is none, even if the server is still checking its group. */
   get conflict(): GroupConflict | undefined {
     return this.#conflict;
   }
 
-  /** Whether it has read its disk, lacks no acknowledged entries, and is in the right group. */
+  /** Whether the server is running, has no `refusal`, and is not recovering entries that its disk has lost. */
   get isServing(): boolean {
     return this.#refusal === undefined && summaryOf(this.current)?.isRecovering === false;
   }
 
-  /** Whether it has no log yet and belongs to no group. */
+  /**
+   * Whether the server has no entries and belongs to no group. This is also true before the log is open, but not for a
+   * log that only looks empty because it has lost its entries.
+   */
   get isEmpty(): boolean {
     if (this.#isFenced) return false;
     const status = this.status();
@@ -191,32 +218,33 @@ export class ManagedServer {
     return status === undefined || (status.lastIndex === 0 && status.configuration.voters.length === 0);
   }
 
-  /** The corruption that it has found on its disk within the last day. */
+  /** Describes any corruption that the server has found on its disk within the last day. */
   get damage(): string | undefined {
     return this.status()?.damage ?? this.#ports.folder.damage;
   }
 
-  /** On the leader: the nodes that lag by seconds although they respond, as of the last poll. */
+  /** On the leader, the names of the nodes that respond but lag by seconds, as of the last poll. */
   get slowFollowers(): readonly string[] {
     return this.#slowFollowers;
   }
 
-  /** Whether it has dropped an incomplete end of its log at its start, as the only voter. */
+  /** Whether this server is the only voter and dropped an incomplete end of its log when it started. */
   get hasDroppedWrites(): boolean {
-    // Only a sole voter reports the corruption found at its start in its status.
+    // The status shows corruption that was found at startup only if the server is the sole voter.
     return this.#open?.log.recovered.damage?.uncertainFrom !== undefined && this.status()?.damage !== undefined;
   }
 
-  /** Undefined: the log is not open, or the server has stopped. */
+  /** Returns undefined if the log is not open or the server has stopped. */
   status(): RaftStatus | undefined {
     return statusOf(() => this.current);
   }
 
-  /** Why the server cannot serve now; undefined: it can. */
+  /** Returns why the server cannot serve right now, or undefined if it is ready. */
   notReady(): NotReady | undefined {
     if (this.#refusal !== undefined) return this.#refusal;
     const status = this.status();
     if (status === undefined) return { code: 'starting', reason: 'it reads its log' };
+    // A server is "aside", or quarantined, if its state differs from that of the majority.
     const { isAside, difference } = this.consistency.check;
     if (isAside && difference !== undefined) {
       return { code: 'differs', reason: `in the Raft group ${this.group}, ${differenceText(difference)}` };
@@ -233,7 +261,7 @@ export class ManagedServer {
     );
   }
 
-  /** Where another server of the group is reached. */
+  /** Returns the address of another server of the group, if it is known. */
   addressOf(id: ServerId): string | undefined {
     const reported = this.manager.peer(id)?.facts.peer;
     return this.#ports.network.addressOf(this.wireName, id) ?? reported ?? this.status()?.configuration.addresses[id];
@@ -244,7 +272,8 @@ export class ManagedServer {
   }
 
   /**
-   * Opens the server that the directory names. False: it names none, so call `begin`.
+   * Starts the server with the identity that is stored in its directory. Returns false if there is none, in which case
+   * the caller must continue with `begin`.
    * @throws GrpError if the directory is incomplete, the log has lost entries, or the disk has an error
    */
   async resume(signal?: AbortSignal): Promise<boolean> {
@@ -259,9 +288,12 @@ export class ManagedServer {
   }
 
   /**
-   * Starts a server with an empty directory. If a list names it as a first voter, it first asks whether the group exists.
-   * Then it may have lost its disk, so it waits to be added as a new server.
-   * @param how.isAgreed the first voters have just agreed to found the group
+   * Starts a server whose directory has no identity.
+   *
+   * If `wanted` makes it one of several first voters, it first asks the others whether the group already exists. If so,
+   * this server may have lost its disk, and must not vote again as the same voter. It then ignores `wanted`, and waits
+   * to be added as a new server.
+   * @param how.isAgreed the first voters have just agreed to found the group, so there is no need to ask
    */
   async begin(wanted: Identity, how: { readonly isAgreed?: boolean; readonly signal?: AbortSignal | undefined } = {}) {
     const { group, dataDir, neverVotes } = this.#options;
@@ -286,7 +318,10 @@ export class ManagedServer {
     if (role === 'leader' && configuration.voters.length > 1) await this.raft.transfer(undefined, { isLasting: false });
   }
 
-  /** Stops the server, and closes its log. @param last runs while the server still works, if it was started */
+  /**
+   * Stops the server and closes its log.
+   * @param last runs just before that, while the server still works. It is skipped if the log is not open
+   */
   async stop(last?: () => Promise<void>): Promise<void> {
     this.#isStopped = true;
     await this.manager.stop();
@@ -296,30 +331,40 @@ export class ManagedServer {
     await this.#close(open);
   }
 
-  /** Whether this server responds to a request that names its group, perhaps with another lineage. */
+  /** Whether this server should respond to a request that names its group, possibly with a different lineage. */
   accepts(request: GroupRequest): boolean {
-    // A server that sends its facts compares lineages itself. One without a log can join a group with any lineage.
+    // A different lineage is acceptable in two cases: a sender that includes its facts (`from`) compares the lineages
+    // itself, and an empty server may still join a group of any lineage.
     return (request.ask === 'server' && request.from !== undefined) || request.group === this.wireName || this.isEmpty;
   }
 
-  /** Responds to the request of another server. */
+  /** Responds to a request from another server. */
   async answer(request: GroupRequest): Promise<object> {
     if (request.ask === 'server') return this.factsFor(request);
     return request.ask === 'change' ? changeHere(this, request) : transferHere(this, request.to);
   }
 
-  /** The facts of this server, and what it knows about the one that asks. */
+  /** Returns the facts of this server, together with what it knows about the server that is asking. */
   factsFor(request: Omit<Extract<GroupRequest, { ask: 'server' }>, 'ask' | 'group'>): GroupResponses['server'] {
     const { name: node, address: peer } = this.#options;
     const levels = this.#isOtherGroup(request.finalId) ? undefined : this.consistency.answer(request);
-    if (levels !== undefined) return { ...this.#described(this.manager.answer(request)), ...levels };
-    // Without an id, the peer asks again. It sends no entries until the directory has the mark of its format level.
-    return this.#described({ node, peer, id: null, wantsIn: false, hasRemovedYou: false, formatLevel: newestLevel });
+    if (levels !== undefined) return { ...this.#withExtraFacts(this.manager.answer(request)), ...levels };
+    // Either the sender belongs to another group, or this server cannot yet mark its directory with the sender's format
+    // level. A response without an id makes the sender hold back its entries and ask again.
+    return this.#withExtraFacts({
+      node,
+      peer,
+      id: null,
+      wantsIn: false,
+      hasRemovedYou: false,
+      formatLevel: newestLevel,
+    });
   }
 
   /**
-   * Takes a snapshot of the current state. False: it was not finished within `timeoutMs`.
-   * @throws GrpError RAFT_SNAPSHOT_FAILED if the server's second attempt fails too, or the time is over after the first
+   * Makes sure that there is a snapshot of everything applied so far. Returns false if that takes more than
+   * `timeoutMs`.
+   * @throws GrpError RAFT_SNAPSHOT_FAILED if two attempts fail, or if one has failed when the time runs out
    */
   async takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
     const { raft, clock, consistency } = this;
@@ -341,15 +386,19 @@ export class ManagedServer {
     return true;
   }
 
-  /** A snapshot with everything that was acknowledged before the call. @throws GrpError RAFT_SNAPSHOT_SLOW, as `read` */
+  /**
+   * Opens a snapshot that contains everything that was acknowledged before the call. The caller must close it.
+   * @throws GrpError RAFT_SNAPSHOT_SLOW, and the errors of `read` and `takeSnapshot`
+   */
   async openBackup(timeoutMs: Millis, signal?: AbortSignal): Promise<SnapshotReader> {
-    const { raft, log } = this.#started(this.#refusal === undefined);
+    const { raft, log } = this.#requireOpen(this.#refusal === undefined);
     const { clock } = this;
-    const deadline = clock.now() + Math.min(timeoutMs, electionMs);
+    const deadline = clock.now() + Math.min(timeoutMs, leaderWaitMs);
     while (raft.status().leader === undefined && clock.now() < deadline) {
       signal?.throwIfAborted();
       await sleep(clock, pollMs);
     }
+    // A linearizable read waits until this server has applied everything that was acknowledged.
     await raft.read(() => undefined, defined({ timeoutMs, signal }));
     if (!(await this.takeSnapshot(timeoutMs, signal))) {
       throw raftError('RAFT_SNAPSHOT_SLOW', { context: { timeoutMs } });
@@ -357,13 +406,15 @@ export class ManagedServer {
     return log.snapshots.open();
   }
 
+  /** Whether a program runs this server through `openRaft`, rather than a node. */
   get #isEmbedded(): boolean {
     return this.#options.recoverCommand === undefined;
   }
 
   /**
-   * A server that replaces a lost disk is not ready until the old voter is removed. In a rolling upgrade, the platform
-   * stops the next pod as soon as this one is ready.
+   * With `openRaft` and `autopilot`, keeps a server that replaces a lost disk from being ready while its former id is
+   * still a voter. In a rolling upgrade, the platform stops the next pod as soon as this one is ready, and the group
+   * would then be missing two voters.
    */
   #awaitedVote({ id, configuration }: RaftStatus): NotReady | undefined {
     if (!this.#isEmbedded || this.#options.voters === undefined) return undefined;
@@ -373,12 +424,13 @@ export class ManagedServer {
     return { code: 'not-added', reason: `it waits to replace the voter ${lost}` };
   }
 
-  #started(mayServe: boolean): OpenServer {
+  #requireOpen(mayServe: boolean): OpenServer {
     if (this.#open !== undefined && mayServe) return this.#open;
     const reason = this.#ports.explain?.() ?? this.notReady()?.reason ?? 'it is starting';
     throw raftError('RAFT_STARTING', { context: { group: this.group, reason } });
   }
 
+  /** The first voters of the group. Empty unless this server was one of them. */
   get #founders(): readonly ServerId[] {
     return this.#identity?.bootstrap?.voters ?? [];
   }
@@ -389,7 +441,7 @@ export class ManagedServer {
 
   #newConsistency(): ReplicaConsistency {
     const { clock, logger, folder, onError, onFatal } = this.#ports;
-    const raft = (): Raft => this.#started(this.#conflict === undefined).raft;
+    const raft = (): Raft => this.#requireOpen(this.#conflict === undefined).raft;
     const group = () => ({
       name: this.group,
       wireName: this.wireName,
@@ -417,8 +469,11 @@ export class ManagedServer {
   }
 
   /**
-   * Asks a server of this group about levels or its replica. Returns undefined if it has no address, or another group has it.
-   * Example: b of staging gets the address of b of production. Its digests must not quarantine the real b.
+   * Sends a request of `consistency` to a server of this group. Returns undefined if the server's address is unknown,
+   * or if the response comes from another group.
+   *
+   * For example, server b of a staging cluster may get the former address of server b in production. Its digests of the
+   * state differ, and must not get the real b quarantined.
    */
   async #askMember(id: ServerId, request: Extract<GroupRequest, { ask: 'server' }>, timeoutMs: Millis) {
     const address = this.#ports.network.addressOf(request.group, id);
@@ -428,6 +483,7 @@ export class ManagedServer {
     return theirs?.state === 'final' && this.#isOtherGroup(theirs.value) ? undefined : response;
   }
 
+  /** Whether `finalId` is known to be the id of another group. A group id is final once all voters have stored it. */
   #isOtherGroup(finalId: string | undefined): boolean {
     const own = this.manager.finalId;
     return finalId !== undefined && own !== undefined && finalId !== own;
@@ -453,7 +509,7 @@ export class ManagedServer {
           return { announced: [], ...found, members: found.members ?? members(), isAside, isUnused };
         },
         ask: (to, { from, ...rest }) => {
-          const request = { ...rest, from: from && this.#described(from) };
+          const request = { ...rest, from: from && this.#withExtraFacts(from) };
           return ask(to, { ask: 'server', group: this.wireName, ...request }, responseTimeoutMs);
         },
         save: (memory) => folder.saveMemory(memory),
@@ -466,11 +522,14 @@ export class ManagedServer {
     );
   }
 
-  #described<Facts extends PeerFacts>(facts: Facts): Facts {
+  #withExtraFacts<Facts extends PeerFacts>(facts: Facts): Facts {
     return { ...facts, ...this.budget?.facts, ...this.#ports.facts?.() };
   }
 
-  /** If an operator adds the servers, a new one keeps its name as its id, unless a voter of the group has that id. */
+  /**
+   * Returns the identity with which this server waits to be added. The id normally gets a random suffix. If an operator
+   * adds the servers by hand, the plain name is kept, unless the group already has a voter with that id.
+   */
   #newIdentity(): Identity {
     const { name, voters } = this.#options;
     const keepsName = voters === undefined && !this.manager.isCountedAsVoter();
@@ -483,13 +542,17 @@ export class ManagedServer {
   }
 
   async #openLog(identity: Identity, origin: Origin, signal?: AbortSignal): Promise<void> {
-    // A log that has lost its identity keeps the id of its group, so that the leader takes it back.
+    // Treat an orphaned log as `stored`, so that it keeps its group id and the leader accepts it again.
     this.#opening = this.#openNow(identity, this.#hasOrphanedLog ? 'stored' : origin, signal);
     await this.#opening;
-    await this.#opening; // the first poll may have begun to open it again
+    // Opening ends with a poll, which may have called `#reopen` and so replaced `#opening`. Wait for that too.
+    await this.#opening;
   }
 
-  /** Lets a server with an empty log begin again with another identity. @param choose is called when the log is closed */
+  /**
+   * Closes the log of an empty server, and opens it again with another identity.
+   * @param choose returns that identity. It is called after the log has been closed
+   */
   #reopen(origin: Origin, choose: () => Identity | Promise<Identity>): void {
     const open = this.#open;
     if (open === undefined || this.#isStopped) return;
@@ -505,16 +568,19 @@ export class ManagedServer {
     this.consistency.check.resume(await folder.readAlarm());
     if (this.#isStopped) return;
     const disk = timedDisk(folder.system.openDisk(folder.path), clock, this.syncs);
-    let [log, raft]: [Log?, Raft?] = [];
+    let log: Log | undefined;
+    let raft: Raft | undefined;
     try {
+      // The log is created before the identity is written, which `ServerFolder.requireLog` relies on.
       log = await this.#readLog(identity, disk);
       await folder.writeIdentity(identity);
       this.#identity = identity;
-      const starting = (raft = this.#newRaft(identity, log));
+      const starting = this.#newRaft(identity, log);
+      raft = starting;
       await this.#untilAborted(signal, () => starting.start());
     } catch (cause) {
-      // Closes everything, so that nothing writes into the directory of a server that has not started. Errors of the
-      // clean-up are dropped, because the first one matters.
+      // Close everything, so that nothing keeps writing to the directory of a server that failed to start. Errors
+      // during this cleanup are ignored, because they would hide the original one.
       await raft?.stop().catch(() => {});
       await log?.close().catch(() => {});
       disk.close();
@@ -548,7 +614,8 @@ export class ManagedServer {
         id,
         address,
         group: this.wireName,
-        // The clients of a program know no lineage. Those of a node ask their node for it.
+        // Clients of a program don't know the lineage, so let them use the plain group name. Clients of a node get the
+        // lineage from that node.
         groupId: { ...this.manager.groupId, forkedAt, ...(this.#isEmbedded && { clientGroup: group }) },
         stateMachine: this.#stateMachine,
         overseer: this.consistency,
@@ -572,6 +639,7 @@ export class ManagedServer {
     return within({ signal }, { clock: this.clock, timedOut: () => new Error('there is no time limit') }, work);
   }
 
+  /** Acts on the manager's latest findings. The manager calls this after each of its polls. */
   #poll(): void {
     const { group, dataDir } = this.#options;
     const { manager } = this;
@@ -585,14 +653,17 @@ export class ManagedServer {
       this.#refusal = isChecking ? { code: 'starting', reason: 'it asks the other nodes for their group' } : undefined;
     }
     const { level } = this.consistency;
+    // A new group moves to its initial format level once all its first voters have offered that level.
     if (this.#refusal === undefined && level.required < manager.offeredLevel(this.#founders)) {
       level.follow(manager.firstLevel(this.#founders));
     }
+    // An empty server takes the lineage of the group that has added it, even if it adopted a different one earlier.
     const adding = manager.addingGroup();
     if (adding !== undefined) this.#takeLineage(adding.lineage);
     this.#noteSlowFollowers();
     this.#ports.onPoll();
-    // Two servers with one id must not both vote, and a group that was replaced must not acknowledge writes.
+    // A final conflict fences the server. Two servers with the same id must not both vote, and a group that has been
+    // replaced must not acknowledge writes.
     if (conflict?.isFinal !== true || this.#isFenced) return;
     this.#isFenced = true;
     open?.raft.stop().catch(this.#ports.onFatal);
@@ -617,7 +688,7 @@ export class ManagedServer {
     if (type === 'role') {
       const { role, term, leader = '' } = event;
       if (leader !== '') this.leaderChanges++;
-      const repeated = this.#repeatedBefore(event);
+      const repeated = this.#countUnloggedRoles(event);
       if (repeated !== undefined) {
         logger.log('info', 'raft.role', { group, role, term, leader, ...(repeated > 0 && { repeated }) });
       }
@@ -632,7 +703,11 @@ export class ManagedServer {
     onEvent(event);
   }
 
-  /** A leader has connected for a group that was created again from one server or a backup. A new server joins it. */
+  /**
+   * Called when a server has connected for this group, but with a different lineage. If this server is still empty and
+   * has no lineage, it adopts that one, so that it can join the restored or recovered group.
+   * @param called the group name that the other server has used
+   */
   #adoptLineage(called: string): void {
     if (this.manager.addingGroup() !== undefined) return;
     const isEmpty = this.isEmpty && this.status()?.term === 0;
@@ -640,7 +715,10 @@ export class ManagedServer {
     if (lineage !== undefined) this.#takeLineage(lineage);
   }
 
-  /** The closed log decides whether it is still empty, because a snapshot of the former lineage may be on its way there. */
+  /**
+   * Reopens the log with another lineage, provided that it is still empty. This is checked after the log has been
+   * closed, because a snapshot from the former lineage may still be in flight to the disk.
+   */
   #takeLineage(lineage: string | undefined): void {
     const { folder, logger } = this.#ports;
     const former = this.#identity;

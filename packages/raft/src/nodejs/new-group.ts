@@ -1,4 +1,12 @@
-// Makes the directory of a stopped server the beginning of a new group: from a backup, or from what this server has.
+// Turns the directory of a stopped server into the first and only voter of a new group. This is how an operator gets a
+// group back after its majority is lost. `restoreRaft`, `recoverRaft` and the corresponding commands for nodes use it.
+//
+// - `restoreInto` starts the new group from a backup.
+// - `continueAlone` starts it from the data that this server still has, which are called its "remains". Before that,
+//   `inspectRemains` shows these data, and `pollOldGroup` checks whether the old group still runs.
+//
+// The new group gets a new "lineage": eight hex digits that are appended to the group's name in messages, so that
+// servers of the old and the new group cannot mix their logs. The work on the log itself is in server/offline.ts.
 import { join } from 'node:path';
 import type { Millis } from '@grp/core';
 import { inspectLog, newestLevel, type Log, type LogInspection } from '@grp/storage';
@@ -22,29 +30,35 @@ import type { StateMachine } from '../state/state-machine.ts';
 import { swapLog } from './log-swap.ts';
 import type { Identity, ServerFolder } from './server-folder.ts';
 
-/** The log that a restore is writing. */
+/** The subdirectory in which a restore writes the new log. If it exists at a start, a restore was interrupted. */
 export const draftName = 'log.restoring';
 const responseTimeoutMs: Millis = 2_000;
-/** Most addresses that a recovery asks. */
+/** The maximum number of addresses that `pollOldGroup` contacts. */
 const addressesMax = 256;
-/** A draft gets no entries, and must fit on the disk beside the old log. */
+/**
+ * Log settings for the new log of a recovery. It holds only a snapshot, and must fit on the disk beside the old log.
+ */
 const smallSegments = { firstSegmentBytes: 16_384, batchBytesMax: 1_024, entryBytesMax: 1_024 };
 
 /**
- * Replaces the log by a snapshot, and returns the lineage of the new group. If the process ends early, the directory has
- * no log with data.
+ * Replaces the log with one that contains only the snapshot from a backup, and returns the lineage of the new group.
+ * The new log is moved into place only when it is complete, so a crash never leaves a partly restored log in use.
  */
 export async function restoreInto(folder: ServerFolder, beginning: SnapshotBeginning): Promise<string> {
   const [draft, log] = [join(folder.path, draftName), join(folder.path, 'log')];
   const { randomDigits, isVolume, makeFolder, removeFolder, renameFile, syncFolder } = folder.system;
   const lineage = randomDigits();
   const identity = { id: beginning.id, bootstrap: undefined, lineage };
-  const memory = { firstLevel }; // only an offer, because the server may start with a held level
+  // Only offer the format level of new groups, instead of marking the log with it, because the server may be started
+  // with a lower `formatLevelMax`.
+  const memory = { firstLevel };
   const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, { ...randomOf(folder), ...beginning });
 
   try {
     if (await isVolume(log)) {
-      await makeFolder(draft); // tells the next start if the restore is interrupted
+      // A link or a mount point cannot be replaced by a rename. Here `draft` stays empty, and only tells the next start
+      // that a restore was interrupted.
+      await makeFolder(draft);
       await swapLog(folder, { identity, write: (into) => into.withLog(begin), keepIn: undefined });
       await folder.saveMemory(memory);
       return lineage;
@@ -64,34 +78,34 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   }
 }
 
-/** In the simulator, the same seed must write the same bytes. */
+/** Passes on the simulator's source of randomness, if there is one, so that the same seed writes the same bytes. */
 function randomOf({ system: { random } }: ServerFolder): Pick<SnapshotBeginning, 'random'> {
   return random === undefined ? {} : { random };
 }
 
-/** The data that a stopped server has of its group. */
+/** What a stopped server still has of its group's data. */
 export interface Remains {
   /** The server's id in the group. */
   readonly id: string;
-  /** The voters that this server knows. */
+  /** The voters in the latest configuration that this server knows. */
   readonly voters: readonly string[];
   readonly learners: readonly string[];
   /**
-   * Its last entry. Of several remaining servers, the one with the highest term, then the highest index, has the most
-   * data.
+   * The index of its last log entry. If several servers remain, the one with the highest `lastTerm`, and then the
+   * highest `lastIndex`, has the most data.
    */
   readonly lastIndex: number;
   readonly lastTerm: number;
-  /** Whether entries after the last one were corrupt. */
+  /** Whether the log had further entries after `lastIndex`, which are corrupt. */
   readonly isCut: boolean;
-  /** What is given up, if the corruption is more than a torn last write. */
+  /** What a recovery gives up. Set only if the corruption is more than a torn last write. */
   readonly lost?: {
-    /** In words, such as `the entries 4 to 25`. */
+    /** The lost entries in words, such as `the entries 4 to 25`. */
     readonly entries: string;
     /** The corrupt or missing files. */
     readonly files: readonly string[];
   };
-  /** The directory in which a recovery keeps the old log, if it gives up a part of it. */
+  /** The directory in which a recovery keeps the old log. Set only if the recovery gives up a part of that log. */
   readonly logKeptIn?: string;
 }
 
@@ -109,7 +123,10 @@ function findingOf(folder: ServerFolder, { id, bootstrap }: Identity, survival: 
   return { remains, addresses: Object.values(addresses) };
 }
 
-/** Reads what a stopped server has. It writes nothing, and needs no state machine. @throws GrpError as `continueAlone` */
+/**
+ * Reads what a stopped server has. This writes nothing, and needs no state machine.
+ * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
+ */
 export function inspectRemains(
   folder: ServerFolder,
   identity: Identity,
@@ -120,7 +137,10 @@ export function inspectRemains(
   }));
 }
 
-/** The entries that the log of a stopped server has lost, in words; undefined: at most a torn last write. */
+/**
+ * Describes in words which entries the log of a stopped server has lost. Returns undefined if it has lost nothing, or
+ * only a torn last write.
+ */
 export async function lostEntries(folder: ServerFolder): Promise<string | undefined> {
   const loss = await withInspection(folder, async (log) => lossOf(log));
   return loss && lossText(loss);
@@ -138,26 +158,41 @@ async function withInspection<Value>(
   }
 }
 
+/** The options of `continueAlone`. */
 interface Continuation extends Pick<Survivor, 'stateMachine' | 'onDisk' | 'rewrite' | 'address'> {
+  /** The identity that the server had in the old group. */
   readonly identity: Identity;
+  /** The lineage of the new group. */
   readonly lineage: string;
-  /** False: the old group continues beside the new one. True: its servers stop when they meet the new group. */
+  /**
+   * True for a recovery: the servers of the old group stop when they meet the new group. False for a fork: the old
+   * group keeps running beside the new one.
+   */
   readonly replacesGroup: boolean;
-  /** The state machine only stands for an unknown one, so the new log has the old entries, and no snapshot of them. */
+  /**
+   * Set this if `stateMachine` is only a placeholder for one that this process doesn't have. A placeholder cannot write
+   * a snapshot, so the new log is a copy of the old entries instead.
+   */
   readonly keepsEntries?: boolean;
-  /** For a state machine whose rules depend on the format level of its log. */
+  /**
+   * Called for each entry that raises the format level, the number that says which features the log may contain. This
+   * is for a state machine whose rules depend on that level.
+   */
   readonly raiseLevel?: ((level: number) => void) | undefined;
-  /** A new directory for the old log, if a part of it is given up. */
+  /** A new directory in which to keep the old log if a part of it is given up. */
   readonly keepIn: string;
   /**
-   * Called when the state machine has all entries, with the addresses of the old group's servers. If it throws, the
-   * directory does not change. Returns the last commands of the old log.
+   * Called after the state machine has applied all entries, with the addresses of the old group's servers. Returns
+   * commands to apply after these entries. If it throws, the log and the identity stay unchanged.
    */
   readonly prepare: (remains: Remains, addresses: readonly string[]) => Promise<readonly Uint8Array[]>;
 }
 
 /**
- * Makes a stopped server the only voter of a new group, whole or not at all. Committed entries that it lacks are lost.
+ * Makes a stopped server the only voter of a new group. Committed entries that this server lacks are lost.
+ *
+ * This replays the old log into the state machine, and then atomically swaps in a new identity and a new log, which
+ * normally consists of a snapshot of the resulting state.
  * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED
  */
 export async function continueAlone(folder: ServerFolder, continuation: Continuation): Promise<Remains> {
@@ -185,9 +220,11 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
   const [remains] = describe(survival);
 
   async function writeSnapshot(draft: ServerFolder): Promise<void> {
+    // Clients may have seen higher indexes in the group that is replaced, so skip ahead to avoid reusing them.
     const index = replacesGroup ? indexAfterLoss(position.index, folder.clock.wallMs()) : position.index;
     const beginning = { ...randomOf(folder), id, address: given.address, position: { ...position, index } };
     await draft.withLog((log) => beginFromSnapshot(log, { ...beginning, content: snapshot() }), 'log', smallSegments);
+    // Copy the mark that keeps older releases from opening a log of this format level.
     const level = levelMark(folder.path).read();
     if (level > 1) levelMark(draft.path).write(level);
   }
@@ -210,6 +247,7 @@ export async function continueAlone(folder: ServerFolder, continuation: Continua
   return remains;
 }
 
+/** Wraps a state machine so that `raiseLevel` is called for each entry that raises the format level. */
 function withLevels(machine: StateMachine, raiseLevel: Continuation['raiseLevel']): StateMachine {
   return {
     inPieces: machine.inPieces === true,
@@ -223,13 +261,19 @@ function withLevels(machine: StateMachine, raiseLevel: Continuation['raiseLevel'
   };
 }
 
-/** The store id that clients know. After a recovery whose server has not run yet, that is still the former one. */
+/**
+ * Returns the store id by which clients know the old group: its group id plus its lineage. If the server was recovered
+ * before and that group has no final id yet, clients still know the store id from before that recovery.
+ */
 async function storeOf(folder: ServerFolder, { lineage, formerStore }: Identity): Promise<string | undefined> {
   const { groupId } = await folder.readMemory();
   return (groupId?.state === 'final' ? undefined : formerStore) ?? groupKey({ groupId, lineage });
 }
 
-/** The servers that must stop when they return. A repeated recovery finds no others, and keeps those of the first one. */
+/**
+ * Returns the other servers of the old group, which must stop if they come back. If a recovery is repeated, this server
+ * is already alone in its configuration, so the list from the first recovery is kept.
+ */
 function fencingOf(identity: Identity, { voters, learners }: Remains): Pick<Identity, 'former' | 'formerLineage'> {
   const { id, lineage, former, formerLineage } = identity;
   const others = [...voters, ...learners].filter((other) => other !== id);
@@ -237,16 +281,20 @@ function fencingOf(identity: Identity, { voters, learners }: Remains): Pick<Iden
   return { former: others, formerLineage: lineage };
 }
 
-/** What the other servers of a stopped server's group respond. */
+/** The result of `pollOldGroup`. */
 interface OldGroup {
   /** The addresses at which nobody responds. */
   readonly silent: readonly string[];
-  /** The running servers whose logs are longer, the longest first. */
+  /** The running servers whose logs are longer than that of the stopped server, with the longest first. */
   readonly ahead: readonly { readonly id: string; readonly address: string; readonly lastIndex: number }[];
   readonly leader: { readonly id: string; readonly address: string } | undefined;
 }
 
-/** Polls the servers of a stopped server's group. The request has no facts, so it changes nothing there. */
+/**
+ * Asks the servers of a stopped server's group for their status. Starts with the given addresses, and also follows the
+ * addresses of voters in the responses. The request says nothing about its sender, so it changes nothing on those
+ * servers.
+ */
 export async function pollOldGroup(
   folder: ServerFolder,
   old: Finding & { readonly ask: AskServer; readonly lineage: string | undefined },
@@ -265,7 +313,7 @@ export async function pollOldGroup(
     const response = await ask(address, request, responseTimeoutMs).catch(() => undefined);
     if (response === undefined) return void silent.push(address);
     const { id, view } = response;
-    // Another group may have this address now.
+    // Ignore a server that reports no group, or that belongs to another group which has taken over the address.
     if (view === undefined || (groupId?.state === 'final' && view.groupId?.value !== groupId.value)) return;
     if (id !== null && view.leader === id) leader = { id, address };
     if (id !== null && view.lastIndex > remains.lastIndex) ahead.set(id, { id, address, lastIndex: view.lastIndex });

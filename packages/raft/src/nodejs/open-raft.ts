@@ -1,3 +1,14 @@
+// `openRaft`, which runs a Raft server inside a user's program, and the `RaftServer` handle that it returns.
+//
+// Opening a server takes these steps:
+// 1. `createLifetime` sets up the shutdown, which either `close` or a fault (such as a failed disk) triggers.
+// 2. `openParts` locks the directory, opens the port, and starts a `ManagedServer` with the user's state machine. It
+//    also creates a `RaftClient`, through which this server sends commands to the leader, even if that is itself.
+// 3. `openServer` builds the handle from `propose` and `read` (program-requests.ts) and the calls for operators
+//    (`createOperations`).
+//
+// Each part registers a cleanup function when it is opened. These run in reverse order at shutdown, or if opening
+// fails. The program-*.ts files contain the rest of the code that is specific to `openRaft`.
 import { existsSync } from 'node:fs';
 import { join } from 'node:path';
 import {
@@ -73,65 +84,75 @@ import { lockedFolder, type RaftBackup } from './program-recovery.ts';
 import { lastingRaft, createRequests } from './program-requests.ts';
 import type { ServerFolder } from './server-folder.ts';
 
-/** One server of a group, with its port and its disk. */
+/** A running server of a Raft group, as returned by `openRaft`. */
 export interface RaftServer<Command, Answer, Query, Result = Answer> extends Listenable<RaftEvent>, Closable {
-  /** The server's status, and the calls that work only on the leader. */
+  /** The underlying Raft server, which has the status and the calls that work only on the leader. */
   readonly raft: Raft;
   /** The version of the group's state machine. */
   readonly versions: Versions;
   /** The size of the state, and the size that the smallest server can hold. Undefined without the option `memory`. */
   readonly budget: BudgetStatus | undefined;
-  /** Compares the whole state of all servers; the default of `timeoutMs` is 60 s. @throws GrpError RAFT_NOT_VERIFIED */
+  /**
+   * Compares the whole state of all servers. `timeoutMs` defaults to 60 seconds.
+   * @throws GrpError RAFT_NOT_VERIFIED
+   */
   verify(options?: WaitOptions): Promise<Verification>;
   /**
-   * Returns the state machine's response. Works on every server, because followers forward to the leader. Each command
-   * is executed once.
-   * @throws as `propose` of `RaftClient`; RAFT_OTHER_GROUP
+   * Replicates a command, and returns the state machine's response to it. This works on every server, because followers
+   * forward commands to the leader. The command is executed only once, even if it has to be sent again.
+   * @throws the errors of `RaftClient.propose`, and RAFT_OTHER_GROUP
    */
   propose(command: Command, options?: WaitOptions): Promise<Answer>;
   /**
-   * Asks this server's `query`, or that of another server if this one has no usable state. The result contains everything that was acknowledged before the call. With
-   * `isStale`, this server responds from its own replica, which needs no majority but may lack the newest commands.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED; with `isStale`, the error of `query`,
-   * RAFT_REPLICAS_DIFFER, RAFT_STARTING or RAFT_STOPPED
+   * Calls the state machine's `query` on this server, or on another server if this one has no usable state. The result
+   * reflects everything that was acknowledged before the call.
+   *
+   * With `isStale`, this server responds from its own replica. That needs no majority, but may miss the newest
+   * commands.
+   * @throws GrpError RAFT_NO_LEADER, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED. With `isStale`: the error that `query`
+   * throws, RAFT_REPLICAS_DIFFER, RAFT_STARTING or RAFT_STOPPED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Result>;
   /**
-   * Why this server is not ready, and what to do. Undefined: it belongs to its Raft group, has a leader, and has caught
-   * up.
+   * Returns why this server is not ready, and what to do about it. Returns undefined if it is ready, which means that
+   * it belongs to its group, has a leader, and has caught up.
    */
   notReady(): NotReady | undefined;
-  /** Resolves when this server is ready. Without `timeoutMs`, it waits as long as it runs. @throws GrpError RAFT_STARTING, RAFT_STOPPED */
+  /**
+   * Resolves when this server is ready. Without `timeoutMs`, it waits for as long as the server runs.
+   * @throws GrpError RAFT_STARTING at the timeout, RAFT_STOPPED
+   */
   ready(options?: WaitOptions): Promise<void>;
   /** The metrics of this server, in the text format of Prometheus. */
   metrics(): Promise<string>;
   /**
-   * Changes the servers of the group. Works on every server, and waits until a learner that is to vote has caught up.
-   * @throws GrpError RAFT_NO_LEADER, RAFT_SERVER_UNKNOWN, RAFT_CHANGE_REFUSED, RAFT_OUTCOME_UNKNOWN; RAFT_NOT_LEADER if the
-   * leader has release 0.2.0
+   * Adds, removes, promotes or demotes servers. This works on every server. If a learner is to become a voter, the call
+   * waits until it has caught up.
+   * @throws GrpError RAFT_NO_LEADER, RAFT_SERVER_UNKNOWN, RAFT_CHANGE_REFUSED, RAFT_OUTCOME_UNKNOWN; RAFT_NOT_LEADER if
+   * the leader runs release 0.2.0
    */
   change(steps: readonly MembershipStep[], options?: WaitOptions): Promise<void>;
   /**
-   * Writes a file for `restoreRaft`, with everything that was acknowledged before the call. It replaces an existing file
-   * only when it is complete. The default of `timeoutMs` is 10 minutes.
+   * Writes a backup file for `restoreRaft`, with everything that was acknowledged before the call. An existing file is
+   * replaced only once the new one is complete. `timeoutMs` defaults to 10 minutes.
    * @throws GrpError RAFT_STARTING, RAFT_NO_LEADER, RAFT_SNAPSHOT_FAILED, RAFT_SNAPSHOT_SLOW, RAFT_FILE_FAILED
    */
   backup(file: string, options?: WaitOptions): Promise<RaftBackup>;
   /** Clears the alert about replicas that differ, on all servers. @throws GrpError RAFT_NO_LEADER */
   clearAlarm(): Promise<void>;
   /**
-   * If the group has a leader, lets begun calls finish for up to 3 seconds. Then hands over the leadership, stops, and
-   * releases the port and the directory. Further calls do nothing.
+   * Shuts the server down. If the group has a leader, calls in progress first get up to 3 seconds to finish. The server
+   * then hands over its leadership, stops, and releases its port and directory. Calling this again does nothing.
    */
   close(): Promise<void>;
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /**
- * Starts one server of a group. With an empty directory, it asks the other servers for at most 3 s whether the group exists.
- * It does not wait for a majority, but `propose` and `read` do.
- * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, RAFT_FOLDER_INCOMPLETE, RAFT_DATA_LOST, DISK_LOCKED, NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID,
- * ARGUMENT_INVALID
+ * Starts one server of a group. If its directory is empty, it first spends up to 3 seconds asking the other servers
+ * whether the group already exists. It does not wait for a majority, but `propose` and `read` do.
+ * @throws GrpError RAFT_SERVER_UNNAMED, RAFT_FOLDER_TAKEN, RAFT_FOLDER_INCOMPLETE, RAFT_DATA_LOST, DISK_LOCKED,
+ * NETWORK_PORT_IN_USE, ADDRESS_INVALID, CONFIG_INVALID, ARGUMENT_INVALID
  * @example
  * let total = 0;
  * const server = await openRaft({
@@ -165,7 +186,9 @@ async function openServer<Command, Answer, Query, Result>(
   try {
     checkVersioned('openRaft', checked.stateMachine);
   } catch (error) {
-    report(error as GrpError); // only with `folder`
+    // `checkedOptions` has already thrown this error, unless the program uses the older option `folder`. Such a program
+    // must keep working, so the error is only reported.
+    report(error as GrpError);
   }
   const onFault = guarded(report, 'onFault', checked.onFault ?? endProcess);
   const clock = systemClock();
@@ -180,9 +203,12 @@ async function openServer<Command, Answer, Query, Result>(
       ...createRequests(checked, { ...parts, ...opening, refusal }),
       ...createOperations(checked, parts, opening),
     };
-    // Without a leader, the running calls wait for an election, and are withdrawn.
-    const finish = (): Promise<void> =>
-      close(undefined, parts.hasLeader() || Object.keys(checked.servers).length === 1);
+    const closeGracefully = (): Promise<void> => {
+      // Without a leader, calls in progress are only waiting for an election, so don't delay the shutdown for them. A
+      // group of one server is the exception, because it can elect itself.
+      const mayFinish = parts.hasLeader() || Object.keys(checked.servers).length === 1;
+      return close(undefined, mayFinish);
+    };
     return {
       raft,
       versions: server.consistency.versions,
@@ -192,9 +218,9 @@ async function openServer<Command, Answer, Query, Result>(
       ...tracedCalls(untraced, call),
       on: raft.on.bind(raft),
       events: (how) => raft.events(how),
-      close: finish,
+      close: closeGracefully,
       closed,
-      [Symbol.asyncDispose]: finish,
+      [Symbol.asyncDispose]: closeGracefully,
     };
   } catch (cause) {
     await close();
@@ -202,12 +228,15 @@ async function openServer<Command, Answer, Query, Result>(
   }
 }
 
-/** How a server ends: by `close`, which can let its calls finish, or by a fault. */
+/**
+ * Manages the shutdown of a server. `close` runs the cleanup functions in `ends`, and with `mayFinish` first waits for
+ * the calls in progress. `fault` closes the server without waiting, and passes the error to `onFault`.
+ */
 function createLifetime(id: string, clock: Clock, onFault: Opening['fault']) {
   const ends: Opening['ends'] = [];
   const ending = new Ending();
   const calls = new RunningCalls();
-  /** `close` has begun, but the running calls may still use the server. */
+  /** True while `close` waits for the calls in progress. They can still use the server, but new calls are rejected. */
   let isFinishing = false;
   let faultError: GrpError | undefined;
 
@@ -232,19 +261,22 @@ function createLifetime(id: string, clock: Clock, onFault: Opening['fault']) {
     if (faultError !== undefined) return;
     isFinishing = false;
     faultError = error;
-    close(error).catch(() => {}); // `error` says why
+    close(error).catch(() => {}); // `error` is the failure to report, not a later one during cleanup
     onFault(error);
   };
 
-  // Without a context, because a call can run the functions of the state machine.
+  // The work is detached from the caller's async context, because it may run functions of the state machine.
   const call: RunCall = (name, how, work) =>
     traced(name, how, () => (isFinishing ? Promise.reject(closedError()) : detached(() => calls.run(work))));
   return { ends, fault, stoppedError, close, closed: ending.closed, call };
 }
 
-/** Runs a call that `close` waits for. */
+/** Runs a public call with tracing, and registers it so that `close` can wait for it. */
 type RunCall = <Value>(name: string, options: unknown, work: () => Promise<Value>) => Promise<Value>;
 
+/**
+ * Routes the asynchronous calls of the handle through `call`. `ready` is only traced, so `close` doesn't wait for it.
+ */
 function tracedCalls<Command, Answer, Query, Result>(
   own: Pick<RaftServer<Command, Answer, Query, Result>, Operation | 'propose' | 'read'>,
   call: RunCall,
@@ -261,14 +293,16 @@ function tracedCalls<Command, Answer, Query, Result>(
   };
 }
 
+/** What all parts of a server share while they are opened and while they run. */
 interface Opening {
   readonly clock: Clock;
   readonly logger: Logger;
   readonly report: Report;
-  /** Gets the functions that close the parts, the first part first. */
+  /** The cleanup functions. Each part appends its own, and they run in reverse order. */
   readonly ends: (() => void | Promise<void>)[];
+  /** Closes the server because of a fatal error. */
   readonly fault: (error: GrpError) => void;
-  /** Undefined: the server is not closed. */
+  /** Returns the error with which calls fail after the server was closed, or undefined while they may still use it. */
   readonly stoppedError: () => GrpError | undefined;
 }
 
@@ -281,9 +315,12 @@ interface Parts<Command, Answer, Query, Result> {
   readonly hasLeader: () => boolean;
 }
 
-/** With `autopilot`, `close` waits this long for the group to give the server's vote to another one. */
+/** With `autopilot`, how long `close` waits for the group to move this server's vote to another server. */
 const leaveMs: Millis = 3_000;
-/** A state can have a gigabyte, which is first written to the server's own disk. */
+/**
+ * The default timeout of `backup`, and the upper limit for that of `change`. It is this long because a state can be a
+ * gigabyte in size, and a backup first writes it to the server's own disk.
+ */
 const backupMs: Millis = 600_000;
 const readyPollMs: Millis = 20;
 
@@ -306,7 +343,7 @@ async function openParts<Command, Answer, Query, Result>(
   const events = new Events<RaftEvent>((cause) => report(callbackError('A listener of raft', cause)), eventNames);
   const closed = withResolvers<Error | undefined>();
   let leaderId: string | undefined;
-  const finish = (error?: Error): void => {
+  const onStopped = (error?: Error): void => {
     leaderId = undefined;
     values.stopWaiting();
     events.close();
@@ -322,10 +359,10 @@ async function openParts<Command, Answer, Query, Result>(
       if (event.type === 'role') leaderId = event.leader;
       events.emit(event);
     },
-    // A server that opens its log again has not ended.
-    onOpen: (raft) => void raft.closed.then((error) => server.current === raft && finish(error)),
+    // A `Raft` also closes when the server reopens its log with another identity. That is not the end of the server.
+    onOpen: (raft) => void raft.closed.then((error) => server.current === raft && onStopped(error)),
   });
-  ends.push(() => server.stop().finally(finish));
+  ends.push(() => server.stop().finally(onStopped));
   network.requests.answer = async (bytes) => {
     const request = parseProgramRequest(bytes, group, server.wireName);
     if (request === undefined) throw new Error('this server does not know that request');
@@ -336,7 +373,7 @@ async function openParts<Command, Answer, Query, Result>(
 
   const own = localAddress(port.bound);
   const addresses = Object.values({ ...servers, [id]: own });
-  // The server itself warns when its group has no leader.
+  // The client's logger is silent, because the server already warns when its group has no leader.
   const asked = { servers: addresses, group, codec, logger: silentLogger, ...defined({ timeoutMs }) };
   const leader = (): string | undefined => {
     if (leaderId === undefined || server.refusal !== undefined) return undefined;
@@ -350,12 +387,18 @@ async function openParts<Command, Answer, Query, Result>(
   return { server, raft, network, client, values, hasLeader: () => leaderId !== undefined };
 }
 
-/** Where a server reaches itself. Its address in `servers` may have port 0, or be that of a router. */
+/**
+ * Returns the address at which a server can reach itself, given the address it is bound to. Its entry in `servers` is
+ * not suitable, because that may have port 0 or be the address of a router.
+ */
 function localAddress(bound: string): string {
   return bound.replace(/^0\.0\.0\.0:/, '127.0.0.1:').replace(/^\[::\]:/, '[::1]:');
 }
 
-/** The state machine, and a `fault` that first marks a corrupt database, because `onFault` may end the process. */
+/**
+ * Wraps the user's state machine. Also returns a variant of `opening.fault` which, if the state machine's database is
+ * corrupt, waits until this is recorded on disk. That has to happen first, because `onFault` may end the process.
+ */
 function openState<Command, Answer, Query, Result>(
   { stateMachine, codec = jsonCodec }: CheckedOptions<Command, Answer, Query, Result>,
   opening: Opening,
@@ -368,7 +411,7 @@ function openState<Command, Answer, Query, Result>(
   };
   const onCorrupt = (error: GrpError): void => {
     corruption = error;
-    if (server().current !== undefined) fault(error); // otherwise, the start fails
+    if (server().current !== undefined) fault(error); // during startup, `openRaft` rejects instead
   };
 
   const levels = () => server().consistency.level;
@@ -382,7 +425,8 @@ async function startServer(
   options: CheckedOptions<unknown, unknown, unknown, unknown>,
 ): Promise<void> {
   const { signal, logger } = options;
-  // The first call to a restored server then succeeds, or says that another group has fenced it.
+  // A restored server first looks for other servers that were restored too, since only one of their groups may
+  // continue. Wait for this, so that the first call either succeeds or reports that another group has won.
   if (await server.resume(signal)) return server.manager.awaitRestoredSearch();
 
   const context = { draft: join(folder.path, draftName) };
@@ -420,7 +464,8 @@ function newServer<Command, Answer, Query, Result>(
       logger,
       ask: programAsk(network.requests, group),
       surroundings: () => ({ contacts }),
-      // Without autopilot, the log and the list say where the servers are, and they tell each other when they connect.
+      // Without autopilot, reported addresses are not needed: the log and the option `servers` say where the servers
+      // are, and they tell each other their addresses when they connect.
       learn(peer, address) {
         if (!autopilot || learned.get(peer) === `${server.wireName} ${address}`) return;
         learned.set(peer, `${server.wireName} ${address}`);
@@ -429,7 +474,8 @@ function newServer<Command, Answer, Query, Result>(
       ownBytes: () => bytes,
       onPoll() {
         const { cause, isFinal } = server.conflict ?? {};
-        if (cause !== 'copy' || isFinal !== true) advise(server);
+        const isCopyOfRunningServer = cause === 'copy' && isFinal === true;
+        if (!isCopyOfRunningServer) advise(server);
         else fault(raftError('RAFT_FOLDER_COPIED', { context: { id, group, folder: folder.path } }));
       },
       onFatal: (cause) => fault(isFault(cause) ? cause : stopped(id, causeText(cause), cause)),
@@ -460,13 +506,13 @@ function isFault(cause: unknown): cause is GrpError {
 
 async function giveUpVote(server: ManagedServer): Promise<void> {
   const limits = { clock: server.clock, timedOut: () => new Error('the group has not taken the vote') };
-  // If the time is over, the leader moves the vote when it misses this server.
+  // A timeout is harmless, because the leader also moves the vote once it notices that this server is gone.
   await within({ timeoutMs: leaveMs }, limits, () => server.manager.leave()).catch(() => {});
 }
 
 type Operation = 'notReady' | 'ready' | 'metrics' | 'change' | 'backup' | 'verify' | 'clearAlarm';
 
-/** The functions for operators. */
+/** Creates the methods of `RaftServer` that are meant for operators. */
 function createOperations<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
   { server, network }: Parts<Command, Answer, Query, Result>,
@@ -481,6 +527,7 @@ function createOperations<Command, Answer, Query, Result>(
     if (error !== undefined) throw error;
   };
   const notReady = (): NotReady | undefined => {
+    // This detects a `Raft` that has stopped although the handle is still open, such as after `server.raft.stop()`.
     const isStopped = server.current !== undefined && server.conflict === undefined && server.status() === undefined;
     if (isStopped || stoppedError() !== undefined) return { code: 'stopping', reason: 'it is closed' };
     return advisedNotReady(server, options);
@@ -536,7 +583,10 @@ function createOperations<Command, Answer, Query, Result>(
   };
 }
 
-/** Ends the process, because a stopped server should not look like a working one. */
+/**
+ * The default `onFault`. It ends the process with an uncaught exception, so that a stopped server doesn't look like a
+ * working one.
+ */
 function endProcess(error: GrpError): void {
   queueMicrotask(() => {
     throw error;

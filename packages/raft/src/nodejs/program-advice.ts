@@ -1,4 +1,8 @@
-// What a server of `openRaft` tells its operator: the call that helps, and warnings about states that last.
+// Advice for the operator of a server that a program runs with `openRaft`. `ManagedServer` only says what is wrong.
+// This file adds which function to call, whereas a node (`@grp/host`) would name a command.
+//
+// - `advisedNotReady` appends the remedy to the reason why a server is not ready.
+// - `adviceWatch` emits a warning when a problem persists, so that it is noticed even if the program never asks.
 import { listText, type Clock, type GrpError, type Logger, type Millis, type OpenOptions } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { warnThrough } from '@grp/core/edge';
@@ -16,7 +20,7 @@ interface Advised extends Owner, Pick<OpenOptions, 'logger'> {
   readonly autopilot?: boolean | undefined;
 }
 
-/** Why a server is not ready, and what to do; undefined: it is ready. */
+/** Returns why a server is not ready and what to do about it, or undefined if it is ready. */
 export function advisedNotReady(server: ManagedServer, options: Advised): NotReady | undefined {
   const found = server.notReady();
   const advice = found && adviceOn(found, server, options);
@@ -65,7 +69,12 @@ function adviceOn({ code }: NotReady, server: ManagedServer, options: Advised) {
   }
 }
 
-/** For an empty server: whether it replaces a voter. If that one was a replacement, too, only its address shows this. */
+/**
+ * Whether this server is empty and takes the place of a voter whose disk was lost.
+ *
+ * Usually the lost voter has the server's name as its id, so that this server was given a different id. If the lost
+ * voter was itself a replacement, the name was free, and only a voter with the same address reveals the loss.
+ */
 function hasLostVoter(server: ManagedServer, { id, servers }: Owner): boolean {
   const { identity, manager } = server;
   // A server that has just been removed still has its log, and the others may still list it as a voter for a moment.
@@ -74,7 +83,7 @@ function hasLostVoter(server: ManagedServer, { id, servers }: Owner): boolean {
   return manager.invitedMembers().some(({ view }) => view?.voters.includes(servers[id] as string));
 }
 
-/** Whether the servers that respond have been without a leader for longer than an election takes. */
+/** Whether the members that respond have all been without a leader for longer than an election takes. */
 function isLeaderless({ manager }: ManagedServer): boolean {
   const members = manager.invitedMembers();
   return members.length > 0 && members.every(({ view }) => view !== undefined && !hasQuorum(view));
@@ -89,7 +98,10 @@ function isRestoredAlone(server: ManagedServer): boolean {
   return server.identity?.lineage !== undefined && votersOf(server).length === 1;
 }
 
-/** The error for requests to a server that is fenced; undefined: it is not. */
+/**
+ * Returns the error for requests to a server that must not serve because its directory conflicts with other servers.
+ * Returns undefined if there is no conflict.
+ */
 export function otherGroupError({ conflict, group }: ManagedServer, folder: string): GrpError | undefined {
   return conflict && raftError('RAFT_OTHER_GROUP', { context: { folder, group, other: conflict.other } });
 }
@@ -101,7 +113,7 @@ function votersMissing(group: string, voters: readonly string[], missing: readon
   });
 }
 
-/** The names of the group's servers, if they are not those of this sorted list. */
+/** Returns the names of the group's servers as text, if they differ from `listed`, which must be sorted. */
 function differingServers(server: ManagedServer, listed: readonly string[]): string | undefined {
   const configuration = server.status()?.configuration;
   if (configuration === undefined) return undefined;
@@ -110,13 +122,21 @@ function differingServers(server: ManagedServer, listed: readonly string[]): str
   return names.join(' ') === listed.join(' ') ? undefined : listText(names);
 }
 
-/** A start, an election or a change of the servers takes less time. */
+/** How long a problem must last before it causes a warning. A start, an election or a membership change is quicker. */
 const lastingMs: Millis = 10_000;
 
-/** Returns a function to call at each poll. It gives one warning about each state that lasts. */
+/**
+ * Returns a function to call at each poll of the server. It warns once about each of these problems:
+ * - The server stays not ready.
+ * - Without `autopilot`, the group's servers differ from the option `servers`.
+ * - With `autopilot`, voters are missing, but the group cannot shrink.
+ * - A peer belongs to another group of the same name.
+ */
 export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (server: ManagedServer) => void {
   const { id, group, servers, dataDir, autopilot } = options;
-  const lasting = (event: string) => {
+  // Creates a watcher for one kind of problem. Its `key` describes the current problem, or is undefined if there is
+  // none. The watcher warns once the key has stayed the same for `waitMs`, and not again until the key changes.
+  const newWatcher = (event: string) => {
     let last: { readonly key: string | undefined; readonly since: Millis; hasWarned: boolean } | undefined;
     return (key: string | undefined, warning: () => GrpError, waitMs = lastingMs): void => {
       if (last === undefined || last.key !== key) last = { key, since: clock.now(), hasWarned: false };
@@ -125,8 +145,9 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
       warnThrough(options.logger, event, warning());
     };
   };
-  const [watchReadiness, watchList] = [lasting('raft.not-ready'), lasting('raft.servers-differ')];
-  const watchVoters = lasting('raft.voters-missing');
+  const watchReadiness = newWatcher('raft.not-ready');
+  const watchList = newWatcher('raft.servers-differ');
+  const watchVoters = newWatcher('raft.voters-missing');
   const listed = Object.keys(servers).toSorted();
   const reportedPeers = new Set<string>();
   return (server) => {
@@ -135,6 +156,8 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     const hint = 'server.notReady() gives the current reason.';
     const notReady = (): GrpError => raftError('RAFT_STARTING', { context: { group, reason }, hint });
     const isStuck = code === 'not-added' && isLeaderless(server);
+    // The two flags are part of the key because they change the advice. A lost disk is reported immediately, since it
+    // takes an operator to fix it.
     watchReadiness(code && `${code} ${hasLostDisk} ${isStuck}`, notReady, hasLostDisk ? 0 : lastingMs);
 
     const differing = code === undefined && autopilot !== true ? differingServers(server, listed) : undefined;
@@ -143,7 +166,8 @@ export function adviceWatch(options: Advised, clock: Clock, logger: Logger): (se
     );
 
     const voters = code === undefined && autopilot === true ? votersOf(server) : [];
-    // Only the length of the list keeps the leader from taking the votes of missing servers.
+    // Autopilot doesn't shrink the group below the length of `servers`. Warn only if that limit, rather than
+    // `votersMin`, is what keeps the leader from taking the votes away from missing servers.
     const isKeptByList = voters.length > votersMin && voters.length <= listed.length;
     const missing = isKeptByList ? voters.filter((voter) => !server.manager.running().includes(voter)) : [];
     watchVoters(missing.join(' ') || undefined, () => votersMissing(group, voters, missing), absenceLimits.shrinkMs);

@@ -1,4 +1,7 @@
-// How the servers of `openRaft` encode their small files and their requests. Nodes have other encodings for the same.
+// The encodings that servers of `openRaft` use for the small files in their directory (see server-folder.ts) and for
+// requests to each other. Both are JSON. Nodes (`@grp/host`) have their own encodings for the same data.
+//
+// This file also checks that a directory belongs to the server that opens it, which is called its "owner".
 import { GrpError, isRecord, parseRecord, problemOf, systemErrorCode } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import { crc32 } from '@grp/core/wire';
@@ -15,7 +18,7 @@ import { isText } from '../managed/shapes.ts';
 import type { PeerRequests } from '../network/peer-requests.ts';
 import type { FolderFormat, Identity, ServerFolder } from './server-folder.ts';
 
-/** The options that say whose directory it is. */
+/** The options of `openRaft` that identify the owner of a directory. */
 export interface Owner {
   readonly id: string;
   readonly group: string;
@@ -25,7 +28,10 @@ export interface Owner {
 /** The content of `server.json`. */
 interface OwnerRecord extends Omit<Identity, 'bootstrap'> {
   readonly group: string;
-  /** The first voters; empty: this server was added later. Absent until that is decided, and in release 0.1.0. */
+  /**
+   * The voters with which the group began, or an empty list if this server was not one of them. Absent while the
+   * directory is only reserved, and in files of release 0.1.0.
+   */
   readonly voters?: readonly string[];
 }
 
@@ -34,7 +40,10 @@ function checksumOf(value: object): number {
   return crc32(bytes, 0, bytes.length);
 }
 
-/** A first voter. The addresses are not stored, so that a changed list moves the servers. */
+/**
+ * Returns the identity of a server whose group began with `voters`. The addresses come from the option `servers` and
+ * are not stored, so that an operator can move servers by changing that option.
+ */
 export function firstVoter({ id, servers }: Owner, voters: readonly string[] = Object.keys(servers)): Identity {
   const addresses = Object.fromEntries(Object.entries(servers).filter(([name]) => voters.includes(name)));
   return { id, bootstrap: voters.length === 0 ? undefined : { voters, addresses } };
@@ -43,14 +52,15 @@ export function firstVoter({ id, servers }: Owner, voters: readonly string[] = O
 /** The fields in the files of release 0.1.0, which have no checksum. */
 const olderFields = ['id', 'group', 'voters', 'groupId', 'removals'];
 
-/** JSON with a field `checksum`. */
+/** The format of the files: a JSON object with an additional field `checksum`. */
 export function programFormat(folder: string, owner: Owner): FolderFormat {
   return {
     encode: (value) => JSON.stringify({ ...value, checksum: checksumOf(value) }),
     decode(text) {
       const record = parseRecord(text);
       const { checksum, ...value } = record ?? {};
-      // A flipped bit in the name of the field must not turn a file into one without a checksum.
+      // Accept a missing checksum only if all fields are those of release 0.1.0. Otherwise, a flipped bit in the name
+      // `checksum` would turn off the check.
       const isOlder = checksum === undefined && Object.keys(value).every((name) => olderFields.includes(name));
       return record !== undefined && (isOlder || checksum === checksumOf(value)) ? value : undefined;
     },
@@ -71,7 +81,8 @@ export function programFormat(folder: string, owner: Owner): FolderFormat {
 }
 
 /**
- * The record in the directory; undefined: it has none. A server with the log of another one could vote twice.
+ * Returns the content of `server.json`, or undefined if there is none. Throws if the directory belongs to a different
+ * server or group, because a server that ran on another server's log could vote twice in a term.
  * @throws GrpError RAFT_FOLDER_TAKEN, STORAGE_DAMAGED
  */
 export async function ownRecord(folder: ServerFolder, { id, group }: Owner): Promise<OwnerRecord | undefined> {
@@ -85,20 +96,26 @@ export async function ownRecord(folder: ServerFolder, { id, group }: Owner): Pro
 }
 
 /**
- * Stores whose directory this is. A log with data whose first voters are not stored gets those of the list.
- * @param keepsName false: a log that has lost its identity becomes that of a new server, as on a node
- * @throws as `ownRecord`
+ * Checks and records the owner of the directory, before the server starts.
+ *
+ * If the log has data but no first voters are stored, as with release 0.1.0, the servers in the option `servers` become
+ * the first voters. An unused directory is only reserved, and gets its identity later from `ManagedServer.begin`.
+ * @param keepsName applies to a log whose identity files were lost. If true, it keeps the owner's name as its id. If
+ * false, `ManagedServer.begin` chooses the id, as it does on a node
+ * @throws the errors of `ownRecord`
  */
 export async function claimFolder(folder: ServerFolder, owner: Owner, keepsName: boolean): Promise<void> {
   const record = await ownRecord(folder, owner);
   if (record?.voters !== undefined) return;
   const isUsed = record === undefined ? keepsName && (await folder.findOrphanedLog()) : (await folder.lastIndex()) > 0;
   if (isUsed) await folder.writeIdentity(firstVoter(owner));
-  // It has no checksum, because release 0.1.0 may add to it.
+  // The reservation has no checksum, because release 0.1.0 may add fields to the file without updating it.
   else await folder.reserve(JSON.stringify({ id: owner.id, group: owner.group }));
 }
 
-/** For `catch`: turns an error of the file system into one that names the file. */
+/**
+ * Returns a `catch` handler that turns a file system error into RAFT_FILE_FAILED for `file`, and rethrows other errors.
+ */
 export function fileFailure(file: string): (cause: unknown) => never {
   return (cause) => {
     const isOfFile = !(cause instanceof GrpError) && systemErrorCode(cause) !== undefined;
@@ -107,12 +124,19 @@ export function fileFailure(file: string): (cause: unknown) => never {
   };
 }
 
-/** The request for a server's facts names the group without its lineage, so that an old group hears of a new one. */
+/**
+ * Returns the function that sends requests to other servers.
+ *
+ * A restored or recovered group has a suffix on its name, the lineage. Requests for a server's status (`ask: 'server'`)
+ * leave it out and are sent as `{ group, question }`, so that the old group can learn about the new one. Other requests
+ * are sent as they are.
+ */
 export function programAsk(requests: PeerRequests, group: string): AskServer {
   return async (to, asked, timeoutMs) => {
     const { ask, group: _wireName, ...question } = asked;
     const request = encodeJson(ask === 'server' ? { group, question } : asked);
-    const response = parseRecord(await requests.ask(to, request, timeoutMs, ask === 'server' && 'from' in asked));
+    const isPoll = ask === 'server' && 'from' in asked;
+    const response = parseRecord(await requests.ask(to, request, timeoutMs, isPoll));
     if (response === undefined || !isGroupResponse(ask, response)) {
       throw raftError('RAFT_ANSWER_INVALID', { context: { address: to } });
     }
@@ -120,7 +144,11 @@ export function programAsk(requests: PeerRequests, group: string): AskServer {
   };
 }
 
-/** Reads what `programAsk` has sent. Undefined: it is no request for this group. */
+/**
+ * Decodes a request from `programAsk`. Returns undefined unless it is a valid `server` or `change` request for this
+ * group.
+ * @param wireName the group's name with its lineage
+ */
 export function parseProgramRequest(bytes: Uint8Array, group: string, wireName: string): GroupRequest | undefined {
   const request = parseRecord(bytes) ?? {};
   const { group: named, question } = request;

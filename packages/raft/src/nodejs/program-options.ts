@@ -1,4 +1,4 @@
-// The options of `openRaft`, which `restoreRaft` and `recoverRaft` take, too.
+// The options of `openRaft` and their validation. `restoreRaft` and `recoverRaft` take the same options.
 import type { Codec, GrpError, Millis, OpenOptions } from '@grp/core';
 import { checkOptions, checkValue, edgeError, is, openChecks, required, warn, type OptionChecks } from '@grp/core/edge';
 import { codecCheck, nameCheck, serverChecks } from '../checks.ts';
@@ -10,50 +10,63 @@ import type { DatabaseStateMachine, TypedStateMachine, VersionedStateMachine } f
 import { checkVersioned } from '../state/value-machine.ts';
 import { keyChecks, type KeyOptions } from './keys.ts';
 
-/** The options of a server. */
+/** The options of `openRaft`. */
 export interface RaftServerOptions<Command, Answer, Query, Result = Answer> extends OpenOptions, KeyOptions {
-  /** The name of this server, one of `servers`. */
+  /** The name of this server. It must be one of the keys of `servers`. */
   readonly id: string;
   /**
-   * The first servers by name, each with its `host:port` for other servers and clients; the same on all of them. Later,
-   * the log contains the servers, and `change` or `autopilot` adds and removes them. Port 0 only suits a group of one server,
-   * because the others could not find out which port was chosen.
+   * The servers with which the group begins: each name with the `host:port` at which other servers and clients reach
+   * it. Pass the same list to all servers. Once the group exists, its log records the servers, and `change` or
+   * `autopilot` adds and removes them. Port 0 only works for a group of one server, because the others could not find
+   * out which port was chosen.
    */
   readonly servers: Readonly<Record<string, string>>;
-  /** The directory for this server's log. Each server needs its own. With an empty one, it joins as a new server. */
+  /**
+   * The directory for this server's log. Each server needs its own. If the directory is empty and the group already
+   * exists, the server joins as a new server.
+   */
   readonly dataDir: string;
-  /** Its state must be empty, unless it has `appliedIndex`. */
+  /** The state machine to replicate. Its state must be empty at the start, unless it has `appliedIndex`. */
   readonly stateMachine:
     | VersionedStateMachine<Command, Answer, Query, Result>
     | DatabaseStateMachine<Command, Answer, Query, Result>;
   /**
-   * The leader adds new servers, gives them votes, and replaces a server that returns with an empty directory (default
-   * false). Set it on all servers.
+   * If true, the leader automatically adds new servers, makes them voters, and replaces a server that returns with an
+   * empty directory (default false). Set it on all servers.
    */
   readonly autopilot?: boolean | undefined;
-  /** The size of the state. With it, commands fail with RAFT_FULL before a server runs out of memory. */
+  /**
+   * Tells the server how large the state is, so that commands fail with RAFT_FULL before a server runs out of memory.
+   */
   readonly memory?: StateMemory<Command> | undefined;
   /** Encodes commands, responses, queries and snapshots (default JSON). */
   readonly codec?: Codec;
   /** `host:port` to listen on (default: this server's address in `servers`). */
   readonly bind?: string;
-  /** Default `raft`. */
+  /** The name of the group (default `raft`). */
   readonly group?: string;
-  /** Longest time for `propose` and `read`, including all attempts (default 5 s). */
+  /** The time limit for `propose` and `read`, including all retries (default 5 s). */
   readonly timeoutMs?: Millis;
   /** Of the servers that are up to date, the one with the highest priority leads (default 0). */
   readonly priority?: number;
+  /** Timings for one data centre (`lan`, the default) or for longer distances (`wan`). */
   readonly preset?: RaftPreset;
+  /** Individual settings, which override those of `preset`. */
   readonly config?: Partial<RaftConfig>;
   /**
-   * Called when this server has stopped for a reason that the others may not have: a failed disk, a lack of memory, an
-   * error for which `isFatal` or `isCorruption` holds, a failed `restore` or `migrate`, code that is too old, a copy of its directory that
-   * runs already, or a bug. The server then closes itself. Default: the error ends the process.
+   * Called when this server has stopped for a reason that may not affect the other servers:
+   * - Its disk has failed, or it has run out of memory.
+   * - The state machine has thrown an error for which `isFatal` or `isCorruption` returns true.
+   * - `restore` or `migrate` has failed, or the server's code is too old for the group.
+   * - Another server is already running on a copy of its directory.
+   * - There is a bug.
+   *
+   * The server then closes itself. By default, the error ends the process.
    */
   readonly onFault?: (error: GrpError) => void;
 }
 
-/** The options of a server, with the older name of `dataDir`. */
+/** The options of `openRaft` for programs that still use `folder`, the older name of `dataDir`. */
 export interface OpenRaftOptions<Command, Answer, Query, Result = Answer> extends Omit<
   RaftServerOptions<Command, Answer, Query, Result>,
   'dataDir' | 'stateMachine'
@@ -67,7 +80,7 @@ type AnyOptions<Command, Answer, Query, Result> = RaftServerOptions<Command, Ans
   readonly folder?: string;
 };
 
-/** The options after `checkedOptions`. */
+/** The options as `checkedOptions` returns them. */
 export type CheckedOptions<Command, Answer, Query, Result> = RaftServerOptions<Command, Answer, Query, Result> & {
   readonly group: string;
 };
@@ -89,14 +102,19 @@ const optionChecks: OptionChecks<AnyOptions<unknown, unknown, unknown, unknown>>
   onFault: is.function,
 };
 
-/** Refuses what is wrong before anything is written. */
+/**
+ * Validates the options before anything is written to disk, and returns a copy in which `dataDir` and `group` are set.
+ * @param call the name of the calling function, for error messages
+ */
 export function checkedOptions<Command, Answer, Query, Result>(
   call: string,
   passed: RaftServerOptions<Command, Answer, Query, Result> | OpenRaftOptions<Command, Answer, Query, Result>,
 ): CheckedOptions<Command, Answer, Query, Result> {
   const given = passed as AnyOptions<Command, Answer, Query, Result>;
+  // Likely mistakes in option names, each with the option that was probably meant.
   const meant = { dir: 'dataDir', path: 'dataDir', peers: 'servers', name: 'id' };
-  // Released programs pass `folder`. They may use `dataDir`, `version` and `migrate` for another purpose.
+  // Programs written for earlier releases pass `folder`. They may use `dataDir`, or the state machine's `version` and
+  // `migrate`, for purposes of their own, so these are not validated here for such programs.
   const isOlder = typeof given?.folder === 'string' && given.folder !== given.dataDir;
   const checks = isOlder ? { ...optionChecks, dataDir: is.anything } : optionChecks;
   const { folder, ...options } = checkOptions(call, given, checks, { meant });

@@ -1,4 +1,9 @@
-// Restores or recovers the directory of a stopped server of `openRaft`.
+// `restoreRaft` and `recoverRaft`, which begin a new group after the majority of an `openRaft` group is lost. Both work
+// on the directory of one stopped server, and make it the only voter. `restoreRaft` takes the data from a backup, and
+// `recoverRaft` from that server's own log.
+//
+// This file checks the arguments, locks the directory, and connects the user's state machine. The actual work is done
+// in new-group.ts, which nodes use too. `lockedFolder` is also how `openRaft` locks its directory.
 import { createReadStream } from 'node:fs';
 import { stat } from 'node:fs/promises';
 import { join } from 'node:path';
@@ -28,28 +33,30 @@ import { checkedOptions, type CheckedOptions, type RaftServerOptions } from './p
 import { ServerFolder } from './server-folder.ts';
 import { randomDigits } from './server-system.ts';
 
-/** What a backup contains. */
+/** Describes a backup: its group, its position in the log, its size, and when and by which server it was written. */
 export type RaftBackup = Omit<RaftBackupFacts, 'kind'>;
 
 /** The backup for `restoreRaft`. */
 export interface RestoreRaftOptions {
-  /** A file that `backup` of a server has written. */
+  /** A file that `RaftServer.backup` has written. */
   readonly file: string;
 }
 
-/** How `recoverRaft` continues. */
+/** The confirmation that `recoverRaft` requires. */
 export interface RecoverRaftOptions {
-  /** Without `true`, nothing changes, and the result only shows what this server has. */
+  /**
+   * Must be true to perform the recovery. If false, nothing changes, and the result only shows what this server has.
+   */
   readonly acceptDataLoss: boolean;
 }
 
-/** What the server of `recoverRaft` has of its old group. */
+/** The result of `recoverRaft`: what the server has of its old group's data. */
 export type RaftRemains = Remains;
 
 /**
- * Writes a backup into the empty directory of one server, which becomes the only voter of a new group. Open it with the
- * same options, and then the other servers with empty directories.
- * @param options those of `openRaft`
+ * Writes a backup into the empty directory of one server, which becomes the only voter of a new group. Afterwards, open
+ * this server with the same options, and then open the other servers with empty directories.
+ * @param options the same options as for `openRaft`
  * @throws GrpError RAFT_LOG_TAKEN, RAFT_BACKUP_UNFIT, RAFT_FILE_FAILED, DISK_LOCKED, STORAGE_NO_BACKUP,
  * STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
@@ -82,8 +89,10 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
       await ownRecord(folder, checked);
       const index = await folder.lastIndex();
       if (index > 0) throw offlineError('RAFT_LOG_TAKEN', { context: { index } });
-      // The first start then restores a state on disk, whichever index it has.
+      // A state machine with its own database may still hold other data. Mark that as untrusted, so that the first
+      // start restores the backup into it, whatever `appliedIndex` it reports.
       if (isDatabase(checked.stateMachine) && checked.stateMachine.appliedIndex) await folder.unfinished.write(true);
+      // Clients may have seen higher indexes than the backup has, so skip ahead to avoid reusing them.
       const position = { index: indexAfterLoss(facts.index, systemClock().wallMs()), term: facts.term };
       await restoreInto(folder, { id, address: servers[id], position, content: readContent(parts) });
     });
@@ -94,11 +103,12 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
 }
 
 /**
- * The last resort after the majority is lost permanently: makes one stopped server the only voter of a new group.
- * Acknowledged commands that it lacks are lost. Servers of the old group stop when they meet the new one. Open the server
- * with the same options, and then the other servers with empty directories.
- * @param options those of `openRaft`. The state machine must be as for `openRaft`. It gets all entries that
- * it lacks, unless the call only looks or the old group still runs
+ * Makes one stopped server the only voter of a new group. This is the last resort after the majority is lost
+ * permanently, because acknowledged commands that this server lacks are lost. Servers of the old group stop when they
+ * meet the new group. Afterwards, open this server with the same options, and then open the other servers with empty
+ * directories.
+ * @param options the same options as for `openRaft`, with the same requirements for the state machine. The recovery
+ * applies to it all entries that it lacks, unless `acceptDataLoss` is false or the old group still runs
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
  * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED, DISK_LOCKED. The call can be
  * repeated after each of them
@@ -111,7 +121,7 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
   const { acceptDataLoss } = checkOptions('recoverRaft', how, { acceptDataLoss: required(is.boolean) });
   const { id, group, servers, signal, logger } = checked;
   const { stateMachine, onDisk } = offlineMachine(checked);
-  // The lock would create a directory whose name is mistyped.
+  // Check that the directory exists. If its name is mistyped, taking the lock would create it.
   await stat(checked.dataDir).catch(fileFailure(checked.dataDir));
   return withFolder(checked, async (folder) => {
     if ((await folder.lastIndex()) === 0) throw offlineError('RAFT_LOG_EMPTY');
@@ -132,6 +142,9 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
     signal?.throwIfAborted();
 
     onDisk?.useMark(folder.unfinished);
+    // If the recovery fails, the program may retry with the same state machine, which would apply the log twice. A
+    // snapshot or an `appliedIndex` prevents that. Without either, remember the initial state in order to go back to
+    // it.
     const reset = hasSnapshot || onDisk !== undefined ? undefined : await captureState(stateMachine).catch(() => {});
     const lineage = randomDigits();
     const continued = await continueAlone(folder, {
@@ -148,15 +161,13 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
       await reset?.();
       throw cause;
     });
+    // The database may have been marked as untrusted while it received uncommitted entries. These are committed now.
     await onDisk?.trust();
     return continued;
   });
 }
 
-/**
- * Returns a function that puts the present state back. After a failure, the program may try again with the same state
- * machine, which would apply a log without a snapshot twice.
- */
+/** Takes a snapshot in memory, and returns a function that resets the state machine to it. */
 async function captureState(stateMachine: StateMachine): Promise<() => void | Promise<void>> {
   const machine = new SessionedStateMachine(stateMachine);
   const pieces: Uint8Array[] = [];
@@ -164,6 +175,7 @@ async function captureState(stateMachine: StateMachine): Promise<() => void | Pr
   return () => machine.restore(pieces);
 }
 
+/** Wraps the user's state machine for a recovery. There are no other servers to ask, so any format level is granted. */
 function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unknown>): ValueMachine {
   const { stateMachine, codec = jsonCodec, onError, logger } = options;
   const report = reporterOf({ onError, logger: guardedLogger(logger) }, 'raft.error');
@@ -171,7 +183,8 @@ function offlineMachine(options: CheckedOptions<unknown, unknown, unknown, unkno
 }
 
 /**
- * Locks the directory of a server. Returns it, and the function that releases it.
+ * Locks the directory of a server, and completes or discards an interrupted recovery in it. Returns the directory and a
+ * function that releases the lock.
  * @throws GrpError DISK_LOCKED, DISK_SHARED, DISK_LINK_DANGLING, DISK_NOT_MOUNTED
  */
 export async function lockedFolder(
@@ -188,6 +201,8 @@ export async function lockedFolder(
   try {
     const log = join(path, 'log');
     await checkMounts(path, [log], logger);
+    // A log behind a link or a mount point needs its own lock, because a copy of the directory can lead to the same
+    // log.
     if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
     await finishSwap(folder);
   } catch (cause) {

@@ -1,4 +1,9 @@
-// `propose` and `read` of a server of `openRaft`, and its `raft`.
+// The `propose` and `read` methods of the `RaftServer` that `openRaft` returns, and its `raft` property.
+//
+// - `propose` always goes through the server's own `RaftClient`, which finds the leader and retries safely.
+// - A linearizable `read` runs on the local state if it can. If this server has no usable state or lags too far behind,
+//   the read is forwarded to another server through that client.
+// - A stale `read` runs on the local state without any messages, unless the server is still empty.
 import {
   causeText,
   defined,
@@ -29,22 +34,22 @@ import type { ManagedServer } from './managed-server.ts';
 import type { Owner } from './program-formats.ts';
 import type { CheckedOptions } from './program-options.ts';
 
-/** What the requests of a server use. */
+/** The parts of a server that `propose` and `read` use. */
 export interface RequestParts<Command, Answer, Query, Result> {
   readonly server: ManagedServer;
   readonly client: RaftClient<Command, Answer, Query, Result>;
   readonly values: ValueMachine<Result, Query>;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** The error of a server that is closed or fenced. */
+  /** Returns the error for requests if the server is closed, or conflicts with another group. Otherwise undefined. */
   readonly refusal: () => GrpError | undefined;
 }
 
-/** A server that is behind, or on a slow link, tries a read for this long, and then forwards it. */
+/** How long a server that is behind, or on a slow link, tries a read locally before it forwards the read. */
 const behindMs: Millis = 1_000;
 const backoffMs: Millis = 20;
 
-/** Whether no read of this server's state can succeed soon. */
+/** Whether a read that has waited for `waitedMs` should be forwarded, because the local state won't be usable soon. */
 function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
   const { code } = server.notReady() ?? {};
   if (code === 'not-added' || code === 'removed' || code === 'differs') return true;
@@ -52,8 +57,11 @@ function lacksState(server: ManagedServer, waitedMs: Millis): boolean {
   return server.status()?.isLowOnSpace === true || (isSlow && waitedMs >= behindMs);
 }
 
-/** Tells one read whether it has waited too long on a follower. The time of an election does not count. */
-function lagWatch(): (status: RaftStatus | undefined, waitedMs: Millis) => boolean {
+/**
+ * Returns a function that tells one read whether it has waited for `behindMs` while this server followed the same
+ * leader. The time starts again when the leader changes, so that an election is not mistaken for lag.
+ */
+function newLagDetector(): (status: RaftStatus | undefined, waitedMs: Millis) => boolean {
   let followed: ServerId | undefined;
   let sinceMs: Millis = 0;
   return (status, waitedMs) => {
@@ -64,7 +72,11 @@ function lagWatch(): (status: RaftStatus | undefined, waitedMs: Millis) => boole
   };
 }
 
-/** The query and its result pass through the codec, as those of a client do. @throws GrpError RAFT_QUERY_FAILED */
+/**
+ * Runs an encoded query on the local state machine, and returns the encoded result. Local reads go through the codec so
+ * that they behave like those of a remote client.
+ * @throws GrpError RAFT_QUERY_FAILED
+ */
 function runQuery(
   query: Uint8Array,
   { id, group, servers }: Owner,
@@ -82,7 +94,7 @@ function runQuery(
   }
 }
 
-/** The error of a stale read that has waited in vain for a whole state. */
+/** Returns the error for a stale read that has timed out while waiting for the state to become readable. */
 function stateNotReady(group: string, { onDisk }: Pick<ValueMachine, 'onDisk'>): GrpError {
   const reason =
     onDisk?.unconfirmed === undefined
@@ -96,7 +108,7 @@ function requireOpen(refusal: () => Error | undefined): void {
   if (error !== undefined) throw error;
 }
 
-/** `propose` and `read` of a server. */
+/** Creates the `propose` and `read` methods of a server. */
 export function createRequests<Command, Answer, Query, Result>(
   options: CheckedOptions<Command, Answer, Query, Result>,
   parts: RequestParts<Command, Answer, Query, Result>,
@@ -109,7 +121,8 @@ export function createRequests<Command, Answer, Query, Result>(
     const bytes = encodeValue(query, codec);
     checkLength(bytes, messageBytesMax);
 
-    let isForwarded = false; // the client has then made its own attempts
+    // A forwarded read is not retried here, because the client has already done its own retries.
+    let isForwarded = false;
     const retriesAfter = (error: GrpError): boolean => {
       if (isForwarded || !mayRetry(error, { isRepeatable: true, canFailOver: true })) return false;
       if (refusal()?.code === 'RAFT_STOPPED') throw readTimedOut();
@@ -117,17 +130,20 @@ export function createRequests<Command, Answer, Query, Result>(
       return true;
     };
     const timedOut = (cause: GrpError): GrpError => raftError('RAFT_NO_LEADER', { context: { id }, cause });
-    // One more backoff, so that a read never gives up before its timeout.
+    // `retryUntil` gives up as soon as another backoff would reach its timeout. Add one backoff, so that the read
+    // doesn't fail before `waitMs` has passed.
     const retry = { clock, timeoutMs: waitMs + backoffMs, backoffMs, signal, retriesAfter, timedOut };
 
-    const isLagging = lagWatch();
+    const isLagging = newLagDetector();
     return retryUntil(retry, async (waitedMs) => {
       const leftMs = Math.max(0, waitMs - waitedMs);
       const status = server.status();
       isForwarded = isLagging(status, waitedMs) || lacksState(server, waitedMs);
       if (isForwarded) return client.read(codec.decode(bytes) as Query, defined({ timeoutMs: leftMs, signal }));
 
-      // A leader waits for its round of heartbeats. That of a second attempt would be at the end of the queue.
+      // A follower waits only briefly, so that the next attempt can forward the read. A leader uses all the remaining
+      // time: it is waiting for a round of heartbeats, and the round for a second attempt would only queue up behind
+      // that one.
       const wait = defined({ timeoutMs: status?.role === 'leader' ? leftMs : Math.min(leftMs, behindMs), signal });
       const result = await server.read(() => runQuery(bytes, options, parts), wait);
       return decodeValue(result, codec, 'query') as Result;
@@ -157,12 +173,15 @@ export function createRequests<Command, Answer, Query, Result>(
       const error = refusal();
       if (error !== undefined) return Promise.reject(error);
       if (!versions.isBehind) return client.propose(command, given);
+      // This server's code knows a newer version of the state machine than the group uses. If the command needs that
+      // version, raise the group's version first, because the leader's code may be too old to notice the need.
       return (async () => {
         const [bytes, how] = [encodeValue(command, codec), checkOptions('raft.propose', given, clientProposeChecks)];
         if (values.versioned.neededBy(bytes) <= versions.current) return client.propose(command, given);
         await versions.prepare(bytes, { timeoutMs, ...how });
         requireOpen(refusal);
-        return client.propose(codec.decode(bytes) as Command, given); // the caller may have changed its object
+        // Propose a copy from the encoded bytes, because the caller may have changed `command` during the wait.
+        return client.propose(codec.decode(bytes) as Command, given);
       })();
     },
     async read(query: Query, given?: ClientReadOptions): Promise<Result> {
@@ -174,7 +193,10 @@ export function createRequests<Command, Answer, Query, Result>(
   };
 }
 
-/** One `Raft` for the program, although an empty server opens its log again when it takes another id or lineage. */
+/**
+ * Returns a `Raft` that stays valid for the server's whole life, by delegating to the current one. An empty server
+ * replaces its `Raft` when it takes another id or joins a restored group, and the program should not have to know.
+ */
 export function lastingRaft(server: ManagedServer, events: Events<RaftEvent>, closed: Raft['closed']): Raft {
   let status = server.status() as RaftStatus;
   const current = (): Raft => {
@@ -195,7 +217,11 @@ export function lastingRaft(server: ManagedServer, events: Events<RaftEvent>, cl
     change: async (steps, options) => current().change(steps, options),
     transfer: async (to, options) => current().transfer(to, options),
     snapshot: () => current().snapshot(),
-    status: () => (status = server.current?.status() ?? status),
+    status: () => {
+      // While the log is being reopened, report the last known status.
+      status = server.current?.status() ?? status;
+      return status;
+    },
     on: events.on.bind(events),
     events: (options) => events.iterate(options),
   };

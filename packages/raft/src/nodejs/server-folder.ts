@@ -1,5 +1,14 @@
-// The directory of one server: its log, and the small files beside it. Nodes and programs have the same files and guards,
-// and only their encoding differs.
+// The directory of one Raft server. `ServerFolder` reads, writes and repairs the small files that lie beside the log:
+//
+//   log/               the log and its snapshots, managed by `@grp/storage`
+//   server.json        the server's `Identity`
+//   server-copy.json   a second copy of it, in case one gets corrupted
+//   group.json         the `GroupMemory`: the group's id, the servers that an operator has removed, and so on
+//   alarm.json         the `Alarm`, which exists once the replicas have been found to differ
+//   state-unfinished   exists while a state machine's own database cannot be trusted, such as during a restore
+//
+// A server is run either by a node (`@grp/host`) or by a program that calls `openRaft`. Both use the same files and
+// safety checks, and differ only in the `FolderFormat` that encodes the files and words the errors.
 import { join } from 'node:path';
 import {
   GrpError,
@@ -20,39 +29,47 @@ import type { UnfinishedMark } from '../state/disk-state.ts';
 import { nodeSystem, type ServerSystem } from './server-system.ts';
 
 /**
- * The identity of a server in its group. It is stored next to the log, so that both are lost together: a server that has
- * lost its log must not vote again with the same id (Ongaro 2014, §11.7.2).
+ * Who a server is in its group. The identity is stored next to the log so that both are lost together, because a server
+ * that has lost its log must not vote again under the same id (Ongaro 2014, §11.7.2).
  */
 export interface Identity {
   readonly id: string;
-  /** The first voters, even if the list of servers has changed since; undefined: this server waits to be added. */
+  /**
+   * The voters with which the group began, even if its servers have changed since. Undefined if this server was not one
+   * of them, because it joins later or comes from a restore or recovery.
+   */
   readonly bootstrap: RaftOptions['bootstrap'] | undefined;
-  /** The lineage of a group that was created again from one server or a backup. */
+  /** Set if the group was restored, recovered or forked. This tag distinguishes it from the group it came from. */
   readonly lineage?: string | undefined;
-  /** If this server has continued alone: the other servers of its former group. They must stop when they return. */
+  /** Set if the group was recovered from this server: the old group's other servers, which must stop if they return. */
   readonly former?: readonly string[] | undefined;
-  /** The lineage of that group, if it had one. */
+  /** The lineage of the old group, if it had one. */
   readonly formerLineage?: string | undefined;
-  /** The store id of that group, by which its clients recognize the new one. */
+  /** The id by which clients know the old group. It lets them recognize the new group as its successor. */
   readonly formerStore?: string | undefined;
-  /** For a fork: the last entry that it has from the original. */
+  /**
+   * Set if the group was forked from a copy of another group: the index of the last entry that came from the original.
+   */
   readonly forkedAt?: number | undefined;
 }
 
-/** The identity of a new server that waits to be added. Its id was never used before. */
+/** Returns the identity of a new server that waits to be added. A random suffix makes its id unique: `n4.d36f29c2`. */
 export function newcomer(name: string, { randomDigits }: Pick<ServerSystem, 'randomDigits'> = nodeSystem): Identity {
   return { id: `${name}.${randomDigits()}`, bootstrap: undefined };
 }
 
-/** How nodes or programs encode the files, and what they tell their operators. */
+/**
+ * How the files are encoded, and how errors are worded for operators. Nodes and programs each have their own format.
+ */
 export interface FolderFormat {
   encode(value: object): string;
-  /** Undefined: the text is corrupt. */
+  /** Returns undefined if the text is corrupt. */
   decode(text: string): Record<string, unknown> | undefined;
+  /** Converts an identity to the content of `server.json`. */
   recordOf(identity: Identity): object;
-  /** Undefined: the server has not begun yet. */
+  /** The inverse of `recordOf`. Returns undefined if the record only reserves the directory and has no identity yet. */
   identityIn(record: Record<string, unknown>): Identity | undefined;
-  /** The error for a directory with which a server must not start. `lost` says what it has lost. */
+  /** Returns the error for a directory with which a server must not start. `lost` says which part is gone. */
   unusable(problem: string, lost: 'identity' | 'log'): GrpError;
 }
 
@@ -65,22 +82,20 @@ interface FolderParts {
   readonly system?: ServerSystem;
 }
 
-/** Two equal files. If one is corrupt, it is restored from the other. */
+/** Two copies of the identity. If one is corrupt, it is restored from the other. */
 export const identityFiles = ['server.json', 'server-copy.json'] as const;
-/** The id of the group, and the lists of its leader. */
 const groupFile = 'group.json';
-/** Exists after replicas have differed. */
 const alarmFile = 'alarm.json';
-/** A server that begins a new group keeps none of these. */
+/** The files that describe the current group. A server that begins a new group drops them. */
 export const groupFiles = [groupFile, alarmFile] as const;
-/** Exists while a state on disk is restored or recovered. */
 const unfinishedFile = 'state-unfinished';
 const fileBytesMax = 65_536;
+/** How often `watch` checks the files. */
 const repairMs: Millis = 10_000;
-/** A disk that has lost a file stays suspect for a day. */
+/** How long `damage` keeps reporting a lost or corrupt file: one day. */
 const suspectMs: Millis = 86_400_000;
 
-/** The files of one server. The caller holds the lock of the directory. */
+/** The files of one server. The caller must hold the lock on the directory. */
 export class ServerFolder {
   readonly path: string;
   readonly group: string;
@@ -88,10 +103,12 @@ export class ServerFolder {
   readonly clock: Clock;
   readonly #format: FolderFormat;
   readonly #logger: Logger;
+  /** The content of `group.json` that was last read or saved, from which the file is repaired. */
   #memory: GroupMemory = {};
+  /** An alarm that could not be written because the disk was full. */
   #unsavedAlarm: Alarm | undefined;
-  #found: { readonly problem: string; readonly at: Millis } | undefined;
-  /** One write at a time, so that a repair never puts back older content. */
+  #lastDamage: { readonly problem: string; readonly at: Millis } | undefined;
+  /** The end of the write queue. Writes run one at a time, so that a repair never overwrites newer content. */
   #writing: Promise<unknown> = Promise.resolve();
   #cancelRepair: Cancel = () => {};
 
@@ -104,18 +121,21 @@ export class ServerFolder {
     this.#logger = logger;
   }
 
-  /** The files of the same server in another directory. */
+  /** Returns a `ServerFolder` for the same server in another directory. */
   at(path: string): ServerFolder {
     return new ServerFolder({ path, group: this.group, format: this.#format, clock: this.clock, system: this.system });
   }
 
-  /** The corruption that was found within the last day. */
+  /** Describes the latest corruption that was found in these files, if that was within the last day. */
   get damage(): string | undefined {
-    const found = this.#found;
+    const found = this.#lastDamage;
     return found !== undefined && this.clock.now() < found.at + suspectMs ? found.problem : undefined;
   }
 
-  /** The content of `server.json`; undefined: there is none. @throws GrpError if both copies are corrupt */
+  /**
+   * Returns the content of `server.json` or its copy, or undefined if neither exists.
+   * @throws GrpError if neither copy is intact
+   */
   async readRecord(): Promise<Record<string, unknown> | undefined> {
     const texts = await Promise.all(identityFiles.map((file) => this.#read(file)));
     const record = texts.map((text) => this.#format.decode(text ?? '')).find((found) => found !== undefined);
@@ -123,23 +143,23 @@ export class ServerFolder {
     throw this.#format.unusable(`${identityFiles.join(' and ')} in it are corrupt`, 'identity');
   }
 
-  /** Undefined: the directory contains no server. @throws as `readRecord` */
+  /** Returns undefined if the directory has no identity yet. @throws the errors of `readRecord` */
   async readIdentity(): Promise<Identity | undefined> {
     const record = await this.readRecord();
     return record && this.#format.identityIn(record);
   }
 
-  /** Writes the copies that are missing or different, and returns their names. */
+  /** Writes each identity file that is missing or has different content, and returns the names of those files. */
   writeIdentity(identity: Identity): Promise<readonly string[]> {
     return this.#write(identityFiles, this.#format.encode(this.#format.recordOf(identity)));
   }
 
-  /** Says whose directory this is, before the server has an identity. */
+  /** Writes `text` to `server.json`, to record whose directory this is before the server has an identity. */
   async reserve(text: string): Promise<void> {
     await this.#write([identityFiles[0]], text);
   }
 
-  /** A corrupt file counts as none, because the other servers have the same data. */
+  /** Reads `group.json`. A corrupt file is treated as missing, because the other servers have the same data. */
   async readMemory(): Promise<GroupMemory> {
     const text = await this.#read(groupFile);
     const memory = this.#format.decode(text ?? '');
@@ -150,9 +170,9 @@ export class ServerFolder {
     return this.#memory;
   }
 
-  /** @throws GrpError DISK_FULL, and other errors of the system as they are */
+  /** Writes `group.json`. @throws GrpError DISK_FULL. Other system errors are passed on unchanged */
   saveMemory(memory: GroupMemory): Promise<void> {
-    return this.#inTurn(async () => {
+    return this.#enqueueWrite(async () => {
       await this.#write([groupFile], this.#format.encode(memory)).catch((cause: unknown) => {
         throw isDiskFull(cause) ? translated(cause, 'write', join(this.path, groupFile)) : cause;
       });
@@ -160,15 +180,15 @@ export class ServerFolder {
     });
   }
 
-  /** A corrupt file counts as none, because the other servers report their alerts. */
+  /** Reads `alarm.json`. A corrupt file is treated as missing, because the other servers report their alarms too. */
   async readAlarm(): Promise<Alarm | undefined> {
     const alarm = this.#format.decode((await this.#read(alarmFile)) ?? '');
     return isAlarm(alarm) ? alarm : undefined;
   }
 
-  /** If the disk is full, `watch` writes the alert later. */
+  /** Writes `alarm.json`. A full disk is not an error here: `watch` retries the write later. */
   saveAlarm(alarm: Alarm): Promise<void> {
-    return this.#inTurn(() => this.#writeAlarm(alarm));
+    return this.#enqueueWrite(() => this.#writeAlarm(alarm));
   }
 
   async #writeAlarm(alarm: Alarm): Promise<void> {
@@ -179,7 +199,7 @@ export class ServerFolder {
     });
   }
 
-  /** For a state machine that keeps its state on disk. */
+  /** The file `state-unfinished` as a durable flag, for a state machine that keeps its state on disk. */
   get unfinished(): UnfinishedMark {
     const { replaceFile, removeFile, syncFolder } = this.system;
     const file = join(this.path, unfinishedFile);
@@ -187,25 +207,28 @@ export class ServerFolder {
       isSet ? replaceFile(file, '') : removeFile(file).then(() => syncFolder(this.path));
     return {
       read: async () => (await this.#read(unfinishedFile)) !== undefined,
-      write: (isSet) => this.#inTurn(() => write(isSet)),
+      write: (isSet) => this.#enqueueWrite(() => write(isSet)),
     };
   }
 
-  /** For a server that begins a new group, which gets its own id. */
+  /** Deletes the `groupFiles`. Call this when the server begins a new group, which must get its own id. */
   async forgetGroup(): Promise<void> {
     await Promise.all(groupFiles.map((file) => this.system.removeFile(join(this.path, file))));
   }
 
   /**
-   * The log is created before the identity, so an identity without a log means that the log was lost.
-   * @throws GrpError then. The server would forget its data, and could vote twice
+   * Checks that a directory with an identity also has a log. The log is created first, so a missing log has been lost.
+   * If the server started anyway, it would have forgotten its data and could vote twice in a term.
+   * @throws GrpError if the log is missing
    */
   async requireLog(): Promise<void> {
     if (await this.#hasLog()) return;
     throw this.#format.unusable('the files of its directory log are missing', 'log');
   }
 
-  /** The last entry that the log or its snapshot has, or has had; 0: the log is empty. */
+  /**
+   * Returns the highest index that the log or its snapshot contains, or is known to have contained. 0 if it is empty.
+   */
   async lastIndex(): Promise<number> {
     if (!(await this.#hasLog())) return 0;
     const disk = this.system.openDisk(this.path);
@@ -213,7 +236,10 @@ export class ServerFolder {
     return Math.max(recovered.lastIndex, recovered.snapshot?.index ?? 0, recovered.commitHint);
   }
 
-  /** For a directory that names no server: whether its log has data all the same. That is reported as corruption. */
+  /**
+   * For a directory without an identity, returns whether the log nevertheless has data. Such an "orphaned" log is also
+   * reported as corruption.
+   */
   async findOrphanedLog(): Promise<boolean> {
     if ((await this.lastIndex()) === 0) return false;
     const problem = `The directory ${this.path} has a log, but the files that name its server are missing.`;
@@ -222,8 +248,8 @@ export class ServerFolder {
   }
 
   /**
-   * Deletes the identity of a server that belongs to no group and has never stored an entry, a vote or a snapshot. It is
-   * as new as with an empty directory.
+   * Deletes the identity of a server that belongs to no group and has never stored an entry, a vote or a snapshot. This
+   * is safe, because such a server has no more history than one with an empty directory.
    */
   async forgetUnused(): Promise<void> {
     const kept = await this.readIdentity();
@@ -235,7 +261,10 @@ export class ServerFolder {
     }
   }
 
-  /** Opens the log of a stopped server while `use` runs. @param name of the log's directory */
+  /**
+   * Opens the log of a stopped server, calls `use` with it, and closes it again.
+   * @param name the subdirectory that contains the log
+   */
   async withLog<Result>(
     use: (log: Log) => Promise<Result>,
     name = 'log',
@@ -254,22 +283,28 @@ export class ServerFolder {
     }
   }
 
-  /** Until `stop`, writes the files again that are removed or corrupted. @param disk that of the open log */
+  /**
+   * Periodically rewrites the identity files and `group.json` if they were removed or corrupted, until `stop` is
+   * called.
+   * @param disk the disk on which the log is open
+   */
   watch(identity: Identity, disk: Disk): void {
     this.#cancelRepair = this.clock.wakeAt(this.clock.now() + repairMs, () => {
       this.watch(identity, disk);
-      this.#inTurn(() => this.#repair(identity, disk)).catch(() => {}); // the scrubber of the log reports it
+      // Errors are ignored here, because the log's scrubber reports a failing disk.
+      this.#enqueueWrite(() => this.#repair(identity, disk)).catch(() => {});
     });
   }
 
-  /** Resolves when nothing is written any more. */
+  /** Ends `watch`, and waits for the queued writes. */
   async stop(): Promise<void> {
     this.#cancelRepair();
     await this.#writing;
   }
 
   async #repair(identity: Identity, disk: Disk): Promise<void> {
-    // This fails if the whole directory was replaced. Then it may belong to another process.
+    // This call throws if the whole directory was replaced, and so prevents the repair. The new directory may belong to
+    // another process, whose files must not be overwritten.
     await disk.size('log/state').catch((cause: unknown) => {
       if (!(cause instanceof GrpError) || cause.code !== 'DISK_NOT_FOUND') throw cause;
     });
@@ -285,7 +320,7 @@ export class ServerFolder {
   }
 
   #report(problem: string, hint: string): void {
-    this.#found = { problem, at: this.clock.now() };
+    this.#lastDamage = { problem, at: this.clock.now() };
     this.#logger.log('error', 'raft.damage', { group: this.group, problem, hint });
   }
 
@@ -293,7 +328,7 @@ export class ServerFolder {
     return (await this.system.logFiles(join(this.path, 'log'))).length > 0;
   }
 
-  /** Undefined: there is no such file. One that is too long is corrupt, and reads as empty. */
+  /** Returns undefined if the file doesn't exist. An oversized file must be corrupt, and is read as an empty string. */
   async #read(name: string): Promise<string | undefined> {
     const file = join(this.path, name);
     const size = await this.system.sizeOf(file);
@@ -301,7 +336,7 @@ export class ServerFolder {
     return size > fileBytesMax ? '' : this.system.readText(file);
   }
 
-  /** Replaces the files that have another content, each atomically, and returns their names. */
+  /** Atomically replaces each of the files whose content differs from `text`, and returns the names of those files. */
   async #write(names: readonly string[], text: string): Promise<readonly string[]> {
     const written: string[] = [];
     for (const name of names) {
@@ -312,7 +347,7 @@ export class ServerFolder {
     return written;
   }
 
-  #inTurn(write: () => Promise<void>): Promise<void> {
+  #enqueueWrite(write: () => Promise<void>): Promise<void> {
     const done = this.#writing.then(write);
     this.#writing = done.catch(() => {});
     return done;

@@ -1,4 +1,5 @@
-// The calls that a server makes to its operating system. The simulator has another implementation of them.
+// The file operations and random ids that a server needs from its operating system. They are behind an interface so
+// that the simulator can replace them.
 import { randomBytes } from 'node:crypto';
 import { createReadStream } from 'node:fs';
 import { readdir, readFile, rm, stat } from 'node:fs/promises';
@@ -16,12 +17,12 @@ import {
 } from '@grp/storage/internal';
 import { levelMark, makeFolder, nodeDisk, renameFile, syncFolder, type LevelMark } from '@grp/storage/node';
 
-/** A directory with open files. */
+/** A `Disk` that keeps files open until `close` is called. */
 export interface OpenDisk extends Disk {
   close(): void;
 }
 
-/** Files by their paths, and random ids. The functions of `@grp/storage` with the same names say what each does. */
+/** Members without a comment are documented at the functions of the same name in `@grp/storage`. */
 export interface ServerSystem {
   readonly openDisk: (folder: string) => OpenDisk;
   readonly readOnlyDisk: (folder: string) => OpenDisk;
@@ -46,17 +47,18 @@ export interface ServerSystem {
   readonly isVolume: (path: string) => Promise<boolean>;
   readonly keptPlace: (from: string, wanted: string) => Promise<string>;
   readonly finishMoves: (folder: string) => Promise<void>;
+  /** Returns eight random hexadecimal digits. */
   readonly randomDigits: () => string;
-  /** For the offline commands (default: that of the system). */
+  /** The source of randomness for restores and recoveries (default: that of the system). */
   readonly random?: Random;
 }
 
-/** Eight random hexadecimal digits, for a new lineage or the id of a new server. */
+/** Returns eight random hexadecimal digits, for the id of a new server or the lineage tag of a restored group. */
 export function randomDigits(): string {
   return randomBytes(4).toString('hex');
 }
 
-/** The system of this process. */
+/** The real implementation, on the file system of Node.js. */
 export const nodeSystem: ServerSystem = {
   openDisk: nodeDisk,
   readOnlyDisk,
@@ -87,7 +89,10 @@ async function copyFiles(from: string, to: string, isWanted = (_name: string) =>
   }
 }
 
-/** Opens the file only when somebody reads it, and so gets its errors. */
+/**
+ * Opens the file only when the iteration starts. A stream that was opened earlier could emit an error while nothing is
+ * listening for it.
+ */
 async function* readChunks(file: string): AsyncGenerator<Uint8Array> {
   yield* createReadStream(file);
 }
