@@ -1,3 +1,5 @@
+// Adds host names to `Streams.dial`, which accepts only IP addresses. Callers need a stream synchronously, so for a
+// host name they get a proxy that queues their calls until the lookup has finished and the real stream exists.
 import {
   tryParseAddress,
   type Address,
@@ -9,17 +11,17 @@ import {
 } from '@grp/core';
 
 /**
- * Returns the addresses of the host name in `host:port`. If it returns none or rejects, the name is unknown at the
- * moment.
+ * Resolves the host name in `host:port` to IP addresses. An empty result or a rejection means that the name is unknown
+ * for now, and fails this connection attempt.
  */
 export type ResolveAddress = (address: string) => Promise<readonly Address[]>;
 
-/** Like `dial` of `Streams`, also for host names. */
+/** Like `Streams.dial`, but also accepts host names. `timeoutMs` covers both the lookup and the connection. */
 export type Dial = (to: string, handlers: StreamHandlers, options?: { readonly timeoutMs?: number }) => ByteStream;
 
 /**
- * Connects to IP addresses at once, and to names after a lookup. Names are looked up each time, because a server may
- * have a new address.
+ * Returns a `Dial` that connects to IP addresses directly, and to host names after a lookup. Lookups are not cached,
+ * because a server may have moved to a new address.
  */
 export function dialer(
   { streams, clock }: { readonly streams: Streams; readonly clock: Clock },
@@ -31,9 +33,10 @@ export function dialer(
     const deadline = clock.now() + timeoutMs;
     let stream: ByteStream | undefined;
     let isOver = false;
-    const calls: ((stream: ByteStream) => void)[] = [];
+    const queuedCalls: ((stream: ByteStream) => void)[] = [];
     const call = (action: (stream: ByteStream) => void): void =>
-      stream === undefined ? void calls.push(action) : action(stream);
+      stream === undefined ? void queuedCalls.push(action) : action(stream);
+    // Ends an attempt that is still waiting for its lookup. After the lookup, the real stream reports its own end.
     const fail = (reason: StreamEnd): void => {
       if (isOver || stream !== undefined) return;
       isOver = true;
@@ -42,15 +45,16 @@ export function dialer(
     };
     const cancel = clock.wakeAt(deadline, () => fail('timeout'));
     const connect = (addresses: readonly Address[]): void => {
-      // A name may have several addresses, and only some may respond. So each attempt uses the next one.
+      // A name may have several addresses, of which only some work, so successive attempts rotate through them.
       const address = addresses[turn++ % Math.max(1, addresses.length)];
       if (address === undefined) return fail('unreachable');
       if (isOver) return;
       cancel();
       stream = streams.dial(address, handlers, { timeoutMs: Math.max(1, deadline - clock.now()) });
-      for (const action of calls) action(stream);
+      for (const action of queuedCalls) action(stream);
     };
-    // A function of the program may also throw at once, or return something else.
+    // `resolve` is the user's code. The async wrapper turns a synchronous throw, or a result that is not a list, into a
+    // failed lookup.
     (async () => [...(await resolve(to))])().then(connect, () => connect([]));
     return {
       get peer() {
@@ -58,8 +62,9 @@ export function dialer(
       },
       write(bytes) {
         if (stream !== undefined) return stream.write(bytes);
+        // Copy the bytes, because the caller may reuse them as soon as `write` returns.
         const copy = new Uint8Array(bytes);
-        calls.push((opened) => opened.write(copy));
+        queuedCalls.push((opened) => opened.write(copy));
         return true;
       },
       pause: () => call((opened) => opened.pause()),

@@ -1,20 +1,32 @@
+// The wire format of the streams on Raft's port, apart from Raft's own messages (protocol/messages.ts) and the requests
+// between nodes (peer-requests.ts). `packages/raft/PROTOCOL.md` describes the protocol.
+//
+// A stream is a sequence of frames, each a four-byte big-endian length followed by that many bytes. The first frame is
+// a "hello", whose magic number says who is calling:
+// - Another server sends `Hello`, and then Raft messages and keep-alives. Only keep-alives come back.
+// - A client sends `ClientHello`, and then requests. It numbers each request with a "ticket", which the response
+//   repeats. Ticket 0 belongs to no request, and is used for keep-alives and for the server's announcements.
+//
+// Different releases must be able to talk to each other, so the format grows only in ways that older readers ignore.
+// New fields go at the end of a hello, and most announcements are encoded as responses with ticket 0.
+//
+// This file also has `FrameSender`, which batches outgoing frames.
 import { freeMemory, type ByteStream } from '@grp/core';
 import { ByteReader, ByteWriter, frameOf } from '@grp/core/wire';
 import type { Command, LogIndex } from '../protocol/types.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 
-/** A frame is a length (four bytes, big-endian) and that many bytes. */
 const frameHeaderBytes = 4;
-/** Enough for a chunk of a snapshot, or for one long entry. */
+/** The size limit of a frame. It is enough for a chunk of a snapshot, or for one large entry. */
 export const frameBytesMax = 33_554_432;
-/** A write of this size is given to the stream without a copy. */
+/** Writes of at least this size are handed to the stream without being copied. */
 const largeBytesMin = 16_384;
-/** The largest first size of a write's memory. It has room for a chunk of a snapshot. */
+/** The limit for the initial size of a `FrameSender`'s buffer. It has room for a chunk of a snapshot. */
 const sizeHintMax = 1_048_576;
 const magic = 0x67_72_70_72; // 'grpr'
 const wireVersion = 1;
 
-/** The first frame of a stream, with its sender and group. */
+/** The first frame of a stream from one server to another. */
 export interface Hello {
   readonly group: string;
   readonly from: string;
@@ -33,7 +45,7 @@ export function encodeHello({ group, from, to, address, groupId = '', label }: H
   return (groupId === '' ? writer : writer.text(groupId)).finish();
 }
 
-/** Undefined: this is not a hello of this protocol and version. */
+/** Returns undefined if the bytes are not a server's hello of this wire version. */
 export function decodeHello(bytes: Uint8Array): Hello | undefined {
   const reader = new ByteReader(bytes);
   if (reader.varint() !== magic || reader.varint() !== wireVersion) return undefined;
@@ -43,37 +55,43 @@ export function decodeHello(bytes: Uint8Array): Hello | undefined {
   return reader.isBroken ? undefined : { ...hello, ...rest, ...label };
 }
 
-/** The body of a keep-alive. Only for streams whose other side has sent one before. */
+/**
+ * The body of a keep-alive between servers. The side that opened a stream sends it only after it has received one,
+ * because the oldest release does not know keep-alives.
+ */
 export const keepalive = Uint8Array.of(11);
 
 export function isKeepalive(frame: Uint8Array): boolean {
   return frame.length === 1 && frame[0] === keepalive[0];
 }
 
-/** Sends frames over a stream. Those of one event-loop turn share a write. */
+/**
+ * Sends frames over a stream. Frames are collected until the next microtask, or for as long as the stream applies
+ * backpressure, and are then sent in a single write.
+ */
 export class FrameSender {
   readonly #send: (bytes: Uint8Array) => boolean;
   #writer = new ByteWriter(4_096);
-  /** The size of the last writes, as an estimate for the next one. */
+  /** The initial size of the next buffer: an eighth more than the last write, but at least half the previous hint. */
   #sizeHint = 4_096;
   #isScheduled = false;
   #isBlocked: boolean;
 
   /**
-   * @param send writes to the stream; false: no more before `drained` is called
-   * @param isOpen false: the first write also waits for `drained`
+   * @param send Writes to the stream. If it returns false, nothing more is written until `drained` is called.
+   * @param isOpen If false, even the first write waits for `drained`.
    */
   constructor(send: (bytes: Uint8Array) => boolean, isOpen = true) {
     this.#send = send;
     this.#isBlocked = !isOpen;
   }
 
-  /** The bytes that are not written yet. */
+  /** The number of bytes that have not been passed to the stream yet. */
   get waitingBytes(): number {
     return this.#writer.length;
   }
 
-  /** Adds a frame, whose body `write` writes. */
+  /** Queues a frame. The callback `write` supplies its body. */
   frame(write: (writer: ByteWriter) => void): void {
     const writer = this.#writer;
     const at = writer.length;
@@ -82,14 +100,15 @@ export class FrameSender {
     writer.setU32(at, writer.length - at - frameHeaderBytes);
     if (this.#isScheduled || this.#isBlocked) return;
     this.#isScheduled = true;
-    // Fake timers can discard the callback of `queueMicrotask`, and the flag would then stay set.
+    // Use a promise rather than `queueMicrotask`. Fake timers in a user's tests can discard the callback of
+    // `queueMicrotask`, which would leave `#isScheduled` set forever.
     void Promise.resolve().then(() => {
       this.#isScheduled = false;
       this.flush();
     });
   }
 
-  /** The stream accepts bytes. */
+  /** Call this when the stream can accept bytes again. */
   drained(): void {
     this.#isBlocked = false;
     this.flush();
@@ -108,36 +127,45 @@ export class FrameSender {
 }
 
 /**
- * Writes the bytes of a `FrameSender`, and frees large ones when they are sent. While a server catches up, they would
- * otherwise make V8 collect the leader's whole heap.
+ * Writes a `FrameSender`'s buffer to a stream, and frees a large buffer as soon as it has been sent. Otherwise, while a
+ * follower catches up, these buffers would pile up and trigger full garbage collections on the leader.
  */
 export function handOver(stream: ByteStream, bytes: Uint8Array): boolean {
   if (bytes.length < largeBytesMin || stream.give === undefined) return stream.write(bytes);
   return stream.give(bytes, () => freeMemory(new Uint8Array(bytes.buffer)));
 }
 
-const clientMagic = 0x67_72_70_63; // 'grpc': a client, where 'grpr' is a server
+const clientMagic = 0x67_72_70_63; // 'grpc', where the c stands for client
 const clientWireVersion = 1;
 
 /** A query of the state machine. It changes nothing and is not in the log. */
 interface ClientQuery {
   readonly type: 'query';
-  /** The server responds from its own replica, which may be outdated. */
+  /** If true, the server responds from its own replica, which may be stale. */
   readonly isStale: boolean;
   readonly query: Uint8Array;
 }
 
-/** A request of a client. The client chooses the number `ticket`. */
+/**
+ * A client's request. The client chooses `ticket`, and uses it to match the response. The payload `register` opens a
+ * session.
+ */
 export interface ClientRequest {
   readonly ticket: number;
   readonly payload: Command | ClientQuery | { readonly type: 'register' };
-  /** For a command with a request id: an index that was committed before its first attempt. It stays outside the log. */
+  /**
+   * For a command with a request id: a log index that was already committed before the command was first sent. The
+   * leader uses it to tell whether it may have forgotten an earlier attempt. It is not stored in the log.
+   */
   readonly position?: LogIndex | undefined;
 }
 
-/** Marks a query. No payload kind has this number. */
+/** The first byte of a query. It differs from the first byte of every log payload. */
 const queryKind = 64;
-/** Marks a position before a payload. Only for servers that have announced that they read one. */
+/**
+ * Introduces a `position` in front of the payload. Clients send it only to servers that have announced support for it:
+ * see `writeReadsPositions`.
+ */
 const positionKind = 65;
 
 /** Why a request was not executed. The order must not change, because it gives the numbers on the wire. */
@@ -165,13 +193,17 @@ export function isClientRefusal(reason: string): reason is ClientRefusal {
 /** How a request ended. */
 export type ClientResponse =
   | { readonly type: 'done'; readonly index: LogIndex; readonly answer: Uint8Array }
-  /** The session has refused the command, or the reason is one of `finalReasons`. */
+  /** The command was refused by the client's session, or for one of the `finalReasons`. */
   | { readonly type: 'session-refused'; readonly reason: string }
-  /** Not executed. `leader` is the address of the leader; after `query-failed`, it describes the error. */
+  /** The request was not executed. `leader` is the leader's address, or with `query-failed` the text of the error. */
   | { readonly type: 'not-done'; readonly reason: ClientRefusal; readonly leader: string }
+  /** The command may or may not take effect. */
   | { readonly type: 'unknown' };
 
-/** Sent as refusals of the session, because clients of all releases give up after these. A text follows a colon. */
+/**
+ * Reasons for which a client must not retry. They are sent as `session-refused`, because clients of all releases give
+ * up on that response. On the wire, the reason is followed by a colon and the details.
+ */
 export const finalReasons = {
   tooLong: 'command-too-long',
   answerLost: 'applied-but-answer-lost',
@@ -180,22 +212,23 @@ export const finalReasons = {
   forgotten: 'id-forgotten',
 } as const;
 
+/** The index in this list is the type's number on the wire. */
 const responseTypes = ['done', 'session-refused', 'not-done', 'unknown'] as const;
-/** The next number after the types of responses. */
+/** The type number of the list of servers, which follows those of `responseTypes`. */
 const serversType = 4;
-/** More servers than any group has voters. */
+/** The most addresses in the list of servers. This is more than any group has voters. */
 const serversMax = 64;
 
 /** The first message of a client. */
 export interface ClientHello {
   readonly group: string;
-  /** The client understands the message with the servers' addresses, and gets it after each change. */
+  /** The client understands the list of the servers' addresses, and wants to receive it whenever it changes. */
   readonly wantsServers: boolean;
-  /** The label of the client's cluster, if it is a node. */
+  /** The label of the client's cluster, if the client is itself a node. */
   readonly label?: string | undefined;
 }
 
-/** Encodes the first frame of a client's stream. Earlier servers ignore everything after the group. */
+/** Encodes the first frame of a client's stream. Older servers ignore everything after the group. */
 export function encodeClientHello(
   group: string,
   { wantsServers = false, label }: Partial<Omit<ClientHello, 'group'>> = {},
@@ -205,7 +238,7 @@ export function encodeClientHello(
   return (wantsServers ? writer.varint(1) : writer).finish();
 }
 
-/** Undefined: the sender is not a client of this version. */
+/** Returns undefined if the bytes are not a client's hello of this wire version. */
 export function decodeClientHello(bytes: Uint8Array): ClientHello | undefined {
   const reader = new ByteReader(bytes);
   if (reader.varint() !== clientMagic || reader.varint() !== clientWireVersion) return undefined;
@@ -215,10 +248,10 @@ export function decodeClientHello(bytes: Uint8Array): ClientHello | undefined {
   return reader.isBroken ? undefined : { group, wantsServers, ...label };
 }
 
-/** No request has this number. */
+/** The ticket of keep-alives and announcements. No request uses it. */
 const keepaliveTicket = 0;
 
-/** The keep-alive of a client. Servers that send `serverKeepalive` understand it. */
+/** The body of a client's keep-alive. A client sends it only to a server that has sent `serverKeepalive`. */
 export const clientKeepalive = Uint8Array.of(keepaliveTicket);
 
 export function isClientKeepalive(frame: Uint8Array): boolean {
@@ -239,7 +272,10 @@ export function writeClientRequest(
   writer.raw(payloads.encode(payload));
 }
 
-/** Undefined: the bytes are not a request. The command shares their memory, in the form that the log needs. */
+/**
+ * Returns undefined if the bytes are not a request. A decoded command shares memory with `bytes`, which already have
+ * the encoding that the log needs.
+ */
 export function decodeClientRequest(bytes: Uint8Array, payloads: PayloadCodec): ClientRequest | undefined {
   const reader = new ByteReader(bytes);
   const ticket = reader.varint();
@@ -273,7 +309,7 @@ export function writeClientResponse(writer: ByteWriter, ticket: number, response
   else if (response.type === 'not-done') writer.varint(clientRefusals.indexOf(response.reason)).text(response.leader);
 }
 
-/** Undefined: the bytes are not a response. */
+/** Returns undefined if the bytes are not a response. */
 export function decodeClientResponse(
   bytes: Uint8Array,
 ): { readonly ticket: number; readonly response: ClientResponse } | undefined {
@@ -290,27 +326,33 @@ export function decodeClientResponse(
   return response === undefined || reader.isBroken || reader.remaining > 0 ? undefined : { ticket, response };
 }
 
-/** The keep-alive of a server, as a whole frame: a response without a request, which every client ignores. */
+/**
+ * A server's keep-alive for a client, as a complete frame. It is a response to no request, so clients of all releases
+ * accept it.
+ */
 export const serverKeepalive = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('unknown')));
 
-/** In place of a keep-alive while a long request is arriving. Clients up to 0.5.0 take it for one. */
+/**
+ * Sent in place of a keep-alive while a large request is still arriving, to tell the client that the request is making
+ * progress. Clients up to 0.5.0 treat it as an ordinary keep-alive.
+ */
 export const serverProgress = frameOf(Uint8Array.of(keepaliveTicket, responseTypes.indexOf('not-done'), 0, 0));
 
 export function isServerProgress(ticket: number, response: ClientResponse): boolean {
   return ticket === keepaliveTicket && response.type === 'not-done';
 }
 
-/** Writes the name of the server's store. It is a response without a request, which clients up to 0.4.0 ignore. */
+/** Announces the "store name", by which a client recognizes its group (ADR 37). Clients up to 0.4.0 ignore it. */
 export function writeStoreName(writer: ByteWriter, name: string): void {
   writeClientResponse(writer, keepaliveTicket, { type: 'session-refused', reason: name });
 }
 
-/** Undefined: the response is another message. */
+/** Returns the name from `writeStoreName`, or undefined for any other response. */
 export function storeNameIn(ticket: number, response: ClientResponse): string | undefined {
   return ticket === keepaliveTicket && response.type === 'session-refused' ? response.reason : undefined;
 }
 
-/** Announces that this server reads positions. It is a response without a request, which clients up to 0.7.0 ignore. */
+/** Announces that this server understands the `position` of a request. Clients up to 0.7.0 ignore it. */
 export function writeReadsPositions(writer: ByteWriter): void {
   writeClientResponse(writer, keepaliveTicket, { type: 'done', index: 0, answer: new Uint8Array(0) });
 }
@@ -320,8 +362,8 @@ export function isReadsPositions(ticket: number, response: ClientResponse): bool
 }
 
 /**
- * Writes the addresses of the group's servers, for clients that want them. Servers that send this also understand
- * queries.
+ * Writes the addresses of the group's servers, for clients that set `wantsServers`. This also tells the client that the
+ * server understands queries.
  */
 export function writeServers(writer: ByteWriter, servers: readonly string[]): void {
   const sent = servers.slice(0, serversMax);
@@ -329,7 +371,7 @@ export function writeServers(writer: ByteWriter, servers: readonly string[]): vo
   for (const server of sent) writer.text(server);
 }
 
-/** Undefined: the bytes are another message, such as a response. */
+/** Returns the addresses from `writeServers`, or undefined for any other message. */
 export function decodeServers(bytes: Uint8Array): readonly string[] | undefined {
   const reader = new ByteReader(bytes);
   if (reader.varint() !== keepaliveTicket || reader.varint() !== serversType) return undefined;
@@ -340,7 +382,7 @@ export function decodeServers(bytes: Uint8Array): readonly string[] | undefined 
 }
 
 /**
- * Fewer bytes of a frame are no progress. A stream may split any frame, and keep-alives or pre-votes must neither delay an
- * election nor keep a client at its server.
+ * An incomplete frame is treated as progress only once this many of its bytes have arrived. A stream can split any
+ * frame, and a fragment of a keep-alive or pre-vote must neither delay an election nor keep a client at its server.
  */
 export const partBytesMin = 256;

@@ -1,63 +1,81 @@
+// `Link` maintains the outgoing stream that carries one group's Raft messages to one peer, and `PeerAddresses` lists
+// the addresses that it tries. network.ts creates one of each for every peer, and calls `tick` twice a second.
+//
+// A link cycles through three states until it is closed:
+// - Dialing: it is connecting to one of the peer's addresses. Messages are dropped, and Raft retransmits them.
+// - Open: it sends messages, and the peer acknowledges the traffic with keep-alives.
+// - Waiting: the stream has ended, and the link dials again after an exponential backoff. If the stream never worked,
+//   it moves on to the next address.
+//
+// The link aborts a stream on which the peer has been silent for 1.5 s. Left to itself, TCP can wait after a network
+// outage for as long as the outage lasted before it retransmits (ADR 13).
+//
+// Servers of the oldest release (preview 1) send no keep-alives and cannot encrypt. The link therefore enforces the
+// silence limit only for a peer that has responded before, and can fall back to an unencrypted stream during an
+// upgrade.
 import type { ByteStream, Cancel, Clock, Logger, StreamEnd } from '@grp/core';
 import { type ByteWriter, frameOf } from '@grp/core/wire';
 import type { Dial } from './dial.ts';
 import { FrameSender, handOver, keepalive } from './frames.ts';
 
-/** Bytes that wait for one peer. Further messages are dropped. */
+/** When more than this many bytes are queued for the peer, further messages are dropped. */
 const queueBytesMax = 33_554_432;
 const redialMinMs = 30;
-/** Longest pause. Together with `dialTimeoutMs`, the next attempt starts at most 1.5 s after an outage. */
+/** The longest backoff. With `dialTimeoutMs`, it ensures that an attempt starts at most 1.5 s after an outage ends. */
 const redialMaxMs = 500;
-/** The system repeats an unacknowledged connection request after 1 s and then after 2 s. A new attempt is faster. */
+/** The kernel retransmits a lost SYN after 1 s and then after 2 s more. Starting a new attempt is faster. */
 const dialTimeoutMs = 1_000;
-/** A stream without a keep-alive for this many ticks is closed: 1.5 s. */
+/** A stream is aborted when the peer has been silent for this many ticks (1.5 s). */
 const silentTicksMax = 3;
-/**
- * Peers of earlier versions send no keep-alives. If such a stream stays open for this many ticks, it counts as working.
- */
+/** If a peer sends no keep-alives, its stream is considered to work once it has stayed open for this many ticks. */
 const provenTicks = 3;
-/** A link can become dormant after this many ticks without a message: 5 s. */
+/** A link can become dormant after this many ticks without a message (5 s). */
 const dormantTicks = 10;
 
 interface LinkOptions {
   readonly group: string;
   readonly peer: string;
   readonly dial: Dial;
-  /** Connects without encryption. Undefined: the peer must use the cluster's key, or there is no key. */
+  /**
+   * Returns a `Dial` for unencrypted streams. Returns undefined if the peer must use the cluster's key, or if the
+   * cluster has no key.
+   */
   readonly plainDial: () => Dial | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
   readonly addresses: PeerAddresses;
   /** The first frame of each stream. */
   readonly hello: () => Uint8Array;
-  /** Whether the link needs no keep-alives while it carries no messages. */
+  /** Whether the link may stop its keep-alives while it has no messages to send. */
   readonly mayBeDormant: () => boolean;
-  /** `isPlain`: without encryption, so the peer has not proved that it has the key. */
+  /** Called when a stream opens. If `isPlain`, it is unencrypted, so the peer has not proved that it has the key. */
   readonly onOpen: (isPlain: boolean) => void;
+  /** Called when an open stream ends, unless the link was closed. */
   readonly onBroken: () => void;
 }
 
-/** A stream to the peer, from its dial on. */
+/** The state of one stream to the peer, from the moment it is dialed. */
 interface Connection {
   readonly stream: ByteStream;
   readonly frames: FrameSender;
   /** The peer has responded with a keep-alive. */
   hasResponded: boolean;
-  /** This side has sent a keep-alive, so the peer closes the stream if it falls silent. */
+  /** This side has sent a keep-alive. From then on, the peer closes the stream if this side falls silent. */
   isWatched: boolean;
-  /** Since the last tick. */
+  /** This side has written something since the last tick. */
   hasSent: boolean;
+  /** The peer has sent something since the last tick. */
   isHeard: boolean;
   openTicks: number;
   silentTicks: number;
 }
 
 /**
- * One stream to one peer. If it breaks or is silent, this opens another one. Otherwise, TCP could wait after an outage
- * for as long as the outage lasted.
+ * The outgoing stream to one peer, which is replaced whenever it breaks or falls silent.
  *
- * A dormant link sends no keep-alives, and expects none. If it has sent some before, the peer closes the stream once,
- * and the next one stays open. Its first message wakes it, so a stream that has died meanwhile is replaced within 1.5 s.
+ * In a large group, an idle link can become "dormant": it sends no keep-alives and expects none. If it has already sent
+ * keep-alives on the current stream, the peer closes that stream as silent, but the replacement stays open. The next
+ * message wakes the link, so a stream that has died in the meantime is replaced within 1.5 s.
  */
 export class Link {
   readonly #options: LinkOptions;
@@ -65,15 +83,13 @@ export class Link {
   #address = '';
   isOpen = false;
   #isClosed = false;
+  /** The number of failed attempts in a row, which selects the next address to try. */
   #attempt = 0;
-  /**
-   * Whether the stream or the next attempt is unencrypted, because a peer of an earlier version has closed the
-   * encrypted one.
-   */
+  /** Whether the current stream, or the next attempt, is unencrypted because the peer reset an encrypted one. */
   #isPlain = false;
   #redialMs = redialMinMs;
   #cancelRedial: Cancel = () => {};
-  /** Whether the peer responds with keep-alives. Earlier versions do not. */
+  /** Whether the peer is known to respond with keep-alives. Unlike `hasResponded`, this outlasts a stream. */
   #sendsKeepAlives = false;
   /** Ticks since the last message. */
   #idleTicks = dormantTicks;
@@ -85,10 +101,10 @@ export class Link {
 
   /** The address of the stream or of the next attempt. */
   get address(): string {
-    return this.isOpen ? this.#address : this.#next();
+    return this.isOpen ? this.#address : this.#nextAddress();
   }
 
-  /** False: there is no connection, or too many bytes are waiting. */
+  /** Queues a message. Returns false if it was dropped, because the link is not open or its queue is full. */
   send(write: (writer: ByteWriter) => void): boolean {
     const frames = this.#connection?.frames;
     this.#idleTicks = 0;
@@ -97,39 +113,46 @@ export class Link {
     return true;
   }
 
-  /** There is a new sign or address of the peer, so connect now. `hasMoved`: the open stream goes to an old address. */
-  hurry(hasMoved: boolean): void {
+  /**
+   * Resets the backoff and dials the best address now, because the peer has shown a sign of life or has a new address.
+   * An open stream is left alone, unless `hasMoved` says that it may lead to an old address.
+   */
+  hurry({ hasMoved = false } = {}): void {
     if (this.isOpen && !hasMoved) return;
     this.#attempt = 0;
     this.#redialMs = redialMinMs;
     if (this.#connection === undefined) this.#dial();
-    else if (this.#address !== this.#next()) this.#connection.stream.abort();
+    else if (this.#address !== this.#nextAddress()) this.#connection.stream.abort();
   }
 
   /**
-   * Called at equal intervals. It counts ticks instead of time, so that a pause of this process does not count as
-   * silence.
+   * Detects silence and sends keep-alives. Silence is measured in ticks rather than by the clock, so that a pause of
+   * this process is not mistaken for silence of the peer.
    */
   tick(): void {
     const connection = this.#connection;
     this.#idleTicks++;
     if (!this.isOpen || connection === undefined) return;
-    if (++connection.openTicks === provenTicks && !this.#sendsKeepAlives) this.#proven();
+    if (++connection.openTicks === provenTicks && !this.#sendsKeepAlives) this.#markWorking();
     connection.silentTicks =
       connection.isHeard || !this.#sendsKeepAlives || this.#isDormant ? 0 : connection.silentTicks + 1;
     connection.isHeard = false;
     if (connection.silentTicks >= silentTicksMax) return this.#giveUp(connection);
-    // Other messages get a response, too, so a keep-alive is needed only if there were none.
+    // The peer responds to any traffic, so skip the keep-alive if messages were sent since the last tick. The first
+    // keep-alive is never skipped, because it makes the peer watch this stream for silence.
     if (connection.hasResponded && !(connection.hasSent && connection.isWatched)) this.#keepAlive(connection);
     connection.hasSent = false;
   }
 
-  /** The peer has proved that it has the key. An unencrypted stream with its name could come from somebody else. */
+  /**
+   * Aborts the stream if it is unencrypted. Called once the peer has proved that it has the key, because the other end
+   * of an unencrypted stream could then be an impostor.
+   */
   refusePlaintext(): void {
     if (this.#isPlain) this.#connection?.stream.abort();
   }
 
-  /** Drops the messages that are under way, also those in the system's buffer, and connects again. */
+  /** Discards all unsent messages, including those in the kernel's buffer, by aborting the stream and reconnecting. */
   dropQueue(): void {
     if (this.isOpen) this.#connection?.stream.abort();
   }
@@ -152,15 +175,16 @@ export class Link {
     connection.frames.frame((writer) => writer.raw(keepalive));
   }
 
+  /** Aborts a stream on which the peer has fallen silent. */
   #giveUp({ hasResponded, stream }: Connection): void {
     const { group, peer, logger } = this.#options;
-    // The peer may have been replaced by a server of an earlier version, which does not respond.
+    // If the peer never responded on this stream, it may have been downgraded to a release without keep-alives.
     if (!hasResponded) this.#sendsKeepAlives = false;
     else logger.log('info', 'raft.peer-silent', { group, peer, address: this.#address });
     stream.abort();
   }
 
-  #next(): string {
+  #nextAddress(): string {
     const { all } = this.#options.addresses;
     return all[this.#attempt % all.length] ?? '';
   }
@@ -168,7 +192,7 @@ export class Link {
   #dial(): void {
     const { hello, dial, plainDial, onOpen } = this.#options;
     this.#cancelRedial();
-    this.#address = this.#next();
+    this.#address = this.#nextAddress();
     const plain = this.#isPlain ? plainDial() : undefined;
     this.#isPlain = plain !== undefined;
     const stream = (plain ?? dial)(
@@ -178,11 +202,11 @@ export class Link {
           this.isOpen = !this.#isClosed;
           if (this.isOpen) onOpen(this.#isPlain);
         },
-        onData: () => this.#heard(connection),
+        onData: () => this.#onData(connection),
         onDrain: () => connection.frames.drained(),
-        // The system ends the stream when the peer's process ends.
+        // The kernel ends the stream when the peer's process exits. Abort it, so that the link dials again.
         onEnd: () => stream.abort(),
-        onClose: (reason) => this.#closed(connection, reason),
+        onClose: (reason) => this.#onClose(connection, reason),
       },
       { timeoutMs: dialTimeoutMs },
     );
@@ -204,25 +228,28 @@ export class Link {
     stream.write(frameOf(hello()));
   }
 
-  /** Every byte on this stream shows that the peer reads it. */
-  #heard(connection: Connection): void {
+  /** The peer sends only keep-alives, so the bytes need no parsing. Any byte shows that it is reading the stream. */
+  #onData(connection: Connection): void {
     connection.isHeard = true;
     if (connection.hasResponded) return;
     connection.hasResponded = true;
     this.#sendsKeepAlives = true;
-    this.#proven();
+    this.#markWorking();
     this.#keepAlive(connection);
   }
 
-  #proven(): void {
+  /** Records that the current address works, and resets the backoff. */
+  #markWorking(): void {
     this.#attempt = 0;
     this.#redialMs = redialMinMs;
     this.#options.addresses.worked(this.#address);
   }
 
-  #closed({ hasResponded, openTicks }: Connection, reason: StreamEnd): void {
+  #onClose({ hasResponded, openTicks }: Connection, reason: StreamEnd): void {
     const { clock, onBroken, plainDial } = this.#options;
     const wasOpen = this.isOpen;
+    // A peer that resets an encrypted stream before it opens may be unable to encrypt. If unencrypted streams are still
+    // allowed, try the same address once without encryption.
     this.#isPlain = !wasOpen && !this.#isPlain && reason === 'reset' && plainDial() !== undefined;
     this.#connection = undefined;
     this.isOpen = false;
@@ -234,24 +261,28 @@ export class Link {
   }
 }
 
-/** Addresses of one server. If there are more, the oldest are forgotten. */
+/** The most addresses that are kept for one server. Those at the end of the list are forgotten. */
 const addressesMax = 8;
 
-/** The known addresses of one server, the newest first. */
+/**
+ * The known addresses of one server, in the order in which to try them. They come from three sources: the Raft
+ * configuration, `RaftNetwork.learn`, and the server's own hello. An address normally moves to the front when it is new
+ * or has just worked.
+ */
 export class PeerAddresses {
   all: readonly string[] = [];
   #configured: string | undefined;
   #learned: readonly string[] = [];
   #announced: string | undefined;
 
-  /** The address in the configuration of the log. */
+  /** Sets the address from the Raft configuration. */
   configure(address: string): void {
     if (address === this.#configured) return;
     this.#configured = address;
     this.#prefer([address]);
   }
 
-  /** Addresses from elsewhere, the best first; they replace those that were learned before. */
+  /** Sets the addresses from `RaftNetwork.learn`, best first. They replace those of the previous call. */
   learn(addresses: readonly string[]): void {
     const before = this.#learned;
     if (addresses.length === before.length && addresses.every((address, index) => address === before[index])) return;
@@ -261,19 +292,23 @@ export class PeerAddresses {
     this.#prefer(addresses);
   }
 
-  /** Adds the address that the server itself has sent. `moved`: it had sent another one before. */
+  /**
+   * Adds the address from the server's own hello. Returns `new` the first time, `known` if the address is unchanged,
+   * and `moved` if the server previously announced a different one.
+   * @param isReached Whether there is an open stream to the server.
+   */
   announce(address: string, isReached: boolean): 'known' | 'new' | 'moved' {
     const before = this.#announced;
     if (address === before) return 'known';
     this.#announced = address;
-    // Behind an address translation (NAT), a server may send an address that does not work here. So a working address
-    // stays first.
+    // A server behind NAT may announce an address that does not work from here. So its first announcement does not
+    // displace an address that works.
     if (before !== undefined || !isReached) this.#prefer([address]);
     else if (!this.all.includes(address)) this.all = [...this.all, address].slice(0, addressesMax);
     return before === undefined ? 'new' : 'moved';
   }
 
-  /** The server has responded at this address. */
+  /** Records that a stream to this address has worked. */
   worked(address: string): void {
     if (this.all[0] !== address) this.#prefer([address]);
   }

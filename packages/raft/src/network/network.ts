@@ -1,3 +1,19 @@
+// Connects the Raft servers of a process to their peers and clients. All groups of the process share one port.
+//
+// `RaftNetwork` accepts every incoming stream, and routes it by its first frame (frames.ts):
+// - The "hello" of another server names a group and a receiver, and goes to that `Group`.
+// - The hello of a client names a group, which serves the stream with client-stream.ts.
+// - Anything else may be a request from another node, and goes to `PeerRequests` (peer-requests.ts).
+//
+// `Group` holds the streams of one Raft group. Two servers are connected by two streams, one for each direction. A
+// server sends messages only on the stream that it has opened (`Link`, link.ts). On a stream that it has accepted, it
+// writes only keep-alives, by which the sender can tell that the stream still works. One timer ticks twice a second for
+// all streams, and closes those that have fallen silent (ADR 13).
+//
+// If the cluster has a key, streams are encrypted. The oldest release cannot encrypt, so a group that is being upgraded
+// from it goes through a "plaintext phase". In this phase, a server may use unencrypted ("plain") streams for as long
+// as it is "unproven", which means that no encrypted stream has shown yet that it has the key. The phase ends when no
+// unproven server is left.
 import {
   tryParseAddress,
   type ByteStream,
@@ -23,39 +39,49 @@ import * as frames from './frames.ts';
 import type { ClientHello, Hello } from './frames.ts';
 import type { PayloadCodec } from '../protocol/payload.ts';
 
-/** Longest first frame of a stream: a hello, or a request of another node. */
+/** A stream is refused if it has sent more than this many bytes without completing its first frame. */
 const helloBytesMax = 16_384;
 /** How often streams are checked. */
 const tickMs = 500;
-/** Ticks until a new stream must have sent its hello: 3 s. */
+/** A new stream must send its first frame within this many ticks (3 s). */
 const helloTicksMax = 6;
-/** Shortest time between two keep-alives on a stream. */
+/** The minimum time between two keep-alives on an accepted stream. */
 const keepaliveGapMs = 400;
-/** A client whose encrypted record has not advanced for this long gets no more keep-alives, so it tries another server. */
+/**
+ * If a client's encrypted record arrives so slowly that it has made no progress for this long, the client gets no more
+ * keep-alives. That makes it try another server.
+ */
 const trickleMs = 1_500;
 
-/** Unencrypted streams, for the upgrade of a cluster with a key from a version that does not encrypt raft's streams. */
+/**
+ * Allows unencrypted streams while a cluster that has a key is being upgraded from a release that does not encrypt
+ * Raft's streams.
+ */
 export interface PlaintextPhase {
   /** The streams of the same port without encryption. */
   readonly streams: Streams;
   /** Whether unencrypted streams of this group are still accepted. */
   accepts(group: string): boolean;
-  /** Called twice a second during the phase, with the servers that have not proved the key. False ends the phase. */
+  /**
+   * Called twice a second during the phase, with the servers that have not yet proved that they have the key. Return
+   * false to end the phase.
+   */
   continues?(group: string, unproven: readonly string[]): boolean;
   /**
-   * All other servers of the group have proved that they have the key. From now on, unencrypted streams are refused.
+   * Called when the phase has ended for a group, normally because all its other servers have proved that they have the
+   * key. From then on, the group refuses unencrypted streams.
    */
   ended(group: string): void;
 }
 
 interface NetworkPorts {
-  /** Encrypted if the cluster has a key (`sealStreams` of `@grp/transport-udp`). */
+  /** Opens and accepts streams. They are encrypted if the cluster has a key (`sealStreams` in `@grp/transport-udp`). */
   readonly streams: Streams;
-  /** Absent: only streams of `streams` are accepted. */
+  /** Allows unencrypted streams during an upgrade. Without it, only the streams from `streams` are accepted. */
   readonly plaintext?: PlaintextPhase | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Looks up the host names in addresses, for each connection (default: addresses contain no names). */
+  /** Resolves the host names in addresses, anew for each connection. Without it, only IP addresses work. */
   readonly resolve?: ResolveAddress | undefined;
 }
 
@@ -67,38 +93,40 @@ const portChecks: OptionChecks<NetworkPorts> = {
   resolve: is.function,
 };
 
-/** A stream after its hello. */
+/** The receiver of an accepted stream, chosen by its first frame. */
 interface Joined {
-  /** The keep-alive that is sent from time to time while bytes arrive; none: other frames serve as responses. */
+  /** The frame to send back periodically while bytes arrive. Streams of requests between nodes have none. */
   readonly keepalive?: Uint8Array;
-  /** False: the frame is invalid, so the stream must be closed. */
+  /** Handles a frame. Returns false if it is invalid, in which case the stream is closed. */
   take(frame: Uint8Array): boolean;
-  /** A long frame has advanced. */
+  /** Called when a large frame is still incomplete, but has made progress. */
   receiving?(): void;
-  /** What replaces the next keep-alive after that. Only clients get it. */
+  /** Returns the frame that reports such progress in place of the next keep-alive. Only client streams have this. */
   progress?(): Uint8Array | undefined;
   drained?(): void;
   close(): void;
 }
 
 /**
- * The connections to other servers: one long-lived stream for each peer and direction. Several groups of one process
- * share the port, because the first frame of a stream names the group. Servers are identified by id. The address can
- * come from the server itself, from `learn` or from the configuration.
+ * The connections to other Raft servers: one long-lived stream for each peer and direction. Several groups in one
+ * process can share a network, and with it a port.
+ *
+ * Servers are identified by their ids. A server's address can come from the group's configuration, from `learn`, or
+ * from the server itself when it connects.
  */
 export class RaftNetwork {
-  /** Requests between nodes, besides raft's messages. */
+  /** Requests between nodes, which use the same port as Raft's messages. */
   readonly requests: PeerRequests;
   readonly #ports: NetworkPorts;
   readonly #dial: Dial;
   readonly #groups = new Map<string, Group>();
-  /** Addresses from `learn`, by group. The group may join later. */
+  /** The addresses from `learn`, by group. They are kept here because the group may not have joined yet. */
   readonly #learned = new Map<string, Map<ServerId, readonly string[]>>();
-  /** Streams without a hello, with their age in ticks. */
-  readonly #strange = new Map<ByteStream, number>();
-  readonly #cancel: Cancel;
+  /** The accepted streams that have not sent their first frame yet, each with its age in ticks. */
+  readonly #awaitingHello = new Map<ByteStream, number>();
+  readonly #cancelAccept: Cancel;
   #cancelTick: Cancel | undefined;
-  /** Groups that may need unencrypted streams. */
+  /** The groups that are in their plaintext phase. */
   readonly #plainGroups = new Set<string>();
   #cancelPlain: Cancel | undefined;
   #droppedCount = 0;
@@ -110,9 +138,10 @@ export class RaftNetwork {
     const hearsFrom = (address: string): boolean =>
       [...this.#groups.values()].some((group) => group.hearsFrom(address));
     this.requests = new PeerRequests({ dial: this.#dial, clock: ports.clock, hearsFrom });
-    this.#cancel = ports.streams.onAccept((stream) => this.#accept(stream));
-    // Older servers may connect before the first group has joined. They are refused, and connect again.
-    this.#hearPlaintext();
+    this.#cancelAccept = ports.streams.onAccept((stream) => this.#accept(stream));
+    // Listen for unencrypted streams from the start, because older servers may connect before the first group has
+    // joined. They are refused until then, and connect again.
+    this.#listenForPlaintext();
   }
 
   /** The number of dropped messages and refused streams. */
@@ -120,15 +149,15 @@ export class RaftNetwork {
     return this.#droppedCount;
   }
 
-  /** Opens the connections of a group, until `close`. */
+  /** Connects a group to its peers, and accepts streams for it. Call `close` on the result to disconnect the group. */
   join(options: GroupOptions): RaftPeers & { close(): void } {
     const { clock, logger, streams } = this.#ports;
     const drop = (): void => void this.#droppedCount++;
-    const plaintext = this.#plaintextOf(options.group);
+    const plaintext = this.#startPlaintext(options.group);
     const group = new Group({ self: streams.self, dial: this.#dial, plaintext, clock, logger, drop }, options);
     this.#groups.set(options.group, group);
     for (const [id, addresses] of this.#learned.get(options.group) ?? []) group.learn(id, addresses);
-    this.#wakeLater();
+    this.#scheduleTick();
     return {
       send: (to, message) => group.send(to, message),
       configure: (configuration) => group.configure(configuration),
@@ -142,8 +171,8 @@ export class RaftNetwork {
   }
 
   /**
-   * Sets the addresses of a server, the best first. They replace those of earlier calls. Names are looked up for each
-   * connection. The group can join later, and the server need not be in its configuration.
+   * Sets the addresses of a server, best first, replacing those from earlier calls. Host names are resolved anew for
+   * each connection. You can call this before the group has joined, and for a server that is not in its configuration.
    */
   learn(group: string, id: ServerId, given: readonly string[]): void {
     checkValue('network.learn', 'group', group, is.string);
@@ -156,31 +185,31 @@ export class RaftNetwork {
     this.#groups.get(group)?.learn(id, addresses);
   }
 
-  /** The address of the current connection to a server, or of the next attempt. */
+  /** Returns the address of the current connection to a server, or of the next attempt. Undefined if none is known. */
   addressOf(group: string, id: ServerId): string | undefined {
     return this.#groups.get(group)?.addressOf(id) ?? this.#learned.get(group)?.get(id)?.[0];
   }
 
-  /** Closes all streams. Close the `Streams` port yourself. */
+  /** Closes all streams. This does not close the `streams` that you passed to the constructor. */
   close(): void {
-    this.#cancel();
+    this.#cancelAccept();
     this.#cancelPlain?.();
     this.#cancelTick?.();
     this.requests.close();
     for (const group of this.#groups.values()) group.close();
     this.#groups.clear();
-    for (const stream of Array.from(this.#strange.keys())) stream.abort();
+    for (const stream of Array.from(this.#awaitingHello.keys())) stream.abort();
   }
 
-  /** Accepts unencrypted streams only while a group may need them. */
-  #plaintextOf(group: string): GroupPorts['plaintext'] {
+  /** Starts the plaintext phase for a joining group, if it needs one, and otherwise returns undefined. */
+  #startPlaintext(group: string): GroupPorts['plaintext'] {
     const { plaintext, clock, resolve } = this.#ports;
     if (plaintext?.accepts(group) !== true) {
       this.#endPlaintext(group);
       return undefined;
     }
     this.#plainGroups.add(group);
-    this.#hearPlaintext();
+    this.#listenForPlaintext();
     const ended = (): void => {
       this.#endPlaintext(group);
       plaintext.ended(group);
@@ -189,10 +218,11 @@ export class RaftNetwork {
     return { dial: dialer({ streams: plaintext.streams, clock }, resolve), continues, ended };
   }
 
-  #hearPlaintext(): void {
-    this.#cancelPlain ??= this.#ports.plaintext?.streams.onAccept((stream) => this.#accept(stream, true));
+  #listenForPlaintext(): void {
+    this.#cancelPlain ??= this.#ports.plaintext?.streams.onAccept((stream) => this.#accept(stream, { isPlain: true }));
   }
 
+  /** Ends a group's plaintext phase, and stops listening for unencrypted streams if no other group needs them. */
   #endPlaintext(group: string): void {
     this.#plainGroups.delete(group);
     if (this.#plainGroups.size > 0) return;
@@ -200,19 +230,28 @@ export class RaftNetwork {
     this.#cancelPlain = undefined;
   }
 
-  #accept(stream: ByteStream, isPlain = false): StreamHandlers {
+  /**
+   * Returns the handlers for an incoming stream, which split it into frames and send keep-alives back.
+   *
+   * They also report the progress of a frame that is still incomplete. On a slow network, a large frame can take longer
+   * than the timeouts, and its sender must not be considered silent in the meantime (ADR 38).
+   */
+  #accept(stream: ByteStream, { isPlain = false } = {}): StreamHandlers {
     const { clock } = this.#ports;
     const reader = new FrameReader(frames.frameBytesMax);
     let joined: Joined | undefined;
+    // `arrival` decides whether the incomplete frame is arriving fast enough to be making progress. `partBytes` of it
+    // have arrived, and `hasBegun` is set once it has made progress for the first time.
     const arrival = new Arrival();
     let partBytes = 0;
     let hasBegun = false;
+    // Whether there is progress that the next keep-alive should report.
     let hasAdvanced = false;
     let advancedAt = -Infinity;
-    let early = 0;
+    let totalBytes = 0;
     let keepaliveAt = -Infinity;
-    this.#strange.set(stream, 0);
-    this.#wakeLater();
+    this.#awaitingHello.set(stream, 0);
+    this.#scheduleTick();
     const refuse = (): void => {
       this.#droppedCount++;
       stream.abort();
@@ -220,7 +259,8 @@ export class RaftNetwork {
     const advance = (byteCount: number): void => {
       partBytes += byteCount;
       if (partBytes < frames.partBytesMin || !arrival.advances(byteCount, clock.now())) return;
-      // A client hears only of frames that take time. Otherwise, each new request would hide that earlier ones are stuck.
+      // Report to a client only from a frame's second advance on, so only for frames that take time. Otherwise every
+      // new request would look like progress, and hide that earlier requests are stuck.
       hasAdvanced ||= hasBegun;
       hasBegun = true;
       advancedAt = clock.now();
@@ -236,20 +276,21 @@ export class RaftNetwork {
     return {
       onPartialRecord(byteCount) {
         advance(byteCount);
+        // Only client streams have `progress`, so the limit `trickleMs` does not apply to other servers.
         if (joined?.progress === undefined || clock.now() - advancedAt < trickleMs) keepAlive();
       },
       onData: (bytes: Uint8Array) => {
-        early += bytes.length;
+        totalBytes += bytes.length;
         const received = reader.push(bytes);
         if (received === undefined) return refuse();
         for (const frame of received) {
           if (joined === undefined) {
-            joined = this.#join(stream, frame, isPlain);
+            joined = this.#route(stream, frame, isPlain);
             if (joined === undefined) return refuse();
-            this.#strange.delete(stream);
+            this.#awaitingHello.delete(stream);
           } else if (!joined.take(frame)) return refuse();
         }
-        if (joined === undefined && early > helloBytesMax) return refuse();
+        if (joined === undefined && totalBytes > helloBytesMax) return refuse();
 
         if (received.length > 0) {
           arrival.end();
@@ -261,20 +302,21 @@ export class RaftNetwork {
       onDrain: () => joined?.drained?.(),
       onEnd: () => stream.end(),
       onClose: () => {
-        this.#strange.delete(stream);
+        this.#awaitingHello.delete(stream);
         joined?.close();
       },
     };
   }
 
-  /** Finds the receiver of a stream by its first frame. Undefined: the stream is refused. */
-  #join(stream: ByteStream, frame: Uint8Array, isPlain: boolean): Joined | undefined {
+  /** Finds the receiver of a stream by its first frame. Returns undefined if the stream must be refused. */
+  #route(stream: ByteStream, frame: Uint8Array, isPlain: boolean): Joined | undefined {
     const hello = frames.decodeHello(frame);
     if (hello !== undefined) {
       const group = this.#groups.get(hello.group);
       if (group === undefined && !isPlain) for (const other of this.#groups.values()) other.called(hello);
       return hello.to === group?.self ? group?.accepted(stream, hello, isPlain) : undefined;
     }
+    // The plaintext phase is only for servers. Clients and requests must use the key.
     if (isPlain) return undefined;
     const client = frames.decodeClientHello(frame);
     if (client === undefined) return this.requests.accept(stream, frame);
@@ -283,47 +325,59 @@ export class RaftNetwork {
     return group?.acceptedClient(stream, client);
   }
 
-  /** One timer for all streams, while there are any. */
-  #wakeLater(): void {
-    if (this.#cancelTick !== undefined || (this.#groups.size === 0 && this.#strange.size === 0)) return;
+  /** Schedules the next tick, unless there are no groups and no new streams to check. */
+  #scheduleTick(): void {
+    if (this.#cancelTick !== undefined || (this.#groups.size === 0 && this.#awaitingHello.size === 0)) return;
     const { clock } = this.#ports;
     this.#cancelTick = clock.wakeAt(clock.now() + tickMs, () => {
       this.#cancelTick = undefined;
       for (const group of this.#groups.values()) group.tick();
-      for (const [stream, ticks] of this.#strange) {
-        this.#strange.set(stream, ticks + 1);
+      for (const [stream, ticks] of this.#awaitingHello) {
+        this.#awaitingHello.set(stream, ticks + 1);
         if (ticks >= helloTicksMax) stream.abort();
       }
-      this.#wakeLater();
+      this.#scheduleTick();
     });
   }
 }
 
 /**
- * The most servers outside the configuration to which this server connects at a time. One of them may be the leader
- * that adds it.
+ * The most servers outside the configuration that this server connects to at a time. It has to connect to some, because
+ * one of them may be a leader that is adding it to the group.
  */
 const unknownPeersMax = 8;
-/** Servers outside the configuration whose addresses are kept. */
+/** Limits the number of servers for which `learn` stores addresses, and the number of refused callers remembered. */
 const addressBooksMax = 256;
-/** Accepted streams are closed after this many ticks of silence: 3 s. */
+/** A stream from a server that sends keep-alives is closed after this many ticks of silence (3 s). */
 const silentTicksMax = 6;
 
-/** Keeps apart two groups with the same name. */
+/**
+ * Keeps apart two groups that have the same name. Each server puts a greeting, which identifies its group, into the
+ * hello of its streams, and the receiver decides whether to accept it.
+ */
 export interface GroupGreeting {
-  /** The text with which this server opens a stream to another one. */
+  /** Returns the greeting that this server sends when it opens a stream to another server. */
   greeting(): string;
-  /** Whether a stream with this text is accepted. It is empty if the sender has none. */
+  /** Whether to accept a stream with this greeting. The greeting is empty if the sender has none. */
   admits(from: ServerId, greeting: string): boolean;
-  /** False: the clients may mean another group, so their requests are refused. */
+  /**
+   * Whether this server may serve clients. While it is false, their requests are refused, because they may be meant for
+   * another group.
+   */
   mayServe(): boolean;
-  /** The text by which clients recognize the group (default: they accept this server for any group). */
+  /** Returns the name by which clients recognize the group. Without it, they accept this server for any group. */
   readonly storeName?: (() => string) | undefined;
-  /** The label of the cluster. Streams with another one are refused (default: labels are not compared). */
+  /** The label of the cluster. Streams with a different label are refused (default: labels are not compared). */
   readonly label?: string | undefined;
-  /** Another name under which clients reach the group: its name without the lineage. */
+  /**
+   * A second name under which clients can reach the group. A restored, recovered or forked group is called
+   * `NAME+LINEAGE` on the wire, and this is the bare `NAME`.
+   */
   readonly clientGroup?: string | undefined;
-  /** For a fork: the addresses in its log up to this entry are those of the original, and are not used. */
+  /**
+   * For a group that was forked from a copy of another: the last log index that it inherited. The addresses in entries
+   * up to this index belong to the original group, and are ignored.
+   */
   readonly forkedAt?: number | undefined;
 }
 
@@ -331,28 +385,33 @@ interface GroupOptions {
   readonly group: string;
   readonly groupId?: GroupGreeting | undefined;
   readonly self: ServerId;
-  /** The address for other servers (default: where it listens). */
+  /** The address at which other servers reach this server (default: the address that it listens on). */
   readonly address?: string | undefined;
   readonly payloads: PayloadCodec;
   readonly receive: (from: ServerId, message: Message) => void;
-  /** More bytes of a long message have arrived. */
+  /** Called when more bytes of a large message have arrived, before the message is complete. */
   readonly receiving?: ((from: ServerId) => void) | undefined;
   /** @deprecated It is never called. Leave it out. */
   readonly slowRequests?: ((waitedMs: number) => void) | undefined;
   readonly connected: (peer: ServerId) => void;
   readonly disconnected: (peer: ServerId) => void;
-  /** Another server has sent a new address of its own. */
+  /** Called when another server announces its address for the first time, or announces a different one. */
   readonly heard?: ((peer: ServerId, address: string) => void) | undefined;
-  /** A server has connected for an unknown group whose name is this group's name, `+` and a suffix. */
+  /**
+   * Called when a server connects for a group that is not on this port, but whose name is this group's name followed by
+   * `+` and a suffix. That may be this group with a new lineage, after a restore or a recovery.
+   */
   readonly onStranger?: ((group: string) => void) | undefined;
-  /** Serves clients on the same port; absent: their streams are refused. */
+  /** Serves clients on the same port. Without it, their streams are refused. */
   readonly serveClient?: ServeClient | undefined;
 }
 
 interface GroupPorts {
   readonly self: string;
   readonly dial: Dial;
-  /** For servers of a version without encryption. Undefined: there is no key, or unencrypted streams are refused. */
+  /**
+   * Set if the group joined in its plaintext phase. Undefined if the cluster has no key, or requires it of everyone.
+   */
   readonly plaintext:
     | {
         readonly dial: Dial;
@@ -362,15 +421,16 @@ interface GroupPorts {
     | undefined;
   readonly clock: Clock;
   readonly logger: Logger;
+  /** Counts a dropped message. */
   readonly drop: () => void;
 }
 
-/** A stream of another server. */
+/** An accepted stream from another server. */
 interface Accepted {
   readonly from: ServerId;
   readonly address: string;
   readonly isPlain: boolean;
-  /** Whether the peer sends keep-alives. If it does, it has failed when it is silent. */
+  /** Whether the peer has sent a keep-alive on this stream. Only then does silence mean that it has failed. */
   sendsKeepalives: boolean;
   silentTicks: number;
 }
@@ -384,16 +444,19 @@ class Group {
   readonly #links = new Map<ServerId, Link>();
   readonly #addresses = new Map<ServerId, PeerAddresses>();
   readonly #accepted = new Map<ByteStream, Accepted>();
-  /** The servers whose hello `admits` has refused lately. They run, and call again twice a second. */
+  /**
+   * The servers whose greeting was recently refused. `hearsFrom` includes them, because they are evidently running.
+   * They dial again twice a second, which keeps their entries from expiring.
+   */
   readonly #refused = new Map<ServerId, Pick<Accepted, 'from' | 'address' | 'silentTicks'>>();
-  /** The streams of clients, and the client if it wants the addresses of the servers. */
+  /** The streams of clients. The value is set only for clients that want to be sent the servers' addresses. */
   readonly #clients = new Map<ByteStream, ReturnType<typeof serveStream> | undefined>();
   readonly #entries: EntriesCodec;
   #configured: ReadonlySet<ServerId> = new Set();
   #voters: readonly ServerId[] = [];
   /**
-   * The servers that may still run a version without encryption. At first, these are all servers in the configuration.
-   * A server is removed when it has proved that it has the key. Servers that are added later must use the key.
+   * In the plaintext phase: the servers that may still run a release without encryption. The set starts with the
+   * servers of the first configuration, and only shrinks. Servers that are added later must use the key.
    */
   #unproven: Set<ServerId> | undefined;
 
@@ -411,22 +474,23 @@ class Group {
     this.#voters = allVoters(configuration);
     if (this.#ports.plaintext !== undefined && this.#configured.size > 0) {
       this.#unproven ??= new Set([...this.#configured, this.self]);
-      for (const id of this.#unproven) if (id === this.self || !this.#configured.has(id)) this.#mustSeal(id);
+      for (const id of this.#unproven) if (id === this.self || !this.#configured.has(id)) this.#requireKey(id);
     }
     for (const id of this.#configured) {
       if (id === this.self) continue;
       const address = addresses[id];
-      if (address !== undefined) this.#book(id).configure(address);
-      if (this.#book(id).all.length > 0) this.#link(id).hurry(false);
+      if (address !== undefined) this.#addressBook(id).configure(address);
+      if (this.#addressBook(id).all.length > 0) this.#ensureLink(id).hurry();
     }
   }
 
   learn(id: ServerId, addresses: readonly string[]): void {
     if (id === this.self) return;
     if (!this.#addresses.has(id) && (addresses.length === 0 || this.#addresses.size >= addressBooksMax)) return;
-    this.#book(id).learn(addresses);
-    // The configuration may have no address for this server.
-    (this.#configured.has(id) && addresses.length > 0 ? this.#link(id) : this.#links.get(id))?.hurry(false);
+    this.#addressBook(id).learn(addresses);
+    // A server of the configuration has no link yet if these are its first addresses, so create one. For any other
+    // server, only update an existing link.
+    (this.#configured.has(id) && addresses.length > 0 ? this.#ensureLink(id) : this.#links.get(id))?.hurry();
   }
 
   /** The current or last address of a server. */
@@ -434,7 +498,7 @@ class Group {
     return this.#links.get(id)?.address ?? this.#addresses.get(id)?.all[0];
   }
 
-  /** Whether a server at this address sends raft's messages now. A forwarder in front of a stopped server sends none. */
+  /** Whether a server that is known under this address has a stream to this server, or has just tried to open one. */
   hearsFrom(address: string): boolean {
     const callers = [...this.#accepted.values(), ...this.#refused.values()];
     return callers.some((one) => one.address === address || this.#addresses.get(one.from)?.all.includes(address));
@@ -450,8 +514,9 @@ class Group {
   }
 
   /**
-   * `isPlain`: the port is encrypted, but this stream is not. Undefined: the stream is refused, because its sender must
-   * use the key, or belongs to another group.
+   * Takes over a stream from another server. Returns undefined to refuse it, because the sender belongs to another
+   * cluster or group, or must use the key.
+   * @param isPlain The cluster has a key, but this stream is unencrypted.
    */
   accepted(stream: ByteStream, { from, address, groupId = '', label }: Hello, isPlain: boolean): Joined | undefined {
     if (this.#isOtherLabel(label)) return undefined;
@@ -465,8 +530,8 @@ class Group {
     const accepted: Accepted = { from, address, isPlain, sendsKeepalives: false, silentTicks: 0 };
     this.#accepted.set(stream, accepted);
     if (!isPlain) {
-      this.#proved(from);
-      this.#meet(accepted);
+      this.#markProven(from);
+      this.#dialBack(accepted);
     }
     return {
       keepalive: frameOf(frames.keepalive),
@@ -484,7 +549,10 @@ class Group {
     };
   }
 
-  /** Undefined: this group serves no clients, or none of that cluster. */
+  /**
+   * Takes over a client's stream. Returns undefined if this group serves no clients, or the client belongs to another
+   * cluster.
+   */
   acceptedClient(stream: ByteStream, { wantsServers, label }: ClientHello): Joined | undefined {
     const { serveClient, payloads, groupId } = this.#options;
     if (serveClient === undefined || this.#isOtherLabel(label)) return undefined;
@@ -501,7 +569,7 @@ class Group {
     if (to === self && group.startsWith(`${own}+`)) onStranger?.(group);
   }
 
-  /** Called at equal intervals: sends keep-alives, and closes streams whose peer sends none. */
+  /** Sends keep-alives, closes silent streams and unneeded links, and sends changed addresses to the clients. */
   tick(): void {
     for (const link of this.#links.values()) link.tick();
     for (const [id, refused] of this.#refused) if (++refused.silentTicks > silentTicksMax) this.#refused.delete(id);
@@ -509,14 +577,14 @@ class Group {
     const calling = new Set<ServerId>();
     for (const [stream, accepted] of this.#accepted) {
       calling.add(accepted.from);
-      if (!this.#links.has(accepted.from) && !accepted.isPlain) this.#meet(accepted);
+      if (!this.#links.has(accepted.from) && !accepted.isPlain) this.#dialBack(accepted);
       if (accepted.sendsKeepalives && ++accepted.silentTicks > silentTicksMax) stream.abort();
     }
     const servers = this.#clients.size === 0 ? [] : this.#servers();
     for (const client of this.#clients.values()) client?.sendServers(servers);
     for (const [id, link] of this.#links) {
       if (this.#configured.has(id) || calling.has(id)) continue;
-      // This server was removed from the group, or never belonged to it, and is silent now.
+      // The peer is not in the configuration and has no stream to this server, so the link is no longer needed.
       link.close();
       this.#links.delete(id);
       this.#addresses.delete(id);
@@ -532,19 +600,21 @@ class Group {
   }
 
   /**
-   * A server that waits to be added knows no other servers. So it connects to servers that have connected to it, to
-   * respond to them.
+   * Notes the address in a caller's hello, and makes sure that there is a link to the caller. This includes callers
+   * outside the configuration: a server that is waiting to be added knows no other servers, but must be able to respond
+   * to the leader.
    */
-  #meet({ from, address }: Accepted): void {
+  #dialBack({ from, address }: Accepted): void {
     if (from === this.self || tryParseAddress(address) === undefined) return;
     const link = this.#links.get(from);
     const unknownPeerCount = [...this.#links.keys()].filter((id) => !this.#configured.has(id)).length;
     if (link === undefined && !this.#configured.has(from) && unknownPeerCount >= unknownPeersMax) return;
-    const news = this.#book(from).announce(address, link?.isOpen === true);
-    (link ?? this.#link(from)).hurry(news === 'moved');
+    const news = this.#addressBook(from).announce(address, link?.isOpen === true);
+    (link ?? this.#ensureLink(from)).hurry({ hasMoved: news === 'moved' });
     if (news !== 'known') this.#options.heard?.(from, address);
   }
 
+  /** Whether a caller belongs to another cluster. If either side has no label, they are assumed to match. */
   #isOtherLabel(label: string | undefined): boolean {
     return label !== undefined && label !== (this.#options.groupId?.label ?? label);
   }
@@ -555,25 +625,29 @@ class Group {
     return [...this.#configured].flatMap((id) => (id === this.self ? address : (this.addressOf(id) ?? [])));
   }
 
+  /** Ends the plaintext phase early if `continues` says so, by treating all remaining servers as proven. */
   #checkPlaintext(): void {
     const unproven = [...(this.#unproven ?? [])];
     if (unproven.length === 0 || this.#ports.plaintext?.continues(unproven) !== false) return;
-    for (const id of unproven) this.#proved(id);
+    for (const id of unproven) this.#markProven(id);
   }
 
-  /** Refuses unencrypted streams of this server from now on. False: they were refused already. */
-  #mustSeal(id: ServerId): boolean {
+  /**
+   * Refuses new unencrypted streams from the server `id`, and ends the plaintext phase if it was the last unproven
+   * server. Returns false if it already had to use the key.
+   */
+  #requireKey(id: ServerId): boolean {
     if (this.#unproven?.delete(id) !== true) return false;
     if (this.#unproven.size === 0) this.#ports.plaintext?.ended();
     return true;
   }
 
   /**
-   * The server has proved that it has the key. Its unencrypted streams are closed, because they could come from
-   * somebody else.
+   * Records that a server has proved that it has the key. Closes the unencrypted streams to and from it, because their
+   * other end could be an impostor.
    */
-  #proved(id: ServerId): void {
-    if (!this.#mustSeal(id)) return;
+  #markProven(id: ServerId): void {
+    if (!this.#requireKey(id)) return;
     this.#links.get(id)?.refusePlaintext();
     for (const [stream, { from, isPlain }] of this.#accepted) if (isPlain && from === id) stream.abort();
   }
@@ -584,13 +658,14 @@ class Group {
     else this.#options.receive(from, message);
   }
 
-  #book(id: ServerId): PeerAddresses {
+  #addressBook(id: ServerId): PeerAddresses {
     const book = this.#addresses.get(id) ?? new PeerAddresses();
     this.#addresses.set(id, book);
     return book;
   }
 
-  #link(id: ServerId): Link {
+  /** Returns the link to a server. If there is none, creates one, which starts to dial immediately. */
+  #ensureLink(id: ServerId): Link {
     const known = this.#links.get(id);
     if (known !== undefined) return known;
     const { group, address = this.#ports.self, connected, disconnected, groupId } = this.#options;
@@ -602,7 +677,7 @@ class Group {
       plainDial: () => (this.#unproven?.has(id) === true ? plaintext?.dial : undefined),
       clock,
       logger,
-      addresses: this.#book(id),
+      addresses: this.#addressBook(id),
       hello: () =>
         frames.encodeHello({
           group,
@@ -612,11 +687,12 @@ class Group {
           groupId: groupId?.greeting(),
           label: groupId?.label,
         }),
-      // Keep-alives between all pairs would grow with the square of the servers. An election needs only those of voters.
+      // The keep-alives between all pairs of servers would grow quadratically. In a large group, only the links between
+      // voters stay awake while idle, because an election needs them.
       mayBeDormant: () =>
         this.#configured.size > smallGroupMax && !(this.#voters.includes(id) && this.#voters.includes(this.self)),
       onOpen: (isPlain) => {
-        if (!isPlain) this.#proved(id);
+        if (!isPlain) this.#markProven(id);
         connected(id);
       },
       onBroken: () => disconnected(id),

@@ -1,3 +1,21 @@
+// A small request-response protocol between nodes, on the same port as Raft's messages. Nodes use it outside the log,
+// for example to find or found a group and to poll each other's status. Requests and responses are opaque bytes here.
+// `RaftNetwork` owns the `PeerRequests`, and passes it the incoming streams that do not begin with a hello.
+//
+// A stream carries one request at a time:
+//
+//   caller                                responder
+//     | -- magic, version, request -------> |
+//     | <-- response ---------------------- |
+//     | <-- empty frame ------------------- |   the stream may be used for another request
+//
+// The caller keeps a pool of idle streams for each address, because a TLS handshake costs many times as much as a
+// request. For the same reason, the stream of a poll that times out is kept as a "late" stream, and returns to the pool
+// if the response arrives within `lateMs`. Otherwise a node that responds late because it is short of CPU would get a
+// new handshake with every poll, and would never catch up.
+//
+// Servers of the oldest release, and those made with `createRaft`, close the stream without responding. They are called
+// "mute" servers: see `isFromMuteServer`.
 import { GrpError, type ByteStream, type Cancel, type Clock, type Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter, frameOf, FrameReader } from '@grp/core/wire';
@@ -5,29 +23,35 @@ import { raftError } from '../errors.ts';
 import type { Dial } from './dial.ts';
 import { frameBytesMax } from './frames.ts';
 
-const magic = 0x67_72_70_71; // 'grpq': a request, where 'grpr' is a server of a group and 'grpc' a client
+const magic = 0x67_72_70_71; // 'grpq'. Streams from servers begin with 'grpr', and those from clients with 'grpc'.
 const version = 1;
-/** Longest request. A list of 64 servers with long names needs much less. */
+/** The size limit of a request or a response. A list of 64 servers with long names needs much less. */
 export const requestBytesMax = 262_144;
-/** Requests that are handled at the same time. More are refused. */
+/** The most incoming requests that are handled concurrently. Further requests are refused. */
 const openMax = 256;
 const responseTimeoutMs = 5_000;
-/** A stream without requests is closed after this time. The accepting side waits twice as long. */
+/** The caller closes a stream that has been idle for this long. The responder waits twice as long. */
 const idleMs = 10_000;
-/** Most idle streams to one address, and most late ones. The groups of a node ask at once, each on its own stream. */
+/**
+ * The most idle streams to one address, and also the most late streams. Several are needed because the groups of a node
+ * send requests concurrently, each on its own stream.
+ */
 const idleMax = 8;
-/** After the timeout of a poll, a stream waits this long for the connection or the response, so that it can be used again. */
+/** After a poll has timed out, its stream waits this much longer to connect or to receive the response. */
 const lateMs = 5_000;
 
 /**
- * Responds to a request of another node. If it throws an error, the stream ends, and the other node does not learn the
- * reason.
+ * Handles a request from another node, and returns the response. If it throws, the stream is closed, and the other node
+ * does not learn the reason.
  */
 export type AnswerRequest = (request: Uint8Array) => Promise<Uint8Array> | Uint8Array;
 
 /** A stream on which another node sends requests. */
 export interface AcceptedRequest {
-  /** False: the frame is not a request, or the previous request has no response yet. */
+  /**
+   * Handles the next frame. Returns false if the stream must be closed, for example because the frame is not a request
+   * or the previous request is still unanswered.
+   */
   take(frame: Uint8Array): boolean;
   drained(): void;
   close(): void;
@@ -36,31 +60,25 @@ export interface AcceptedRequest {
 interface RequestPorts {
   readonly dial: Dial;
   readonly clock: Clock;
-  /** Whether a server at this address sends raft's messages to this node (default: none does). */
+  /** Whether this node is receiving Raft messages from a server at this address (default: always false). */
   readonly hearsFrom?: (address: string) => boolean;
 }
 
-/** Sends a request on an open stream. */
+/** Sends a request on one particular stream. The pool represents each stream by this function. */
 type Ask = (request: Uint8Array, timeoutMs: Millis, isPoll: boolean) => Promise<Uint8Array>;
 
-/**
- * Requests between nodes on the port of raft, for example to find or create a group. A stream has one request at a
- * time. Nodes of earlier versions close such a stream.
- *
- * Invariant: a node that responds, however late within `lateMs`, soon gets no new connections for polls. A TLS handshake
- * costs many times as much as a request, so a node that is short of CPU would stay late because of them.
- */
+/** Sends requests to other nodes on Raft's port, and responds to theirs. */
 export class PeerRequests {
   readonly #dial: Dial;
   readonly #clock: Clock;
   readonly #hearsFrom: (address: string) => boolean;
-  /** Open streams without a request, by address, the most recently used one last. */
+  /** The pool of idle streams by address, with the most recently used stream last. */
   readonly #idle = new Map<string, Ask[]>();
-  /** Streams whose request has timed out, with their address. */
+  /** The streams whose poll has timed out, each with its address. */
   readonly #late = new Map<ByteStream, string>();
   #isClosed = false;
   #openCount = 0;
-  /** Absent: requests are refused. */
+  /** The handler for incoming requests. While it is undefined, they are refused. */
   answer: AnswerRequest | undefined;
 
   constructor({ dial, clock, hearsFrom = () => false }: RequestPorts) {
@@ -69,17 +87,20 @@ export class PeerRequests {
     this.#clock = clock;
   }
 
-  /** Accepts a stream by its first frame. Undefined: the frame is not a request, or there are too many requests. */
+  /**
+   * Takes over an incoming stream, given its first frame. Returns undefined if the frame is not a request, if there is
+   * no handler, or if too many requests are in progress.
+   */
   accept(stream: ByteStream, first: Uint8Array): AcceptedRequest | undefined {
     let state: 'idle' | 'busy' | 'closed' = 'idle';
     let cancel: Cancel = () => {};
-    const leave = (next: typeof state): void => {
+    const setState = (next: typeof state): void => {
       if (state === 'busy') this.#openCount--;
       state = next;
     };
     const reply = (response: Uint8Array | undefined): void => {
       if (state === 'closed') return;
-      leave('idle');
+      setState('idle');
       if (response === undefined || response.length > requestBytesMax) return stream.abort();
       // The empty frame tells the other node that another request may follow.
       stream.write(new ByteWriter(response.length + 8).u32(response.length).raw(response).u32(0).finish());
@@ -97,15 +118,16 @@ export class PeerRequests {
     };
     const close = (): void => {
       cancel();
-      leave('closed');
+      setState('closed');
     };
     return take(first) ? { take, drained: () => {}, close } : undefined;
   }
 
   /**
-   * Asks the node that listens at `to`.
-   * @param isPoll the request does no harm if it arrives after its timeout, and after the next one
-   * @throws GrpError RAFT_PEER_SILENT
+   * Sends a request to the node at the address `to`, and resolves to its response.
+   * @param isPoll Set this if the request is harmless even when it arrives after its timeout, and after a later
+   *   request. Its stream is then kept for reuse after a timeout, instead of being aborted.
+   * @throws GrpError RAFT_PEER_SILENT if the node cannot be reached, closes the stream or does not respond in time
    */
   async ask(
     to: string,
@@ -113,30 +135,32 @@ export class PeerRequests {
     timeoutMs: Millis = responseTimeoutMs,
     isPoll = false,
   ): Promise<Uint8Array> {
-    const known = this.#idle.get(to)?.pop();
+    const pooled = this.#idle.get(to)?.pop();
     try {
-      if (known !== undefined) return await known(request, timeoutMs, isPoll);
+      if (pooled !== undefined) return await pooled(request, timeoutMs, isPoll);
     } catch (cause) {
-      // After a power cut, the other host no longer knows the connection. The node may respond on a new one.
+      // A pooled stream may be dead, for example if the other host has lost power and restarted. If the stream was
+      // closed, retry on a new one.
       if (!wasConnected(cause)) throw cause;
     }
     return this.#open(to, timeoutMs)(request, timeoutMs, isPoll);
   }
 
-  /** From now on, no stream outlasts the timeout of its request, so that none delays the exit. */
+  /** Aborts the late streams and keeps no new ones, so that they cannot delay the exit of the process. */
   close(): void {
     this.#isClosed = true;
     for (const stream of this.#late.keys()) stream.abort();
   }
 
-  /** Opens a stream to another node, for one request after the other. */
+  /** Opens a stream to another node, and returns the function that sends requests on it, one at a time. */
   #open(to: string, dialMs: Millis): Ask {
     const reader = new FrameReader(frameBytesMax);
     let isConnected = false;
     let request: Uint8Array;
     let waiting: Resolvers<Uint8Array> | undefined;
     let cancel: Cancel = () => {};
-    const after = (ms: Millis, action: () => void): void => {
+    // The stream has a single timer, so this replaces the previous one.
+    const setTimer = (ms: Millis, action: () => void): void => {
       cancel();
       cancel = this.#clock.wakeAt(this.#clock.now() + ms, action);
     };
@@ -150,29 +174,31 @@ export class PeerRequests {
       waiting = undefined;
       stream.abort();
     };
+    // Handles the timeout of a poll: rejects the request, but keeps the stream as a late one.
     const linger = (): void => {
       const lateCount = [...this.#late.values()].filter((address) => address === to).length;
       if (this.#isClosed || lateCount >= idleMax) return fail('timeout');
       this.#late.set(stream, to);
       reject('timeout');
-      // A request that has not left yet must not arrive after its sender has given up.
+      // If the request has not been sent yet, never send it. If it has, `waiting` stays set to consume the late
+      // response.
       if (!isConnected) waiting = undefined;
-      after(lateMs, () => stream.abort());
+      setTimer(lateMs, () => stream.abort());
     };
     const take = (frame: Uint8Array): void => {
       if (waiting !== undefined) {
         if (frame.length > requestBytesMax) return fail('its response is not understood');
         waiting.resolve(frame);
         waiting = undefined;
-        after(idleMs, () => stream.abort());
-      } else if (frame.length === 0) this.#rest(to, stream, ask);
+        setTimer(idleMs, () => stream.abort());
+      } else if (frame.length === 0) this.#keepIdle(to, stream, ask);
     };
     const stream: ByteStream = this.#dial(
       to,
       {
         onOpen: () => {
           isConnected = true;
-          if (waiting === undefined) this.#rest(to, stream, ask);
+          if (waiting === undefined) this.#keepIdle(to, stream, ask);
           else stream.write(request);
         },
         onData(bytes) {
@@ -192,16 +218,17 @@ export class PeerRequests {
     const ask: Ask = (query, timeoutMs, isPoll) => {
       const asked = withResolvers<Uint8Array>();
       waiting = asked;
-      after(timeoutMs, isPoll ? linger : () => fail('timeout'));
+      setTimer(timeoutMs, isPoll ? linger : () => fail('timeout'));
       request = frameOf(new ByteWriter(query.length + 16).varint(magic).varint(version).raw(query).finish());
       if (isConnected) stream.write(request);
-      return asked.promise; // `write` can have ended the stream, and with it `waiting`
+      // Do not use `waiting` here: `write` may have closed the stream synchronously, which clears it.
+      return asked.promise;
     };
     return ask;
   }
 
-  /** Keeps a stream for the next request. */
-  #rest(to: string, stream: ByteStream, ask: Ask): void {
+  /** Puts a stream into the pool, or aborts it if the pool is full. */
+  #keepIdle(to: string, stream: ByteStream, ask: Ask): void {
     this.#forget(to, stream, ask);
     const others = this.#idle.get(to) ?? [];
     if (others.length >= idleMax) stream.abort();
@@ -216,7 +243,7 @@ export class PeerRequests {
   }
 }
 
-/** Undefined: the frame is not a request of this version. */
+/** Returns the request in a frame, or undefined if the frame is not a request of this version. */
 function decodeRequest(frame: Uint8Array): Uint8Array | undefined {
   const reader = new ByteReader(frame);
   if (reader.varint() !== magic || reader.varint() !== version) return undefined;
@@ -224,17 +251,21 @@ function decodeRequest(frame: Uint8Array): Uint8Array | undefined {
   return reader.isBroken || request.length > requestBytesMax ? undefined : request;
 }
 
-/** Whether the other side accepted the connection and then closed it. That alone proves no server: see `isFromMuteServer`. */
+/**
+ * Whether a request failed after the other side had accepted the connection, for a reason other than a timeout. Usually
+ * the other side has closed the stream. That alone does not prove that a server runs there: see `isFromMuteServer`.
+ */
 export function wasConnected(cause: unknown): boolean {
   if (!(cause instanceof GrpError) || cause.code !== 'RAFT_PEER_SILENT') return false;
   return cause.context['isConnected'] === true && cause.context['problem'] !== 'timeout';
 }
 
 /**
- * Whether a running server has closed the request, as those of the oldest release and of `createRaft` do.
+ * Whether a request failed because it went to a mute server, which is running but closes all requests.
  *
- * Invariant: no rule is relaxed for a server that does not run. Example: a TCP forwarder accepts the connection, and closes
- * it because its server is stopped. No messages of raft come from there, so this counts as silence.
+ * Callers relax some rules for mute servers, so a stopped server must not be mistaken for one. A TCP forwarder in front
+ * of a stopped server also accepts the connection and then closes it. The difference is that a mute server sends Raft
+ * messages to this node (`isHeard`).
  */
 export function isFromMuteServer(cause: unknown): boolean {
   return wasConnected(cause) && (cause as GrpError).context['isHeard'] === true;

@@ -1,7 +1,14 @@
-// What an operator has decided about single servers: which learners stay learners, and which server a name means.
+// Applies an operator's decisions about individual servers: which learners must stay learners, and which server a name
+// in a command refers to.
 //
-// Pinned learners are listed by the name of their first node, so that the decision also holds for a node that does not run
-// yet, and for one that gets a new disk. Like the group's id, the list is not in the log.
+// The leader normally promotes learners by itself (votes.ts). A learner that an operator has added or demoted is
+// "pinned": it stays a learner until an operator promotes it. The list of pins holds node names rather than server ids,
+// so a pin also covers a node that is not running yet, or that gets a new disk and with it a new server id. The name is
+// that of the server's "first node", on which it was created and from which its id is derived: `n4` for the server
+// `n4.d36f29c2`.
+//
+// The list is not in the Raft log. The leader stores it in `memory.pinned`, and the other servers copy it from the
+// facts that they exchange (facts.ts).
 import { firstNodeOf } from '@grp/core/judgement';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, allVoters } from '../../protocol/configurations.ts';
@@ -12,30 +19,43 @@ import { pinnedMax, type LeaderList, type PeerFacts } from './facts.ts';
 import { nodeOf, peerOf } from './identity.ts';
 import { hasServer, type GroupState } from './state.ts';
 
-/** Whether this learner stays one until an operator promotes it. */
+/**
+ * Whether a learner is pinned. Learners that are left from a release before 0.1.0 can be pinned without being on the
+ * list, until a leader has stored the first one: see `hasLearnersOfPreview`.
+ */
 export function isPinned(state: GroupState, id: ServerId): boolean {
   return hasLearnersOfPreview(state) || state.memory.pinned?.ids.includes(firstNodeOf(id)) === true;
 }
 
-/** Whether the node of this server was told never to vote. */
+/** Whether the node that runs the server `id` is configured never to vote. */
 export function neverVotes(state: GroupState, id: ServerId): boolean {
   return (id === state.identity?.id ? state.options : peerOf(state, id)?.facts.view)?.neverVotes === true;
 }
 
-/** Whether an operator has added this new server by the name of its node, before its id was known. */
+/**
+ * Whether a peer is a new server that the group is waiting for. If an operator adds a node before its server id is
+ * known, the configuration has a placeholder under the name of the node.
+ */
 export function isAwaited(state: GroupState, { node, wantsIn }: PeerFacts): boolean {
   return wantsIn && hasServer(state, node as string) && state.memory.pinned?.ids.includes(node) === true;
 }
 
-/** The pinned nodes that have a learner and no voter. So a promotion or a removal ends the pin, whoever has led. */
+/**
+ * Returns the pins that still apply: those of nodes that have a learner and no voter. Because this is derived from the
+ * configuration, a promotion or a removal ends a pin no matter which leader carried it out.
+ */
 export function pinnedNodes(state: GroupState, { configuration }: RaftStatus): readonly string[] {
-  // After a move, a voter on the first node of a learner is not its successor.
+  // Compare the nodes that run the servers now, not their first nodes. If a learner's directory has moved to another
+  // node, a voter on its first node is an unrelated server, and must not end the pin.
   const voting = new Set(allVoters(configuration).map((id) => nodeOf(state, id)));
   const pinned = configuration.learners.filter((id) => isPinned(state, id) && !voting.has(nodeOf(state, id)));
   return [...new Set(pinned.map(firstNodeOf))].toSorted();
 }
 
-/** The list that replaces `before`. It is `before` itself if the entries are the same. */
+/**
+ * Returns a list of `ids` that supersedes `before`, or `before` itself if the ids are unchanged. Servers keep the list
+ * with the highest index, so the index must grow even if the log has not.
+ */
 export function listAfter(
   before: LeaderList | undefined,
   ids: readonly string[],
@@ -45,15 +65,19 @@ export function listAfter(
   return { index: Math.max(lastIndex, (before?.index ?? 0) + 1), ids };
 }
 
-/** The list of pinned learners that the leader should store while no change is under way. */
+/** Returns the list of pins that the leader should store while no membership change is in progress. */
 export function settledPins(state: GroupState, status: RaftStatus): LeaderList | undefined {
   const ids = pinnedNodes(state, status).slice(0, pinnedMax);
   return hasLearnersOfPreview(state) ? { index: status.lastIndex, ids } : listAfter(state.memory.pinned, ids, status);
 }
 
 /**
- * The servers that an operator means by an id or by the name of a node; none: the group knows no such server. The first
- * server of a node has the node's name as its id, and may be left from a disk that the node has lost.
+ * Resolves the name in an operator's command, which is a server id or a node name, to server ids. Returns an empty list
+ * if the group knows no such server.
+ *
+ * A node can have several servers in the configuration, because the server of a lost disk stays there for a while
+ * beside its successor. A removal applies to all of them, unless the name is exactly the id of one. Any other step
+ * applies to one server, preferably the one that is running.
  */
 export function serversMeant(
   state: GroupState,
@@ -63,7 +87,8 @@ export function serversMeant(
   const isMeant = (id: ServerId): boolean => id === name || nodeOf(state, id) === (name as string);
   const servers = status === undefined ? [] : allServers(status.configuration).filter(isMeant);
   if (type === 'remove') {
-    // The command that removes the server of a lost disk must never hit its successor.
+    // A node's first server has the node's name as its id, so the name is ambiguous. Take it as the id: a command to
+    // remove the server of a lost disk must never remove its successor, even if the old server is already gone.
     if (servers.includes(name) || dropped.includes(name)) return [name];
     return [...servers, ...dropped.filter(isMeant)];
   }

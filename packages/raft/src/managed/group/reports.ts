@@ -1,4 +1,10 @@
-// What this server and its peers have said about their group, in the form that the health check takes.
+// Converts what this server knows about its group into `ServerReport`s, the input of the health check (`judgeGroup` in
+// `@grp/core/judgement`). The health check decides, for example, whether a node can be stopped without losing the
+// quorum.
+//
+// The reports are built from this server's Raft status and from the "facts" that its peers last sent about themselves
+// (facts.ts). Nothing here sends a request. A caller that needs fresh data first runs a "survey", which polls all peers
+// (`GroupManager.survey`). A report with an `ageMs` of `Infinity` describes a server that no longer responds.
 import type { ServerReport } from '@grp/core/judgement';
 import { allServers } from '../../protocol/configurations.ts';
 import type { ServerId } from '../../protocol/types.ts';
@@ -22,8 +28,8 @@ function factsIn(view: GroupFacts) {
 }
 
 /**
- * Whether the leader has dropped this server, because it was silent while it wanted to leave. A leader older than 0.3.0
- * does not add it again.
+ * Whether the leader has removed this server from the configuration, because it stopped responding after it had asked
+ * to leave. A leader older than 0.3.0 does not add such a server again.
  */
 function isDropped(state: GroupState): boolean {
   const { status, leavingSince, memory } = state;
@@ -32,7 +38,7 @@ function isDropped(state: GroupState): boolean {
   return knownPeers(state).some((peer) => {
     const { reach, verdict, facts } = peer;
     const isOwn = facts.view?.groupId?.value === memory.groupId?.value && !foreignServers.includes(peer);
-    // Only a leader without a pending change says `mayLeave`.
+    // Only a leader with no membership change in progress sets `mayLeave`, so its `hasYou` is up to date.
     return isOwn && reach === 'answers' && verdict?.hasYou === false && verdict.mayLeave === true;
   });
 }
@@ -42,6 +48,7 @@ function ownReport(state: GroupState): ServerReport {
   const own = { node: options.name, id: identity?.id ?? null, ageMs: 0, ...factsIn(viewOf(state)) };
   if (conflictOf(state) !== undefined) return { ...own, state: 'apart' };
   if (isRemoved || isDropped(state)) return { ...own, state: 'empty' };
+  // A server that is still checking for a rival group, or for a copy of its directory, does not serve yet.
   const isUnsure = own.state === 'member' && (isChecking(state) || isCheckingMove(state));
   if (isUnsure) return { ...own, state: 'starting' };
   return { ...own, term: status?.term, servers: status?.configuration, commitIndex: status?.commitIndex };
@@ -51,10 +58,11 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
   const { node, id, view, wantsIn } = facts;
   const ageMs = reach === 'answers' ? state.now - heardAt : Infinity;
   if (view !== undefined) {
+    // Servers older than 0.2.0 do not report their leader, so assume that they follow the same one as this server.
     const leader = abilitiesOf(view).reportsQuorum ? view.leader : state.status?.leader;
     return { node, id, ageMs, ...factsIn(view), leader };
   }
-  // A server older than 0.1.0 reports no more than its id.
+  // There is no view if the node does not run this group, or if its server is older than 0.1.0.
   return {
     node,
     id,
@@ -65,16 +73,22 @@ function peerReport(state: GroupState, { facts, reach, heardAt }: KnownPeer): Se
 }
 
 /**
- * Whether a follower has missed its last request, and has not responded to the leader since the middle of that
- * request (`silentMs` can be a heartbeat old). The leader waits longer before it moves votes, but a verdict must not.
- * Example: c loses power, and a survey gives up on it after 1 s. If c still counted, the survey would allow b to stop.
+ * Whether a follower appears to have just failed: the last poll did not reach it, and its last Raft response is older
+ * than the midpoint of that poll. (The midpoint is used because `silentMs` can be out of date by a heartbeat.)
+ *
+ * The leader waits longer than this before it treats a follower as missing, but the health check cannot afford to. For
+ * example, of the voters a, b and c, c loses power, and a survey gives up on it after 1 s. If c were still reported as
+ * running, the health check would allow b to stop.
  */
 function hasFallenSilent({ now }: GroupState, peer: KnownPeer, silentMs: number): boolean {
   const { reach, isUnreached, checkedAt, tookMs = 0 } = peer;
   return reach === 'silent' && isUnreached === true && now - silentMs < checkedAt + tookMs / 2;
 }
 
-/** The reports of the servers of the configuration. The leader also knows how each of them follows it. */
+/**
+ * Returns reports for the servers in the configuration. On the leader, they also reflect each follower's replication
+ * progress.
+ */
 function serverReports(state: GroupState): readonly ServerReport[] {
   const { status } = state;
   if (status === undefined) return [ownReport(state)];
@@ -86,18 +100,22 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const silentMs = status.followers[id]?.silentMs ?? 0;
     if (peer !== undefined && hasFallenSilent(state, peer, silentMs)) return [peerReport(state, peer)];
 
-    // A mute server does not respond to requests, but follows the leader.
-    const said: ServerReport =
+    // The server is running. If it does not answer polls but follows the leader, it is a "mute" server (see
+    // `hasMutePeer`), and its report has to be built from the Raft status.
+    const report: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)
         : { node: nodeOf(state, id), id, ageMs: silentMs, state: 'member' };
-    return [{ ...said, isCaughtUp, isFull, isBarred }];
+    return [{ ...report, isCaughtUp, isFull, isBarred }];
   };
   const others = allServers(status.configuration).filter((id) => id !== status.id);
   return [{ ...ownReport(state), isBarred: healthOf(status.id).isBarred }, ...others.flatMap(reportOf)];
 }
 
-/** The reports of this server, of the others of its group, and of the nodes of its cluster that are outside it. */
+/**
+ * Returns reports for this server, for the other servers of its group, and for the nodes of its cluster that are
+ * outside the group.
+ */
 export function reportsOf(state: GroupState): readonly ServerReport[] {
   const servers = serverReports(state);
   const heard = new Set(servers.flatMap(({ node, ageMs }) => (ageMs === Infinity ? [] : node)));
@@ -105,6 +123,7 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
   const isForeign = (peer: KnownPeer): boolean => {
     const { id, view } = peer.facts;
     if (view?.phase !== 'member' || phaseOf(state) !== 'member') return false;
+    // A twin has the id of one of this group's servers, but is not the peer that `peerOf` takes for that server.
     const isTwin = id !== null && hasServer(state, id) && peerOf(state, id) !== peer;
     return isTwin || foreignServers.includes(peer) || view.lineage !== state.identity?.lineage;
   };
@@ -113,7 +132,7 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
   );
   const outside = knownPeers(state).filter((peer) => {
     const { node, id } = peer.facts;
-    // An old address of a server of the group says nothing new.
+    // Skip a silent address of one of this group's servers. `serverReports` already covers that server.
     const isOutdated = peer.reach !== 'answers' && hasServer(state, id) && !foreignServers.includes(peer);
     return !heard.has(node) && !isOutdated && (peer.isInvited || nodes.has(node));
   });
@@ -129,7 +148,10 @@ export function reportsOf(state: GroupState): readonly ServerReport[] {
   ];
 }
 
-/** Whether no node is known to have data of the group, and some run without its role. */
+/**
+ * Whether the group is still waiting to be formed: no node is known to have any of its data, and at least one node runs
+ * without the role that the group belongs to.
+ */
 export function awaitsOthers(state: GroupState): boolean {
   if ((state.status?.lastIndex ?? 0) > 0 || phaseOf(state) === 'starting') return false;
   const states = reportsOf(state).map((report) => report.state);

@@ -1,16 +1,19 @@
-// What a server knows about its Raft group and about the servers that it has met. Read this directory from here.
+// The state of the group manager: what a server knows about its Raft group and about the other servers that it has met.
+// Start here to read this directory. ADR 24 describes the design.
 //
-// Raft assumes that somebody chooses the servers, and that no disk is ever lost or cloned. The manager (`machine.ts`)
-// does that work. Servers exchange facts (`facts.ts`) outside the log, so this also works without a quorum.
+// Raft assumes that somebody chooses the servers, and that no disk is ever lost or cloned. The group manager
+// (machine.ts) takes care of both. Servers poll each other for "facts" (facts.ts), which are reports about themselves.
+// Facts travel outside the Raft log, so the manager also works without a quorum.
 //
-// | Phase      | The server                                  | Next                                                    |
-// | ---------- | ------------------------------------------- | ------------------------------------------------------- |
-// | `starting` | reads its directory, or opens its log       | `looking` without an id; otherwise `new` or `member`    |
-// | `looking`  | has an empty directory, and seeks the group | `starting`, with the id of a first voter or a new id    |
-// | `new`      | has an id and an empty log                  | `member`, when a leader has added it                    |
-// | `member`   | knows a configuration of the group          | stays, unless its log is empty and it `mustStartOver`   |
+// A server is in one of four phases (`phaseOf`):
+// - `starting`: it is reading its directory or opening its log. It becomes `looking` if it has no server id, and
+//   otherwise `new` or `member`.
+// - `looking`: its directory is empty, and it is searching for the group. It takes an id, either as one of the group's
+//   first voters or as a new server, and returns to `starting`.
+// - `new`: it has an id and an empty log. It becomes a `member` when a leader adds it.
+// - `member`: it knows a configuration of the group. It stays a member, unless its log is empty and it `mustStartOver`.
 //
-// These conditions are separate from the phase:
+// Independently of its phase, a server can be in the following conditions. A "fenced" server refuses to serve.
 //
 // | The server is                            | Field or rule | Until                                 | File          |
 // | ---------------------------------------- | ------------- | ------------------------------------- | ------------- |
@@ -21,23 +24,24 @@
 // | quarantined, because its replica differs | `isAside`     | its replica equals the majority's     | `../check/`   |
 //
 // Invariants:
-// 1. A server id stands for one disk. A server that finds its group after it has lost its disk takes a new id.
-//    Otherwise, it could vote twice in a term.
-// 2. A final group id never changes, and servers with different final ids exchange no Raft messages (`admits`). A
-//    restore or a recovery begins a new lineage, which tells its log from the one that it came from.
-// 3. A server tells others of its `memory` only what is on disk, so a crash takes nothing back.
-// 4. Only the leader changes the configuration, through the log, one change at a time (`nextSteps`). So outdated facts
-//    can cause a needless change, but no split brain.
-// 5. The leader adds a server as a learner. It promotes only learners that have caught up, and only if a majority of the
-//    new voters runs (`voteSteps`). That majority is also needed for an operator's change (`missingMajority`).
+// 1. A server id stands for one disk. A node that has lost its disk rejoins the group under a new server id, because it
+//    has forgotten its votes and could otherwise vote twice in a term.
+// 2. A group's id becomes "final" when all voters have stored it, and then never changes. Servers with different final
+//    ids exchange no Raft messages (`admits`). A restore or a recovery also gives the group a new "lineage", a tag that
+//    distinguishes its log from the log that it came from.
+// 3. A server tells others about its `memory` only once that is on disk, so a crash cannot undo what it has said.
+// 4. Only the leader changes the configuration, through the log and one change at a time (`nextSteps`). Stale facts can
+//    therefore cause an unnecessary change, but not a split brain.
+// 5. The leader adds servers as learners. It promotes only learners that have caught up, and only if a majority of the
+//    new voters is running (`voteSteps`). An operator's change needs the same majority (`missingMajority`).
 //
-// Example: the nodes a, b and c have the three voters, and a leads. Then c restarts with an empty disk.
-// 1. c is `looking`. a responds with a final group id, so c takes a new server id, here c2, and becomes `new`.
-// 2. c2 stores the group id, and its facts ask to join. a adds it as a learner, which a and b commit. c2 gets the log,
-//    and is a `member`.
-// 3. a sees that the node c runs another server, so the old voter is lost (`isReplaced`). When c2 has caught up, one
-//    joint change promotes it and demotes the old voter.
-// 4. a removes the old server. The group tolerates one failure again, and no operator was needed.
+// For example, the nodes a, b and c run the three voters, and a is the leader. Then c restarts with an empty disk.
+// 1. c is `looking`. a responds with a final group id, so c takes a new server id, say c2, and becomes `new`.
+// 2. c2 stores the group id, and asks in its facts to be added. a adds it as a learner, and a and b commit that change.
+//    c2 receives the log and becomes a `member`.
+// 3. a sees that node c now runs a different server, so the old voter is lost (`isReplaced`). When c2 has caught up,
+//    one joint change promotes c2 and demotes the old voter.
+// 4. a removes the old server. The group can tolerate a failure again, and no operator was needed.
 import type { Millis, Random } from '@grp/core';
 import type { MembershipStep } from '../../protocol/effects.ts';
 import { allServers, isVoter } from '../../protocol/configurations.ts';
@@ -49,18 +53,22 @@ import type { GroupMemory, PeerAnswer, PeerFacts, PeerQuestion, Phase, Replaceme
 export interface GroupOptions {
   /** The name of this node. */
   readonly name: string;
-  /** Its address for other servers. */
+  /** The address at which other servers reach this node. */
   readonly address: string;
+  /** The label of the cluster. Nodes with different labels ignore each other. */
   readonly label: string;
-  /** Whether it was told to join other nodes. */
+  /** Whether this node was given other nodes to join. */
   readonly hasSeeds: boolean;
-  /** The bounds for the number of voters. Undefined: only an operator changes the servers. */
+  /**
+   * The bounds within which the leader adjusts the number of voters. If undefined, the leader makes no automatic
+   * changes, and only an operator changes the servers.
+   */
   readonly voters: { readonly min: number; readonly max: number } | undefined;
-  /** This server stays a learner, and gives up a vote that it has (default false). */
+  /** This server stays a learner, and gives up its vote if it has one (default false). */
   readonly neverVotes?: boolean | undefined;
   /**
-   * Releases before 0.1.0 also promote the learners of this group by themselves, so they are not pinned (default
-   * false).
+   * Releases before 0.1.0 already promoted this group's learners automatically. Learners that are left from such a
+   * release are therefore not pinned: see pinned.ts (default false).
    */
   readonly wasAlwaysAutomatic?: boolean | undefined;
 }
@@ -69,91 +77,105 @@ export interface GroupOptions {
 export interface RunningServer {
   /** The name of its node. */
   readonly name: string;
-  /** Its id in the group. After its directory was emptied, it has another one. */
+  /** Its id in the group. A node whose directory was emptied gets a new server id. */
   readonly id: ServerId;
   readonly address: string;
 }
 
-/** What this server sees around itself, without asking anybody. */
+/** What the host can tell the manager without asking other servers. It is refreshed at each poll. */
 export interface Surroundings {
-  /** Addresses that belong to the cluster, according to seeds, the membership or a list of servers. */
+  /** Addresses that belong to the cluster, according to the seeds, the cluster membership or a list of servers. */
   readonly contacts: readonly string[];
-  /** The names of some seeds are still looked up, so `contacts` is not complete. */
+  /** The host names of some seeds are still being resolved, so `contacts` is incomplete. */
   readonly isLookingUp?: boolean | undefined;
-  /** Where the servers of the configuration were last reached. */
+  /** The addresses at which the servers of the configuration were last reached. */
   readonly members: readonly string[];
-  /** Servers of older releases that ask to be added in another way than by their facts. */
+  /**
+   * Servers that the host has learned of by itself. This is how the leader finds servers of older releases, which
+   * cannot ask to be added through their facts.
+   */
   readonly announced: readonly RunningServer[];
   /** The host has found its disk full or failing. The log may not have noticed that yet. */
   readonly isDiskFull?: boolean | undefined;
   /** The state of this server differs from that of the majority. */
   readonly isAside?: boolean | undefined;
-  /** Its state has only had the group's own bookkeeping, such as the registrations of file servers. */
+  /** This server has applied only bookkeeping commands, such as the registrations of file servers (unused.ts). */
   readonly isUnused?: boolean | undefined;
 }
 
 /** Who this server is, according to its directory. */
 export interface ServerIdentity {
   readonly id: ServerId;
+  /** Set if the group was restored, recovered or forked. */
   readonly lineage?: string | undefined;
-  /** The servers of its former group, if it has continued alone. */
+  /** If this server was recovered to continue alone: the other servers of its former group. */
   readonly former?: readonly ServerId[] | undefined;
-  /** The lineage of that group, if it had one. */
+  /** The lineage of the former group, if it had one. */
   readonly formerLineage?: string | undefined;
-  /** The store id of that group, by which its clients recognize the new one. */
+  /** The id under which clients knew the former group. It lets them recognize the new group as its successor. */
   readonly formerStore?: string | undefined;
 }
 
-/** What is known about one address. */
+/** What this server knows about the server at one address, and the state of its polling of that address. */
 export interface Peer {
   readonly address: string;
-  /** The newest facts from there, also if it no longer responds. */
+  /** The latest facts from this address. They are kept when the peer stops responding. */
   facts: PeerFacts | undefined;
-  /** Its last response to a request of this server. */
+  /** The peer's last response, which includes what it says about this server, such as whether it is a voter. */
   verdict: PeerAnswer | undefined;
   /**
-   * The time at which this server's id became final. The peer's proposal may be outdated until it responds to a later request.
-   * Example: b proposes y, then takes x, and stops. Only a hears of that. c takes the final x from a, and still sees b with y.
+   * Set to the current time when this server's group id becomes final, and cleared when the peer responds to a request
+   * sent after that. In between, a different id in `facts` may be a stale proposal, and does not prove that the peer
+   * belongs to another group.
+   *
+   * For example, b proposes y, then adopts x, and stops. Only a hears of the change. c takes the final id x from a, but
+   * its last facts from b still say y.
    */
   unconfirmedSince?: Millis | undefined;
+  /** When `facts` arrived, in a response or in a request from the peer. */
   heardAt: Millis;
-  /** `unknown`: the first request has not ended yet. */
+  /** Whether the peer is responding. It is `unknown` until facts arrive or the first request ends. */
   reach: 'unknown' | 'answers' | 'silent';
   /**
-   * One of the two servers was told that the other belongs to its cluster. An old address from the log is no such
-   * sign, because a node of another cluster may have it now.
+   * Whether the peer is accepted as part of this cluster, because one of the two servers was told that the other
+   * belongs to it (invitations.ts). An old address in the log is not enough, because a node of another cluster may have
+   * that address by now.
    */
   isInvited: boolean;
-  /** The last time at which there was a reason to ask it. */
+  /** The last time there was a reason to poll this address. Addresses that are no longer wanted are forgotten. */
   wantedAt: Millis;
   /** When the last request was sent. */
   askedAt: Millis;
+  /** A request is in flight. */
   isAsked: boolean;
-  /** The facts of this server have changed since then. */
+  /** The next request should be sent without the usual pause, typically because this server's facts have changed. */
   hasNews: boolean;
-  /** When the last request was sent that has ended, with or without a response. */
+  /** When the last completed request was sent, whether or not it got a response. */
   checkedAt: Millis;
   /** How long that request took. */
   tookMs?: Millis;
-  /** That request timed out, or got no connection. A refusal, in contrast, comes from a process that runs. */
+  /** That request timed out or could not connect. This is false for a refusal, which comes from a running process. */
   isUnreached?: boolean;
-  /** Requests in a row that it refused, as a mute server does: see `hasMutePeer`. */
+  /**
+   * How many requests in a row the peer has refused by closing the stream. "Mute" servers, which speak Raft but do not
+   * know these requests, always do that: see `hasMutePeer`.
+   */
   refusals: number;
 }
 
-/** An effect that the host executes. */
+/** An action that `ManagerMachine` asks its host, the `GroupManager`, to perform. */
 export type GroupEffect =
-  /** Respond with the input `observed`. */
+  /** Read the Raft status and the surroundings, and report them with the input `observed`. */
   | { readonly type: 'observe' }
-  /** Respond with the input `answered`. */
+  /** Poll a peer, and report the outcome with the input `answered`. */
   | { readonly type: 'ask'; readonly to: string; readonly request: PeerQuestion }
-  /** Respond with the input `saved`, when the data is synced. */
+  /** Write `memory` to disk, and report the input `saved` once it is synced. */
   | { readonly type: 'save'; readonly memory: GroupMemory }
-  /** Respond with the input `changed`, whether the change has succeeded or not. */
+  /** Change the configuration, and report the input `changed` whether or not that succeeds. */
   | { readonly type: 'change'; readonly steps: readonly MembershipStep[] }
-  /** A server of the group has responded at this address. */
+  /** Tell the network that a server of the group can be reached at this address. */
   | { readonly type: 'learn'; readonly id: ServerId; readonly address: string }
-  /** The group exists without this server, whose log is empty. It must begin again with a new id. */
+  /** Reopen the empty log under a new server id, because the group turns out to exist without this server. */
   | { readonly type: 'start-over' };
 
 /** The state of `ManagerMachine`. */
@@ -161,60 +183,73 @@ export interface GroupState {
   readonly options: GroupOptions;
   readonly random: Random;
   readonly startedAt: Millis;
-  /** Add this to `now` for the time of day. */
+  /** Add this to `now` to get the wall-clock time. */
   readonly wallOffsetMs: number;
   now: Millis;
-  /** Undefined: the directory is not read yet, or is empty. */
+  /** Undefined if the directory is empty or has not been read yet. */
   identity: ServerIdentity | undefined;
-  /** While the directory is empty: whether a list names this server as a first voter, and how many the list has. */
+  /**
+   * Set in the phase `looking`. If this server is on a list of first voters, `listedCount` is the length of that list.
+   */
   search: { readonly listedCount: number | undefined } | undefined;
-  /** Undefined: the log is not open. */
+  /** Undefined while the log is not open. */
   status: RaftStatus | undefined;
   surroundings: Surroundings;
-  /** When they last said `isLookingUp`. */
+  /** The last time at which `surroundings.isLookingUp` was true. */
   lookingUpAt?: Millis;
-  /** What is on disk. Nothing else is reported to others. */
+  /** What this server has stored about its group. It is updated only after a write has completed (invariant 3). */
   memory: GroupMemory;
   isSaving: boolean;
+  /** The peers by address. */
   readonly peers: Map<string, Peer>;
-  /** The servers that have left the configuration since this process started, the last ones. */
+  /** The servers that have most recently left the configuration, as far as this process has seen. */
   dropped: readonly ServerId[];
-  /** Those of them of which `removals` says whether an operator has removed them. Releases before 0.1.0 do not say. */
+  /**
+   * The servers in `dropped` for which `memory.removals` reliably tells whether an operator removed them. It does not
+   * if the server or the leader was older than 0.1.0.
+   */
   forgotten: readonly ServerId[];
   /** On the leader: since when each server of the configuration has been missing or leaving. */
   readonly goingSince: Map<ServerId, Millis>;
   /** On the leader: since when each server of the configuration has been missing. */
   readonly absentSince: Map<ServerId, Millis>;
+  /** An automatic change of the configuration is in progress. */
   isChanging: boolean;
-  /** Changes of an operator that are under way. */
+  /** The number of an operator's changes that are in progress. Automatic changes pause while there are any. */
   operatorChanges: number;
-  /** After a change, the next one waits until then. */
+  /** The earliest time for the next automatic change. */
   changeAt: Millis;
-  /** Since when this server wants to give up its vote. */
+  /** When this server asked to give up its vote, or undefined if it is not leaving. */
   leavingSince: Millis | undefined;
-  /** It leaves permanently, and not for a restart. */
+  /** This server is leaving permanently, rather than for a restart. */
   isRetiring?: boolean;
   /** The last time at which this server knew a leader. */
   ledAt: Millis;
-  /** The last other leader that this server has followed since its process started. */
+  /** The last leader, other than itself, that this server has followed since its process started. */
   followed?: ServerId;
-  /** Whether this server may serve although it has not heard all its contacts: see `isChecking`. */
+  /** True once the startup check for rival groups is over, or if none is needed: see `isChecking`. */
   hasChecked: boolean;
   /** When the log was first seen open. */
   openedAt: Millis | undefined;
   /** False until it is known that this server's directory does not also run at its old address: see `copies.ts`. */
   hasCheckedMove: boolean;
-  /** Set if this server's directory is a copy of one that runs. It lasts until the process ends. */
+  /**
+   * Set if this server's directory is a copy of a running server's. It names the original's node, and stays set until
+   * the process ends.
+   */
   original: { readonly node: string; readonly hasOtherLabel: boolean } | undefined;
+  /** A peer has reported that an operator removed this server from the group. */
   isRemoved: boolean;
-  /** Set as soon as this server knows that its group was replaced. `memory` has it when it is on disk. */
+  /** Set as soon as this server learns that its group was replaced. `memory.gaveWay` follows once that is on disk. */
   gaveWay: Replacement | undefined;
+  /** The effects that the current step has produced so far. */
   effects: GroupEffect[];
 }
 
 export function phaseOf({ identity, search, status }: GroupState): Phase {
   if (identity === undefined) return search === undefined ? 'starting' : 'looking';
   if (status === undefined) return 'starting';
+  // A server that has lost its log to corruption may look empty, but must keep its id and its lineage.
   if (status.loss !== undefined) return 'member';
   return allServers(status.configuration).length === 0 && status.lastIndex === 0 ? 'new' : 'member';
 }
@@ -225,7 +260,7 @@ export function hasServer({ status }: GroupState, id: ServerId | null | undefine
   return isVoter(status.configuration, id) || status.configuration.learners.includes(id);
 }
 
-/** Whether the log has another address for this server than the one that it has now. */
+/** Whether this server's current address differs from the address that the configuration has for it. */
 export function isMoved({ status, options }: GroupState): boolean {
   return (status?.configuration.addresses[status.id] ?? options.address) !== options.address;
 }

@@ -1,13 +1,18 @@
-// How a restored or recovered group replaces another one permanently.
+// Decides when a restored or recovered group permanently replaces another group of the same name. Such a group is
+// marked by a "lineage". machine.ts and conflict.ts apply these rules, and ADR 24 gives the background.
 //
-// Once it may have acknowledged writes, the other group must not serve again, even if its majority returns. So the winner
-// decides, stores that before it serves, and says it in its facts. The losers store it too, and tell each other.
+// Once the new group may have acknowledged writes, the old group must never serve again, even if its majority comes
+// back. A takeover therefore has three steps:
+// 1. The new group, which has a leader, learns from the old group's servers that they have no quorum (`nextReplaced`).
+// 2. It adds the old group to `memory.replaced`. It does not serve until that is on disk (`unreplacedRival`).
+// 3. The old group's servers find their group in the `replaced` list that the winner sends with its facts. They store
+//    that as `gaveWay`, and pass it on to each other (`replacementIn`).
 import { abilitiesOf } from '../older-releases.ts';
 import { replacedMax, type GroupFacts, type PeerFacts, type Replacement } from './facts.ts';
 import { compareGroups, groupKey, hasQuorum, maySucceed, rivalOf, foreignServersOf, viewNow } from './identity.ts';
 import { knownPeers, phaseOf, type GroupState, type KnownPeer } from './state.ts';
 
-/** The servers of other groups that seem to have no quorum, while this group may succeed them. */
+/** Returns the servers of other groups that this group could replace, and that appear to have no quorum. */
 function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] {
   return foreignServersOf(state).filter((peer) => {
     const view = viewNow(state, peer);
@@ -15,17 +20,25 @@ function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] 
   });
 }
 
-/** The voters of the groups that this one may replace. One of them may still have a leader. */
+/**
+ * Returns the voters' addresses of the groups that this group might replace. They are all polled before a takeover,
+ * because one of them may still have a leader.
+ */
 export function voterAddressesOfRivalGroups(state: GroupState): readonly string[] {
   if (state.identity?.lineage === undefined) return [];
   return foreignServersOf(state).flatMap(({ facts }) => facts.view?.voters ?? []);
 }
 
-/** Whether a group's servers have said that it has no quorum. Silence proves nothing: this server may be cut off. */
+/**
+ * Whether the group that `view` describes has lost its quorum, according to its own servers. Each of its voters must
+ * have been polled, and all servers that respond must report the loss. If none responds, the most recent report
+ * decides. Silence alone proves nothing, because this server may be the one that is cut off.
+ */
 function hasLostQuorum(state: GroupState, view: GroupFacts): boolean {
   const isAsked = (address: string): boolean =>
     address === state.options.address || (state.peers.get(address)?.reach ?? 'unknown') !== 'unknown';
-  // A removed server counts no running servers, and never has a leader.
+  // Ignore servers that were removed from that group, which report a `runningCount` of 0. They never have a leader,
+  // even if the group works.
   const servers = knownPeers(state).filter(
     ({ facts }) =>
       facts.view?.phase === 'member' && facts.view.runningCount > 0 && groupKey(facts.view) === groupKey(view),
@@ -36,7 +49,10 @@ function hasLostQuorum(state: GroupState, view: GroupFacts): boolean {
   return view.voters.every(isAsked) && sources.length > 0 && sources.every(hasNone);
 }
 
-/** The list `replaced` with the groups from which this one takes over now; undefined: there are none. */
+/**
+ * Returns the new value of `memory.replaced` if this group should take over from other groups now, and otherwise
+ * undefined.
+ */
 export function nextReplaced(state: GroupState, ownView: () => GroupFacts): readonly string[] | undefined {
   if (state.identity?.lineage === undefined || state.status?.leader === undefined) return undefined;
   if (foreignServersOf(state).length === 0) return undefined;
@@ -47,12 +63,18 @@ export function nextReplaced(state: GroupState, ownView: () => GroupFacts): read
   return keys.length === 0 ? undefined : [...new Set([...(own.replaced ?? []), ...keys])].slice(-replacedMax);
 }
 
-/** A server whose group would win if its quorum returned. This server waits until it has stored that it replaces it. */
+/**
+ * Returns a server of a group that has no quorum, but would beat this group if it regained one. While there is such a
+ * group, this server must not serve. The wait ends when that group is stored in `memory.replaced`.
+ */
 export function unreplacedRival(state: GroupState, own: GroupFacts): KnownPeer | undefined {
   return candidatesOf(state, own).find((peer) => compareGroups({ ...viewNow(state, peer), leaderlessMs: 0 }, own) < 0);
 }
 
-/** What the facts of another server say about the end of this server's group; undefined: nothing. */
+/**
+ * Checks whether a peer's facts show that this server's group has been replaced. The peer can be a server of this group
+ * that already knows, or a server of the winning group. Returns undefined if they show no such thing.
+ */
 export function replacementIn(state: GroupState, { node, view }: PeerFacts): Replacement | undefined {
   if (view === undefined || (view.gaveWay ?? view.replaced) === undefined) return undefined;
   const lineage = state.identity?.lineage;

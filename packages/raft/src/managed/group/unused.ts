@@ -1,35 +1,44 @@
-// Whether a group has data. Of two groups that meet, the one with data continues.
+// Decides whether a group reports that it has data. This matters when two groups of the same name meet, because a group
+// with data beats one without (`compareGroups` in identity.ts).
 //
-// Some groups write commands by themselves: each file server registers in its log. A group with only such commands is
-// unused, and reports that it has no data.
+// A server reports the index of the last applied command as `commandIndex`, where 0 means no data. But some groups
+// write commands for their own bookkeeping: each file server, for example, registers itself in the log. A group that
+// has only such commands is "unused" and reports 0, so that an empty file store cannot beat the one that has the files.
 //
-// Invariant: both sides of a conflict judge a group by the same number, the `commandIndex` that it reports. So they agree,
-// whichever release the other side runs. Example: a server of 0.7.0 in an unused group reports its last registration. It
-// never says `isUnused`, so the other servers of its group report theirs, too.
+// Both sides of a conflict must reach the same result, whichever releases they run. So they judge a group only by the
+// `commandIndex` that it reports, and the servers of a group have to agree on whether that is 0. For example, a server
+// of 0.7.0 does not know `isUnused`, and reports the index of the last registration. The newer servers of its group
+// then report their indexes too.
 import { allServers } from '../../protocol/configurations.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import { peerOf } from './identity.ts';
 import type { GroupState, KnownPeer } from './state.ts';
 
-/** Whether this replica has only had its group's own bookkeeping. As for `commandIndex`, only applied entries count. */
+/**
+ * Whether this replica has applied nothing but bookkeeping commands. Like `commandIndex`, this ignores entries that are
+ * not applied yet.
+ */
 export function isUnused({ status, surroundings }: GroupState): boolean {
   return status !== undefined && surroundings.isUnused === true && !status.isRecovering;
 }
 
-/** The last command that this server or its leader has applied, or 0 if the group is unused. */
+/** Returns the index of the last command that this server or its leader has applied, or 0 if the group is unused. */
 export function reportedCommandIndex(state: GroupState): LogIndex {
   const { status } = state;
   if (status === undefined) return 0;
   const ownIndex = status.commandIndex ?? 0;
   const leaderIndex = status.leader === undefined ? undefined : peerOf(state, status.leader)?.facts.view?.commandIndex;
   if (!isUnused(state)) return Math.max(ownIndex, leaderIndex ?? 0);
-  // A follower may lack the facts of a server that is down. It goes by its leader, so that they report the same.
+  // A follower may know nothing about a server that is down. It adopts its leader's answer, so that the two agree.
   if (leaderIndex !== undefined) return leaderIndex === 0 ? 0 : Math.max(ownIndex, leaderIndex);
   const others = allServers(status.configuration).filter((id) => id !== status.id);
   return others.some((id) => reportsData(peerOf(state, id))) ? ownIndex : 0;
 }
 
-/** A server that is unknown or starts does not count. Otherwise, each restart would give an unused group data. */
+/**
+ * Whether a peer fails to confirm that the group is unused. A peer that is unknown or still starting is ignored,
+ * because otherwise every restart would make an unused group appear to have data.
+ */
 function reportsData(peer: KnownPeer | undefined): boolean {
   if (peer === undefined) return false;
   const { view } = peer.facts;

@@ -1,42 +1,60 @@
+// Keeps Raft messages away from peers whose release is too old for the group's format level, the number that says which
+// features the log may contain (rules.ts). Such a peer would skip entries that it does not understand, and its state
+// would silently diverge. `GroupLevel` routes every outgoing Raft message through this gate.
+//
+// Above level 1, the gate tells each peer the level and asks for the newest level that the peer can read. It does so on
+// every new connection, because the peer may have restarted with a different release, and again when the level rises. A
+// connection is in one of three states (`passage` in rules.ts):
+// - Hold: the peer has not responded for the current level. Messages are queued until the request ends.
+// - Send: the peer can read the level. Messages pass.
+// - Refuse: the peer cannot read the level. Messages are dropped, and the gate asks again every `refusedMs`.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { Message } from '../../protocol/messages.ts';
 import type { ServerId } from '../../protocol/types.ts';
 import { passage } from './rules.ts';
 
-/** Messages that wait for the response of one peer. More are dropped, and raft sends them again. */
+/** The most messages that are held for one peer. Further messages are dropped, and Raft retransmits them. */
 export const heldMax = 64;
+/** The timeout of the first request to a peer. It doubles with each retry, up to `timeoutMaxMs`. */
 const timeoutMinMs: Millis = 1_000;
 const timeoutMaxMs: Millis = 4_000;
+/** The pause before a request that got no response is repeated. */
 const retryMs: Millis = 100;
 /**
- * A peer that was refused is asked again after this time, because a busy node can look like one of the oldest release.
+ * The pause before a refused peer is asked again. A refusal is not final, because a busy node that closes the request
+ * looks just like a server of the oldest release.
  */
 const refusedMs: Millis = 2_000;
 
 interface GatePorts {
   /** The format level of this server. */
   readonly level: () => number;
-  /** Tells a peer the level, and returns the newest one that it reads. Undefined: no response. Never rejects. */
+  /**
+   * Tells a peer the level. Resolves to the newest level that the peer can read, or to undefined if it does not
+   * respond. Never rejects.
+   */
   readonly ask: (peer: ServerId, level: number, timeoutMs: Millis) => Promise<number | undefined>;
   readonly send: (to: ServerId, message: Message) => void;
-  /** Called once for each connection to a peer that cannot read the level. */
+  /** Reports a peer that cannot read the level. Called at most once for each connection. */
   readonly onRefused: (peer: ServerId, reads: number) => void;
   readonly clock: Clock;
 }
 
 /** An open connection to a peer. */
 interface Connection {
+  /** The newest level that the peer last said it can read, and the level that it was told in that request. */
   response: { readonly reads: number; readonly sentLevel: number } | undefined;
-  /** A request is on its way, or waits to be repeated. */
+  /** A request is in flight, or is waiting to be retried. */
   isAsking: boolean;
+  /** How many responses have named too low a level. */
   refusals: number;
   cancelRetry: Cancel;
   readonly held: Message[];
 }
 
 /**
- * Keeps servers of older releases out of a group. All that a peer learns from this server goes over this server's own
- * connection to it, so the gate asks once for each connection.
+ * Keeps servers of older releases out of a group. A peer receives this server's messages only over the connection that
+ * this server has opened to it, so it is enough to check each outgoing connection.
  */
 export class LevelGate {
   readonly #ports: GatePorts;
@@ -59,7 +77,10 @@ export class LevelGate {
     if (this.#ports.level() > 1) void this.#ask(peer, connection, timeoutMinMs);
   }
 
-  /** Tells all peers a new level at once. Otherwise, the first messages of an election would wait for that. */
+  /**
+   * Tells all peers about a new level right away. Otherwise the first messages of the next election would be held for a
+   * round trip.
+   */
   announce(): void {
     for (const [peer, connection] of this.#connections) {
       if (!connection.isAsking) void this.#ask(peer, connection, timeoutMinMs);
@@ -80,7 +101,7 @@ export class LevelGate {
     if (!connection.isAsking) void this.#ask(to, connection, timeoutMinMs);
   }
 
-  /** Whether the peer is known to have a release that cannot read the level. Its messages must be dropped. */
+  /** Whether the peer is known to be unable to read the level. The caller must drop the messages from such a peer. */
   isRefused(peer: ServerId): boolean {
     return passage(this.#ports.level(), this.#connections.get(peer)?.response) === 'refuse';
   }
@@ -94,6 +115,7 @@ export class LevelGate {
     const sentLevel = level();
     connection.isAsking = true;
     const reads = await ask(peer, sentLevel, timeoutMs);
+    // Ignore the response if the connection has been closed or replaced in the meantime.
     if (this.#connections.get(peer) !== connection) return;
     const held = connection.held.splice(0);
     if (reads !== undefined) connection.response = { reads, sentLevel };
@@ -102,7 +124,8 @@ export class LevelGate {
       for (const message of held) this.send(peer, message);
       return;
     }
-    // A node that is starting closes its first connections, as the oldest release closes all requests.
+    // Report only the second refusal. A node that is starting closes its first connections, and so briefly looks like a
+    // server of the oldest release.
     if (reads !== undefined && ++connection.refusals === 2) onRefused(peer, reads);
     const again = (): void => void this.#ask(peer, connection, Math.min(2 * timeoutMs, timeoutMaxMs));
     connection.cancelRetry = clock.wakeAt(clock.now() + (reads === undefined ? retryMs : refusedMs), again);

@@ -1,3 +1,21 @@
+// Tracks and raises the format level of one Raft group on one server. The level is a number that says which features
+// the log may contain. It rises when a feature is first used, and never falls. ADR 20 explains the design, and rules.ts
+// has the pure rules.
+//
+// The goal is that no entry reaches a release that cannot read it, either over the network or through a data directory
+// that is opened after a downgrade. The level rises in these steps:
+// 1. The leader asks all voters and learners for the newest level that they can read, and gives up unless all of them
+//    can read the new level.
+// 2. The leader "marks" its directory, by writing a file that makes older releases refuse to open it.
+// 3. The leader tells each peer the new level, and the peer marks its own directory before it responds. Until then, the
+//    `LevelGate` (gate.ts) holds back all Raft messages to that peer.
+// 4. The leader proposes an entry that raises the level. Once that is applied, the new features may be used.
+//
+// A server therefore has two levels: `required`, which it enforces from step 2 or 3 on, and `current`, which its log
+// has reached in step 4. A new group takes only steps 2 and 3 to begin at its "first level".
+//
+// `ReplicaConsistency` owns this object, and inserts it in front of the state machine (`watch`) and the network
+// (`join`).
 import { causeText, defined, problemOf, sleep, type Cancel, type Clock, type Logger, type Millis } from '@grp/core';
 import { newestLevel } from '@grp/storage';
 import type { RaftNetwork } from '../../network/network.ts';
@@ -22,24 +40,30 @@ import {
   type LevelRefusal,
 } from './rules.ts';
 
-/** What a level needs of its server. */
+/** What a `GroupLevel` needs from its server. */
 export interface GroupLevelPorts {
   readonly group: () => { readonly name: string; readonly wireName: string; readonly raft: Raft };
-  /** A program runs the group, so the command `grp` cannot change its servers (default false). */
+  /** The group runs inside a user's program, so the `grp` command cannot change its servers (default false). */
   readonly isEmbedded?: boolean;
   /** The first voters of the group, if this server was one of them. */
   readonly founders?: () => readonly ServerId[];
-  /** Whether the group has had this level since its founding, or since before this server has joined (default false). */
+  /**
+   * Whether the group has had this level since it was founded, or since before this server joined. Adopting such a
+   * level is not logged as a rise (default false).
+   */
   readonly isFirstLevel?: (level: number) => boolean;
   /** The setting `formatLevelMax` (default: no limit). */
   readonly levelMax?: number;
-  /** The state is a database, so even its first snapshot needs a level (default false). */
+  /** The state machine is a database on disk, so even its first snapshot needs a level above 1 (default false). */
   readonly isDatabase?: boolean;
-  /** Undefined: all snapshots have level 1. */
+  /** Undefined if the state machine knows no levels, in which case all its snapshots have level 1. */
   readonly state: LeveledState | undefined;
-  /** `levelMark` of `@grp/storage/node`. */
+  /** The mark in this server's directory: see `levelMark` in `@grp/storage/node`. */
   readonly mark: { read(): number; write(level: number): void; remove(): void };
-  /** Undefined: the server has no address. @throws GrpError RAFT_PEER_SILENT */
+  /**
+   * Sends a request to another server of the group. Resolves to undefined if no address is known for it.
+   * @throws GrpError RAFT_PEER_SILENT
+   */
   readonly ask: (
     id: ServerId,
     request: LevelQuestion & { readonly ask: 'server'; readonly group: string },
@@ -52,44 +76,50 @@ export interface GroupLevelPorts {
 type Join = RaftNetwork['join'];
 
 const responseTimeoutMs: Millis = 1_000;
-/** How often a directory is looked at whose mark is missing, or waits for a snapshot. */
+/**
+ * How often to retry a mark that could not be written, or to check for the snapshot that will replace the mark.
+ * `obtain` polls at the same interval.
+ */
 const checkIntervalMs: Millis = 200;
-/** A snapshot that has not ended by now may have failed, so another one is requested. */
+/** A requested snapshot that is not finished after this long may have failed, so another one is requested. */
 const snapshotMs: Millis = 60_000;
-/** How long `obtain` waits for a leader that raises the level. */
+/** How long `obtain` waits for a leader to raise the level. */
 const obtainMs: Millis = 5_000;
 
 const riseHint = 'The format level has risen. A downgrade now needs a release that reads it.';
 const aboveHeldHint = 'The group has this format level already, and formatLevelMax cannot lower it.';
 
 /**
- * The format level of one group on this server.
- *
- * A server takes a level over from the first of: its founding, its leader's decision, a peer's request, its log, its directory. From
- * then on, it sends raft's messages only to peers that read this level and have marked their directories. So no entry of a
- * level reaches an older release, or a directory that an older release would open.
+ * The format level of one group on this server. The server adopts a level as soon as it learns of it from any source:
+ * the founding of the group, its own decision as leader, a peer's request, its log, or the mark in its directory.
  */
 export class GroupLevel {
   readonly #ports: GroupLevelPorts;
-  // applied ≤ level
+  /** The level that this server enforces (`required`). While the log is open, it is at least `#applied`. */
   #level = 1;
+  /** The level that the applied entries have reached (`current`). */
   #applied = 1;
-  /** The log has an entry that raises the level, which may not be applied yet. */
+  /**
+   * An entry that raises the level was about to be sent to a "plain" server, one that knows nothing about levels. This
+   * ends `#admitsPlainServers`, even though the entry may not be applied yet.
+   */
   #hasLevelEntry = false;
-  /** The mark in the directory; 1: there is none. */
+  /** The level that the directory is marked with, or 1 if it has no mark. */
   #marked = 1;
-  /** The level of the state, and from which index on snapshots have it. */
+  /** The level of the state machine's state. Snapshots at the log index `since` or later have this level. */
   #state = { level: 1, since: 0 };
   /** The level of the snapshot in the directory, as far as it is known. */
   #snapshotLevel = 1;
+  /** When `#checkMark` last requested a snapshot. */
   #snapshotAt: Millis = -Infinity;
-  /** Undefined: the log is not open. */
+  /** Undefined while the log is not open. */
   #gate: LevelGate | undefined;
+  /** The attempts to raise the level that are in progress, by target level. */
   readonly #raising = new Map<number, Promise<LevelRefusal | undefined>>();
   #cancelCheck: Cancel = () => {};
-  /** Why the mark could not be written the last time. */
+  /** The reason for the last failure to write the mark. */
   #markProblem: string | undefined;
-  /** The last snapshot has failed, because it needs this level. `snapshotIndex` is that of the one before. */
+  /** Set when a snapshot fails because it needs `level`. `snapshotIndex` is that of the last successful snapshot. */
   #blocked: { readonly level: number; readonly problem: string; readonly snapshotIndex: number } | undefined;
 
   constructor(ports: GroupLevelPorts) {
@@ -107,8 +137,9 @@ export class GroupLevel {
   }
 
   /**
-   * What this server reports about levels. A held level stops each rise, because a rise needs the consent of all servers.
-   * It never shuts this server out: with `formatLevelMax: 5` in a group at level 6, it reports 6.
+   * What this server tells its peers about levels. With `formatLevelMax`, it "holds" the level by reporting that value
+   * as the newest that it can read, which blocks any rise beyond it. It never reports less than the group's level,
+   * which would shut it out: with `formatLevelMax: 5` in a group at level 6, it reports 6.
    */
   get facts(): LevelFacts & { readonly formatLevel: number } {
     const held = Math.max(this.#ports.levelMax ?? Infinity, this.#level);
@@ -116,9 +147,10 @@ export class GroupLevel {
   }
 
   /**
-   * Raises the level by a log entry, if all servers read it. Calls at the same time share one attempt.
-   * @returns undefined: the log has the level
-   * @throws GrpError as `Raft.propose`; Error if the directory cannot be marked
+   * Raises the level with a log entry, provided that all servers can read it. Only the leader can do this. Concurrent
+   * calls for the same level share one attempt.
+   * @returns Undefined once the log has the level, or the reason why it cannot rise.
+   * @throws GrpError as `Raft.propose`
    */
   async raise(level: number): Promise<LevelRefusal | undefined> {
     while (this.#applied < level) {
@@ -131,8 +163,8 @@ export class GroupLevel {
   }
 
   /**
-   * Like `raise`, but on any server: a follower asks its leader.
-   * @returns undefined: the log has the level, and the directory has its mark
+   * Like `raise`, but works on any server: a follower asks its leader to raise the level, and waits for the entry.
+   * @returns Undefined once the log has the level and the directory is marked, or the reason for the failure.
    */
   async obtain(level: number): Promise<LevelRefusal | undefined> {
     const { clock, group } = this.#ports;
@@ -155,12 +187,15 @@ export class GroupLevel {
     return this.follow(level) ? undefined : { problem: this.#cannotWrite('this server'), isFinal: false };
   }
 
-  /** Records that a snapshot has failed, because the group cannot rise to this level. */
+  /** Records that a snapshot has failed because the group cannot rise to the level that it needs. */
   blockSnapshot(level: number, problem: string): void {
     this.#blocked = { level, problem, snapshotIndex: this.#snapshotIndex };
   }
 
-  /** Why the level blocks snapshots; undefined: it does not. It stays during a retry, because each gap resets an alert. */
+  /**
+   * Why the level is blocking snapshots, or undefined if it is not. The problem is reported until the level rises or a
+   * snapshot succeeds. It stays during a retry, because any gap would reset an operator's alert.
+   */
   get snapshotProblem(): string | undefined {
     if (this.#blocked === undefined) return undefined;
     const { level, problem, snapshotIndex } = this.#blocked;
@@ -171,32 +206,37 @@ export class GroupLevel {
     return statusOf(() => this.#ports.group().raft)?.snapshotIndex ?? 0;
   }
 
-  /** Acts on the request of a peer. False: as `follow`. */
+  /** Handles the levels in a peer's request. Returns the result of `follow` for the peer's level. */
   hear({ level = 1, wantedLevel = 1 }: LevelQuestion): boolean {
-    // The peer finds out by itself if the level does not rise.
+    // A failure can be ignored, because the peer notices by itself that the level has not risen.
     if (wantedLevel <= newestLevel) this.raise(wantedLevel).catch(() => {});
     return this.follow(level);
   }
 
-  /** Takes over the level of a peer, or of the founding. False: this server must not get its entries yet, because the directory has no mark. */
+  /**
+   * Adopts a peer's level, or the first level of a new group. Returns false if the directory could not be marked or the
+   * log is not open. This server must then not receive entries of that level yet.
+   *
+   * A level that this release cannot read is ignored. The peer sees that in `facts`, and sends no entries.
+   */
   follow(level: number): boolean {
     if (level === 1 || level > newestLevel) return true;
-    return this.#gate !== undefined && this.#reach(level, true);
+    return this.#gate !== undefined && this.#enforce(level, { isNew: true });
   }
 
-  /** Returns the state machine for the log. It tells this object about entries and snapshots of a higher level. */
+  /** Wraps a state machine, so that this object learns of the entries and snapshots that raise the level. */
   watch(machine: StateMachine): StateMachine {
     const { state } = this.#ports;
     return {
       apply: (command, index) => {
         const level = levelInEntry(command) ?? 1;
-        // No leader sends a level that this release cannot read, so a client has made up such a command.
+        // Ignore a level above `newestLevel`. No leader sends that to this release, so a client has made it up.
         if (level > this.#applied && level <= newestLevel) {
           state?.raise(level);
           this.#apply(level);
         }
         const response = machine.apply(command, index);
-        // The last release before 0.1.0 uses features without raising the level.
+        // Preview 3, the last release before 0.1.0, uses features without raising the level, so check the state too.
         if (state !== undefined && state.level() > this.#state.level) this.#noteState(state.level(), index);
         return response;
       },
@@ -215,10 +255,13 @@ export class GroupLevel {
     };
   }
 
-  /** Joins the network with `join`, when the log is open and its snapshot is restored. */
+  /**
+   * Joins the network by calling `join`, and puts a `LevelGate` between Raft and the peers. Call this once the log is
+   * open and its snapshot is restored.
+   */
   join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
     const { mark, group, clock, logger } = this.#ports;
-    /** The peers that pass the gate only as plain servers. */
+    /** The peers that read only level 1, and pass the gate only because of `#admitsPlainServers`. */
     const plain = new Set<ServerId>();
     const gate: LevelGate = new LevelGate({
       level: () => this.#level,
@@ -230,7 +273,7 @@ export class GroupLevel {
       },
       send: (to, message) => {
         if (plain.has(to)) this.#hasLevelEntry ||= raisesLevel(message);
-        // The exception has ended, so the gate asks this peer again, as on a new connection.
+        // If plain servers are no longer admitted, drop the message and have the gate check this peer again.
         if (!this.#admitsPlainServers && plain.delete(to)) gate.connected(to);
         else peers.send(to, message);
       },
@@ -242,7 +285,7 @@ export class GroupLevel {
     });
     this.#gate = gate;
     this.#marked = mark.read();
-    this.#reach(Math.max(this.#marked, this.#applied));
+    this.#enforce(Math.max(this.#marked, this.#applied));
     const peers = join({
       ...options,
       receive: (from, message) => {
@@ -264,7 +307,7 @@ export class GroupLevel {
       close: () => {
         gate.close();
         peers.close();
-        if (this.#gate === gate) this.#forget();
+        if (this.#gate === gate) this.#reset();
       },
     };
   }
@@ -272,24 +315,31 @@ export class GroupLevel {
   async #raise(level: number): Promise<LevelRefusal | undefined> {
     const { raft } = this.#ports.group();
     const { role, id: self } = raft.status();
-    // A follower asks, too, because its leader may be the older server.
+    // A follower also checks the peers, because its leader may be the server that is too old.
     const refusal = await this.#refusalOfPeers(level);
     if (refusal !== undefined) return refusal;
-    if (role === 'leader' && !this.#reach(level, true)) return { problem: this.#cannotWrite(self), isFinal: false };
-    // A follower's proposal fails with the name of the leader. If it has just become the leader, level 1 changes nothing.
+    if (role === 'leader' && !this.#enforce(level, { isNew: true })) {
+      return { problem: this.#cannotWrite(self), isFinal: false };
+    }
+    // A follower proposes only to get the error that names the leader. It proposes level 1, which is harmless if it has
+    // just become the leader, without having marked its directory.
     await raft.propose(levelEntry(role === 'leader' ? level : 1));
     return undefined;
   }
 
   /**
-   * Whether servers of `createRaft`, which know no levels, may take part: the group of a program has begun at its first
-   * level, but has used nothing above level 1. While it has one of them, it uses nothing more.
+   * Whether "plain" servers may take part. These are servers made with `createRaft`, which know nothing about levels.
+   * They are admitted to a program's group as long as it has used nothing above level 1, even though the group began at
+   * a higher first level. While the group has a plain server, `#refusalOfPeers` keeps it from using more.
    */
   get #admitsPlainServers(): boolean {
     return this.#ports.isEmbedded === true && this.#applied === 1 && !this.#hasLevelEntry;
   }
 
+  /** Asks the other servers whether they can read `level`. Returns the reason if the level must not rise. */
   async #refusalOfPeers(level: number): Promise<LevelRefusal | undefined> {
+    // If this server already enforces the level, the gate keeps older servers out and there is no need to ask. The
+    // exception is a group that admits plain servers.
     const hasAgreed = this.#level >= level;
     if (hasAgreed && !this.#admitsPlainServers) return undefined;
     const { raft, name } = this.#ports.group();
@@ -302,7 +352,9 @@ export class GroupLevel {
     ids.delete(self);
     const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, responseTimeoutMs)));
 
-    // The founders are known to read the first level. Any other silent server may be a plain one, which has no database.
+    // If the group has already agreed on the level, a silent server is an obstacle only if it might be a plain server.
+    // That excludes the founders, which are known to read the first level. It also excludes all servers of a group with
+    // a database, which plain servers do not support.
     const known = (hasAgreed && (this.#ports.isDatabase === true ? [...ids] : this.#ports.founders?.())) || [];
     const responses = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
     return refusalToRise(group, level, responses);
@@ -315,7 +367,8 @@ export class GroupLevel {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, timeoutMs);
       return { id, reads: facts?.id === id ? levelReadBy(facts) : undefined, isHeld: facts?.isLevelHeld === true };
     } catch (cause) {
-      return { id, reads: isFromMuteServer(cause) ? 1 : undefined }; // the oldest release does not respond to requests
+      // Servers of the oldest release, and plain servers, close every request. They read only level 1.
+      return { id, reads: isFromMuteServer(cause) ? 1 : undefined };
     }
   }
 
@@ -327,16 +380,19 @@ export class GroupLevel {
 
   #apply(level: number): void {
     this.#applied = Math.max(this.#applied, level);
-    if (this.#gate !== undefined) this.#reach(level);
+    if (this.#gate !== undefined) this.#enforce(level);
   }
 
   /**
-   * False: the directory could not be marked.
-   * @param isNew the level comes from a decision or a peer, not from this server's own directory
+   * Starts to enforce `level`, if it is higher than the present one: marks the directory and tells the peers. Returns
+   * false if the directory could not be marked.
+   *
+   * `isNew` says that the level comes from a decision or from a peer, rather than from this server's own log or mark.
+   * It only affects what is logged.
    */
-  #reach(level: number, isNew = false): boolean {
+  #enforce(level: number, { isNew = false } = {}): boolean {
     const { group, logger, levelMax = Infinity } = this.#ports;
-    if (level <= this.#level) return this.#keepMark();
+    if (level <= this.#level) return this.#updateMark();
 
     this.#level = level;
     const isRise = isNew && this.#ports.isFirstLevel?.(level) !== true;
@@ -344,7 +400,7 @@ export class GroupLevel {
     const fields = { group: group().name, formatLevel: level, ...defined({ hint }) };
     logger.log(hint === undefined ? 'info' : 'warn', 'raft.format-level', fields);
 
-    const isMarked = this.#keepMark();
+    const isMarked = this.#updateMark();
     this.#gate?.announce();
     return isMarked;
   }
@@ -353,8 +409,8 @@ export class GroupLevel {
     return `${who} cannot write to its data directory: ${this.#markProblem ?? 'its log says why'}`;
   }
 
-  /** Writes or removes the mark, and checks again as long as this may change. False: the disk has refused. */
-  #keepMark(): boolean {
+  /** Writes or removes the mark to match the level. Returns false if a mark is needed but could not be written. */
+  #updateMark(): boolean {
     const { mark, group, clock, logger } = this.#ports;
     const wanted = markFor(this.#level, this.#snapshotLevel);
     try {
@@ -368,14 +424,15 @@ export class GroupLevel {
       this.#markProblem = problemOf(cause);
     }
     this.#cancelCheck();
+    // Check again later if a snapshot of the current state would make the mark unnecessary, or if the disk failed.
     if (this.#marked !== markFor(this.#level, this.#state.level) || this.#marked !== wanted) {
-      this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => this.#check());
+      this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => this.#checkMark());
     }
     return this.#marked >= wanted;
   }
 
-  /** Has a snapshot taken that can replace the mark. */
-  #check(): void {
+  /** Requests a snapshot that can replace the mark (see `markFor`) unless there is one, and then updates the mark. */
+  #checkMark(): void {
     const { group, clock } = this.#ports;
     try {
       const { raft } = group();
@@ -387,11 +444,11 @@ export class GroupLevel {
     } catch {
       // The server is starting or stopping.
     }
-    this.#keepMark();
+    this.#updateMark();
   }
 
-  /** The log is closed. The next one that is opened may be another. */
-  #forget(): void {
+  /** Resets the levels when the log is closed, because the next log that is opened may be a different one. */
+  #reset(): void {
     this.#cancelCheck();
     this.#gate = undefined;
     this.#level = 1;

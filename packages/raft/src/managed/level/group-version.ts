@@ -1,3 +1,14 @@
+// Raises the version of a program's state machine, so that a rolling upgrade can introduce new commands safely.
+// Programs see this as `Versions`. The version is also raised on demand, when a command needs a higher one than is in
+// force.
+//
+// It works like the format level (group-level.ts), which does the same for grp's own formats. The leader asks all
+// servers for the newest version that their code knows. If all of them know the new version, it proposes a log entry
+// that puts the version in force. A follower that needs a version asks its leader, and waits until it has applied the
+// entry itself.
+//
+// Unlike a format level, a version needs no marker file in the data directory to prevent a downgrade. Older code stops
+// by itself when it reaches the entry, or a snapshot that was taken after it.
 import { causeText, sleep, type Clock, type GrpError, type Millis } from '@grp/core';
 import { checkOptions, checkValue, is, waitChecks, within } from '@grp/core/edge';
 import { extendedLevel } from '@grp/core/wire';
@@ -13,9 +24,9 @@ import { refusalToRise, versionEntry, versionInEntry, type LevelFacts, type Leve
 export interface VersionedState {
   /** The newest version that this code knows. */
   readonly known: number;
-  /** The version after the applied entries. */
+  /** Returns the version in force after the entries that have been applied so far. */
   current(): number;
-  /** The version that a command needs. Never throws. */
+  /** Returns the version that a command needs. Never throws. */
   neededBy(command: Uint8Array): number;
 }
 
@@ -24,13 +35,14 @@ export interface Versions {
   /** The version in force on this server. */
   readonly current: number;
   /**
-   * Waits until all servers run with code that knows this version. It does not raise the version. Without `timeoutMs`,
-   * it waits as long as the server runs.
-   * @throws GrpError RAFT_VERSION_UNAVAILABLE
+   * Waits until all servers are running code that knows this version, but does not raise the version. Without
+   * `timeoutMs`, it waits for as long as this server runs.
+   * @throws GrpError RAFT_VERSION_UNAVAILABLE if `timeoutMs` expires first
    */
   possible(version: number, options?: WaitOptions): Promise<void>;
   /**
-   * Raises the version. From then on, older code cannot run.
+   * Raises the group's version, and resolves once it is in force on this server. You can call this on any server.
+   * Afterwards, code that does not know the version can no longer run in the group.
    * @throws GrpError RAFT_VERSION_UNAVAILABLE if a server has older code or does not respond; RAFT_NO_LEADER
    */
   raise(version: number, options?: WaitOptions): Promise<void>;
@@ -39,24 +51,24 @@ export interface Versions {
 interface VersionPorts {
   readonly state: VersionedState;
   readonly level: Pick<GroupLevel, 'raise'>;
-  /** The name of the group for the command `grp`; undefined: a program runs the group. */
+  /** The group's name, for `grp` commands that errors suggest. Undefined if a user's program runs the group. */
   readonly group: () => string | undefined;
   /** @throws GrpError while the server does not run */
   readonly raft: () => Raft;
-  /** Undefined: no response. Never rejects. */
+  /** Sends a request to another server. Resolves to undefined if there is no response, and never rejects. */
   readonly ask: (id: ServerId, request: LevelQuestion) => Promise<LevelFacts | undefined>;
   readonly clock: Clock;
 }
 
+/** The pause between two attempts to raise the version. */
 const retryMs: Millis = 50;
+/** How often `possible` asks the servers. */
 const pollMs: Millis = 500;
 
-/**
- * Raises the version as `GroupLevel` raises the format level: by a log entry, after all servers have said that they know
- * it. A server needs no mark for it, because older code stops at this entry, or at a snapshot after it.
- */
+/** The version of one group's state machine on this server. */
 export class GroupVersion implements Versions {
   readonly #ports: VersionPorts;
+  /** The attempts that are in progress, by target version. */
   readonly #attempts = new Map<number, Promise<string | undefined>>();
 
   constructor(ports: VersionPorts) {
@@ -73,9 +85,9 @@ export class GroupVersion implements Versions {
     let isOver = false;
     const timedOut = (): GrpError => unavailable(problem ?? '');
     try {
-      await within(this.#checked('versions.possible', version, options), { clock, timedOut }, async () => {
+      await within(this.#checkArguments('versions.possible', version, options), { clock, timedOut }, async () => {
         while (this.current < version) {
-          problem = await this.#obstacle(version);
+          problem = await this.#findObstacle(version);
           if (problem === undefined || isOver) return;
           await sleep(clock, pollMs);
         }
@@ -86,23 +98,28 @@ export class GroupVersion implements Versions {
   }
 
   async raise(version: number, options?: WaitOptions): Promise<void> {
-    await this.#obtain(version, this.#checked('versions.raise', version, options));
+    await this.#obtain(version, this.#checkArguments('versions.raise', version, options));
   }
 
-  /** Whether a command may need a version that is not in force. */
+  /** Whether this code knows a higher version than the one in force. Only then can a command need a rise. */
   get isBehind(): boolean {
     return this.current < this.#ports.state.known;
   }
 
   /**
-   * Call it before a command goes to the leader, whose code may be too old to know what the command needs.
+   * Raises the version to the one that `command` needs. Call this before sending the command to the leader, whose code
+   * may be too old to tell which version it needs.
    * @throws as `raise`
    */
   async prepare(command: Uint8Array, wait: WaitOptions = {}): Promise<void> {
     await this.#obtain(this.#ports.state.neededBy(command), wait);
   }
 
-  /** For the leader: why a client's command must not be stored. Undefined: it may be stored at once. */
+  /**
+   * Called on the leader before it proposes a client's command. Returns undefined if the command may be proposed
+   * immediately. Otherwise returns a promise of the reason to refuse it, which resolves to undefined if the version
+   * that the command needs could be raised.
+   */
   admit(command: Uint8Array): Promise<string | undefined> | undefined {
     if (versionInEntry(command) !== undefined) return Promise.resolve('only a server can raise the version');
     if (!this.isBehind) return undefined;
@@ -110,18 +127,21 @@ export class GroupVersion implements Versions {
     return version <= this.current ? undefined : this.#attempt(version);
   }
 
-  /** Acts on the request of a peer, which finds out by itself if the version does not rise. */
+  /**
+   * Handles a peer's request for a version. Failures are ignored, because the peer notices that nothing has changed.
+   */
   hear({ wantedVersion = 1 }: LevelQuestion): void {
     if (wantedVersion > this.current && wantedVersion <= this.#ports.state.known) {
       this.#attempt(wantedVersion).catch(() => {});
     }
   }
 
-  #checked(call: string, version: number, options: WaitOptions | undefined): WaitOptions {
+  #checkArguments(call: string, version: number, options: WaitOptions | undefined): WaitOptions {
     checkValue(call, 'version', version, is.whole({ min: 1, max: this.#ports.state.known }));
     return checkOptions(call, options, waitChecks);
   }
 
+  /** Retries until `version` is in force on this server. A follower asks its leader to raise it. */
   async #obtain(version: number, { signal, timeoutMs = responseTimeoutMs }: WaitOptions): Promise<void> {
     const { clock, raft, ask } = this.#ports;
     const deadline = clock.now() + timeoutMs;
@@ -133,7 +153,10 @@ export class GroupVersion implements Versions {
         if (leader === undefined) throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
         throw unavailable(`${leader} has not raised it to ${version}${cause ? `: ${causeText(cause)}` : ''}`);
       }
-      const problem = await this.#attempt(version).catch((failure: unknown) => void (cause = failure));
+      const problem = await this.#attempt(version).catch((failure: unknown) => {
+        cause = failure;
+        return undefined;
+      });
       if (problem !== undefined) throw unavailable(problem);
       if (this.current >= version) return;
       if (leader !== undefined && leader !== id) await ask(leader, { wantedVersion: version });
@@ -141,29 +164,35 @@ export class GroupVersion implements Versions {
     }
   }
 
-  /** Returns what stands in the way. A leader also raises the version. Calls at the same time share one attempt. */
+  /**
+   * Resolves to the reason why the version cannot rise, or to undefined if nothing prevents it. In that case a leader
+   * also raises the version, whereas a follower does not. Concurrent calls for the same version share one attempt.
+   */
   #attempt(version: number): Promise<string | undefined> {
-    const attempt = this.#attempts.get(version) ?? this.#try(version).finally(() => this.#attempts.delete(version));
+    const attempt =
+      this.#attempts.get(version) ?? this.#runAttempt(version).finally(() => this.#attempts.delete(version));
     this.#attempts.set(version, attempt);
     return attempt;
   }
 
-  async #try(version: number): Promise<string | undefined> {
+  async #runAttempt(version: number): Promise<string | undefined> {
     const raft = this.#ports.raft();
-    // The log may have the version already. Then a silent server is no reason to refuse.
+    // Catch up with the log first. If it already has the version, a server that is down is not an obstacle.
     await raft.read(() => undefined);
     if (this.current >= version) return undefined;
-    const obstacle = await this.#obstacle(version);
+    const obstacle = await this.#findObstacle(version);
     if (this.current >= version) return undefined;
     if (obstacle !== undefined || raft.status().role !== 'leader') return obstacle;
+    // Version entries are themselves a feature of the log format, and need this format level.
     const refusal = await this.#ports.level.raise(extendedLevel);
     if (refusal !== undefined) return refusal.problem;
-    // One entry for each version, so that the applied index of a state on disk tells which migrations it has.
+    // Propose one entry for each version, so that the applied index of a state on disk shows which migrations have run.
     for (let next = this.current + 1; next <= version; next++) await raft.propose(versionEntry(next));
     return undefined;
   }
 
-  async #obstacle(version: number): Promise<string | undefined> {
+  /** Asks all servers whether they know `version`. Returns a message that names those in the way, or undefined. */
+  async #findObstacle(version: number): Promise<string | undefined> {
     const { raft, ask, state, group } = this.#ports;
     const { id: self, configuration } = raft().status();
     const ids = new Set(allServers(configuration));

@@ -1,15 +1,26 @@
-// The format level of a raft group says which features its log may contain. These rules decide when it rises, who is kept
-// out of the group, and what the directory must contain. `docs/upgrading.md` lists the levels.
+// The pure rules for format levels, and the encoding of the log entries that raise them.
+//
+// A Raft group's "format level" is a number that says which features its log may contain. A release that cannot read
+// the level must stay out of the group, because it would skip entries and silently diverge. The rules here decide when
+// the level may rise (`refusalToRise`), which peers get messages (`passage`), and whether a data directory needs a
+// "mark", a file that makes older releases refuse to open it (`markFor`). group-level.ts and gate.ts apply them.
+//
+// The "version" of a program's own state machine is a second number, which rises by the same rule (group-version.ts).
+//
+// `docs/upgrading.md` lists the levels, and ADR 20 explains the design.
 
 /** What a server says about levels when it responds to a request. */
 export interface LevelFacts {
-  /** The last release before 0.1.0 sends and reads this instead of `formatLevel`. Older releases send neither. */
+  /** Preview 3, the last release before 0.1.0, uses this in place of `formatLevel`. Older releases send neither. */
   readonly commandVersion?: number;
-  /** The newest format level that it accepts. */
+  /** The newest format level that the server accepts. */
   readonly formatLevel?: number;
-  /** The setting `formatLevelMax` limits `formatLevel`. Leaders of older releases obey it without knowing why. */
+  /**
+   * True if the server "holds" the level: `formatLevel` is limited by its setting `formatLevelMax`, not by its release.
+   * Leaders of older releases ignore this flag, but still respect the limit.
+   */
   readonly isLevelHeld?: boolean;
-  /** The newest version that its state machine knows (default 1). */
+  /** The newest version that the server's state machine knows (default 1). */
   readonly machineVersion?: number;
 }
 
@@ -19,11 +30,11 @@ export interface LevelQuestion {
   readonly level?: number;
   /** The sender needs this level, and asks its leader to raise it. */
   readonly wantedLevel?: number;
-  /** The same for a version of the state machine. */
+  /** The sender needs this version of the state machine, and asks its leader to raise it. */
   readonly wantedVersion?: number;
 }
 
-/** Whether these fields of a request or response from the network are absent or valid. */
+/** Whether each level and version in a request or response from the network is either absent or valid. */
 export function hasValidLevels(fields: Record<string, unknown>): boolean {
   const isValid = (value: unknown): boolean => Number.isSafeInteger(value) && (value as number) >= 0;
   return ['level', 'wantedLevel', 'wantedVersion', 'formatLevel', 'commandVersion', 'machineVersion'].every(
@@ -34,10 +45,13 @@ export function hasValidLevels(fields: Record<string, unknown>): boolean {
 /** A new group begins at this level if all its founders run this release, and none of them holds a lower one. */
 export const firstLevel = 6;
 
-/** The last release before 0.1.0 reads this level, but does not say so, and refuses a directory with a mark. */
+/**
+ * The level that preview 3 can read. It needs special treatment, because preview 3 does not report it as `formatLevel`,
+ * and refuses to open a directory that has any mark.
+ */
 const unmarkedLevel = 2;
 
-/** The newest level that a server reads, from its response. */
+/** Returns the newest level that a server can read, according to its response. */
 export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number {
   return formatLevel ?? (commandVersion === undefined ? 1 : unmarkedLevel);
 }
@@ -45,30 +59,35 @@ export function levelReadBy({ formatLevel, commandVersion }: LevelFacts): number
 /** The latest response of one server of the group. */
 export interface LevelResponse {
   readonly id: string;
-  /** The newest level that it reads; undefined: it has not responded. */
+  /** The newest level that the server can read, or undefined if it did not respond. */
   readonly reads: number | undefined;
-  /** Its setting is the limit, not its release. */
+  /** The limit comes from the server's setting `formatLevelMax`, not from its release. */
   readonly isHeld?: boolean;
 }
 
-/** Why a level does not rise. */
+/** Why a level cannot be raised. */
 export interface LevelRefusal {
-  /** For people: names the servers, and says what to do. */
+  /** A message for the operator, which names the servers in the way and says what to do. */
   readonly problem: string;
-  /** A server has an older release, or holds the level. Otherwise, servers are silent, and may respond the next time. */
+  /**
+   * True if a server has an older release or holds the level. False if the obstacle may be temporary, such as a server
+   * that did not respond, so that a retry can succeed.
+   */
   readonly isFinal: boolean;
 }
 
-/** The two numbers of a group that rise by the same rule: that of grp's formats, and that of the program's code. */
+/** The wording of a refusal, for the format level and for the version of the state machine. */
 const scales = {
   format: { must: 'read format level', older: 'an older release', start: 'this release' },
   version: { must: 'know version', older: 'older code', start: 'the new code' },
 } as const;
 
 /**
- * A level rises only if all voters and learners have said that they read it. An earlier response of a silent server
- * does not count, because it may return with an older release. Undefined: the level may rise.
- * @param group its name for the command `grp`; undefined: a program runs the group
+ * Returns why the group cannot rise to `level`, or undefined if it can. Every voter and learner must have just
+ * confirmed that it can read the level. An earlier response from a server that is now silent is not enough, because
+ * that server may come back with an older release.
+ * @param group The group's name, for the `grp` command that the message suggests. Undefined if a program runs the
+ *   group, in which case the message refers to the API.
  */
 export function refusalToRise(
   group: string | undefined,
@@ -94,9 +113,9 @@ export function refusalToRise(
 }
 
 /**
- * What a server at `level` does with a raft message for a peer. `hold`: the peer must first respond on this connection,
- * because a new connection may lead to another release.
- * @param peer its response, and the level that was sent to it; undefined: there is no response yet
+ * Decides what a server at `level` does with a Raft message for a peer. `hold` means that the peer must first be told
+ * the level and respond on the current connection, because a new connection may lead to a different release.
+ * @param peer The peer's response and the level that it was told, or undefined if it has not responded yet.
  */
 export function passage(
   level: number,
@@ -108,38 +127,43 @@ export function passage(
 }
 
 /**
- * The mark that a server's directory needs; 1: none. A snapshot of level 2 replaces the mark, because exactly the releases
- * that cannot read this level refuse it.
- * @param snapshotLevel the level of the snapshot in the directory; 1 without one
+ * Returns the level that a server's directory must be marked with, where 1 means no mark.
+ *
+ * At level 2, the mark is needed only until the directory has a snapshot of that level. Exactly the releases that
+ * cannot read level 2 refuse such a snapshot, whereas the mark would also lock out preview 3.
+ * @param snapshotLevel The level of the snapshot in the directory, or 1 if there is none.
  */
 export function markFor(level: number, snapshotLevel: number): number {
   return level === unmarkedLevel && snapshotLevel >= level ? 1 : level;
 }
 
-/** No state machine of any release reads a command that begins like this, so all of them skip it. */
+/**
+ * The prefix of the command that raises the level. The state machines of all releases skip a command that begins like
+ * this.
+ */
 const entryHead = Uint8Array.from('\u00ffgrp-level', (letter) => letter.charCodeAt(0));
 
-/** The command that raises the level. */
+/** Encodes the command that raises the level. */
 export function levelEntry(level: number): Uint8Array {
   return Uint8Array.of(...entryHead, level);
 }
 
-/** Undefined: this is another command. */
+/** Decodes a command from `levelEntry`. Returns undefined for any other command. */
 export function levelInEntry(command: Uint8Array): number | undefined {
   const isEntry = command.length === entryHead.length + 1 && entryHead.every((byte, at) => command[at] === byte);
   return isEntry ? command[entryHead.length] : undefined;
 }
 
-/** The highest version of a state machine. */
+/** The highest version that a state machine can have. `versionEntry` stores it in two bytes. */
 export const versionMax = 65_535;
 const versionHead = Uint8Array.from('\u00ffgrp-version', (letter) => letter.charCodeAt(0));
 
-/** The command that raises the version of the state machine. It needs format level 4. */
+/** Encodes the command that raises the version of the state machine. The group must be at format level 4 or above. */
 export function versionEntry(version: number): Uint8Array {
   return Uint8Array.of(...versionHead, version >> 8, version & 0xff);
 }
 
-/** Undefined: this is another command. */
+/** Decodes a command from `versionEntry`. Returns undefined for any other command. */
 export function versionInEntry(command: Uint8Array): number | undefined {
   const at = versionHead.length;
   const isEntry = command.length === at + 2 && versionHead.every((byte, index) => command[index] === byte);
@@ -148,8 +172,8 @@ export function versionInEntry(command: Uint8Array): number | undefined {
 
 /** The part of a state machine that knows format levels. */
 export interface LeveledState {
-  /** The level that a release must read to restore a snapshot of the present state. */
+  /** Returns the level that a release must be able to read in order to restore a snapshot of the current state. */
   level(): number;
-  /** The log has raised its level. */
+  /** Called when an entry that raises the level is applied. */
   raise(level: number): void;
 }
