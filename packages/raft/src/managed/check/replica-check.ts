@@ -10,9 +10,9 @@
 //   theirs.
 //
 // A difference raises an alarm, which is stored on disk and spreads to the other servers. A server that disagrees with
-// a majority of the voters is "odd". If the state machine is strict, an odd server quarantines itself: it neither
-// serves reads nor leads. The alarm ends when an operator clears it, when only servers that agree are left in the
-// group, or, for a difference of states, when a later comparison finds the states equal.
+// a majority of the voters is "odd". If the state machine is "strict" (`CheckedState.isStrict`), an odd server
+// quarantines itself: it neither serves reads nor leads. The alarm ends when an operator clears it, or when only
+// servers that agree are left in the group. An alarm about states also ends when a later comparison finds them equal.
 import { causeText, defined, sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { checkOptions, waitChecks } from '@grp/core/edge';
 import { digestOfBytes, extendedLevel } from '@grp/core/wire';
@@ -68,7 +68,8 @@ const roundMs: Millis = 1_000;
 /** How often `verify` checks its progress. */
 const pollMs: Millis = 50;
 /**
- * The pause between comparisons of the state. `short` applies after startup and while strict replicas' states differ.
+ * The pause between comparisons of the state. `short` applies to the first comparison after startup, and while the
+ * states of a strict state machine differ.
  */
 const pausesMs = { short: 60_000, long: 600_000 } as const;
 /**
@@ -193,7 +194,7 @@ export class ReplicaCheck {
   }
 
   /**
-   * Compares the whole state of all servers now: has the leader append a mark, and then polls until the digests are
+   * Compares the whole state of all servers now. Asks the leader to append a mark, and then polls until the digests are
    * ready.
    * @throws GrpError RAFT_NOT_VERIFIED if the state machine has no digest, the digest fails, or the timeout expires
    */
@@ -299,7 +300,7 @@ export class ReplicaCheck {
     return isDue && (isSuspect || hasNews);
   }
 
-  /** Looks for the first new entry whose outcome differs on some voter, and has all voters' outcomes for it judged. */
+  /** Finds the first new entry whose outcome differs on some voter, and then compares all voters' outcomes for it. */
   async #compareOutcomes({ id: self, configuration }: RaftStatus): Promise<void> {
     const voters = configuration.voters.filter((id) => id !== self);
     for (const id of this.#compared.keys()) if (!voters.includes(id)) this.#compared.delete(id);
@@ -399,7 +400,8 @@ export class ReplicaCheck {
   }
 
   /**
-   * This server's digest for the mark at `index`. It is `pending` while it is calculated or the mark is still to come.
+   * Returns this server's digest for the mark at `index`, or `pending` if the server is still calculating it or is
+   * about to apply the mark.
    */
   #stateAt(index: LogIndex, { appliedIndex, isCaughtUp }: RaftStatus): CheckResponse['state'] {
     if (this.#digest?.index === index) return this.#digest.value;

@@ -4,7 +4,7 @@ import { busyRhythm, idleRhythm, Pace } from '../../server/pace.ts';
 import type { LogIndex } from '../../protocol/types.ts';
 import type { CheckedState } from './rules.ts';
 
-/** Under load, a digest may use a quarter of the thread's time. Snapshots get less, but `verify` waits for a digest. */
+/** Under load, a digest gets a quarter of the thread's time. That is more than a snapshot, because `verify` waits. */
 const rhythm = busyRhythm(1 / 4);
 
 /**

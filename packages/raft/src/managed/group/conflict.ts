@@ -21,8 +21,7 @@ export interface GroupAdvice {
 /** A conflict between a server's data directory and the other servers of its cluster. */
 export interface GroupConflict {
   /**
-   * - `copy`: the directory is a copy of one that is in use elsewhere, or an outdated copy from a group that still
-   *   runs.
+   * - `copy`: the directory is a copy of one that is in use elsewhere, or an old copy from a group that still runs.
    * - `other-label`: the directory is a copy from a running cluster that has a different label.
    * - `superseded`: an operator has replaced this server's group by a recovered one.
    * - `other-group`: another group with the same name takes precedence over this server's group.

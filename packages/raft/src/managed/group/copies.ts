@@ -80,7 +80,8 @@ export function successorOf(state: GroupState): PeerFacts | undefined {
   if (allVoters(status.configuration).join(' ') !== status.id) return undefined;
   return knownPeers(state).find(({ reach, facts: { view } }) => {
     if (reach !== 'answers' || !hasSameGroup(state, view) || (view.leader ?? status.id) === status.id) return false;
-    // Ignore stale facts from the previous leader. While it handed the only vote to this server, it had two voters.
+    // Ignore stale facts from the time when the previous leader was handing the only vote to this server. The group
+    // briefly had two voters then.
     if (view.leader === state.followed && view.lastIndex <= status.configurationIndex) return false;
     return view.voters.length > 1 || view.lastIndex > status.lastIndex;
   })?.facts;
@@ -118,8 +119,8 @@ export function isCheckingMove(state: GroupState): boolean {
   // A twin that a peer reports blocks this server without a timeout, even if this server cannot reach the twin itself.
   if (reportedTwins(state).length > 0) return true;
   if (now - openedAt >= foundingPatienceMs) return false;
-  // These servers check at every start, so one witness is enough. Otherwise each restart would wait for hosts that are
-  // down.
+  // Without autopilot, a server checks at every start. One peer that has seen no twin is then enough, so that a restart
+  // doesn't wait for hosts that are down.
   if (isInProgram && knownPeers(state).some(hasSeenNoTwin)) return false;
   // Wait while a server at the old address is still reading its directory, or some address has not been tried yet.
   const old = peers.get(status.configuration.addresses[status.id] ?? '');

@@ -10,10 +10,10 @@
 // 3. Each server adopts the smallest proposal that it hears from a voter.
 // 4. When all voters have stored the same proposal, the id is final and never changes.
 //
-// A group that is restored, recovered or forked also gets a new "lineage", a random tag. Servers with different final
-// ids or lineages hold unrelated logs. If two such groups meet in one cluster, `compareGroups` ranks them, and the
-// weaker one is "fenced": it keeps running, but refuses to serve. Only peers that are known to belong to this cluster
-// ("invited" peers, see invitations.ts) can cause that.
+// A group that is restored, recovered or forked also gets a new "lineage", a tag that tells its log from the
+// original. Servers with different final ids or lineages belong to different groups. If two groups meet in one cluster,
+// `compareGroups` ranks them. Unless the weaker one `isEstablished`, it is "fenced": it keeps running, but refuses to
+// serve. Only peers that are known to belong to this cluster ("invited" peers, see invitations.ts) can cause that.
 import { foundingPatienceMs, type Millis, type Random } from '@grp/core';
 import { successorMark } from '@grp/core/internal';
 import { currentNodeOf, firstNodeOf, type NodeName } from '@grp/core/judgement';
@@ -100,7 +100,7 @@ export function greetingOf({ groupId }: GroupMemory): string {
 
 /**
  * Whether to accept Raft messages from the server `from`, which has sent `greeting` (see `greetingOf`). Different ids
- * are accepted only while neither is final. Older releases and new servers send no id, and pass that test.
+ * are accepted only while neither is final. An empty greeting, as from an older release, passes that test.
  */
 export function admits(state: GroupState, from: ServerId, greeting: string): boolean {
   const { status, memory } = state;
@@ -233,8 +233,7 @@ function mayBeFormerStore({ formerStore, formerLineage = '' }: ServerIdentity, v
   if (isReading({ value: formerStore.slice(0, formerStore.indexOf('+')) })) return true;
   // A recovered group's id names its predecessor, so a second recovery still fences the servers of the first group.
   if (formerStore === key || formerStore.includes(`${successorMark(key)}+`)) return true;
-  // After three recoveries in a row, `formerStore` no longer names the first group, so only its lineage can be
-  // compared.
+  // After three recoveries in a row, `formerStore` no longer names the first group, so compare only its lineage.
   const isKnownStore = formerStore.endsWith(`+${formerLineage}`) || formerStore.includes(`-${formerLineage}+`);
   return !isKnownStore && (view.lineage ?? '') === formerLineage;
 }
@@ -279,9 +278,9 @@ const merits: readonly ((a: GroupFacts, b: GroupFacts) => boolean)[] = [
 ];
 
 /**
- * Ranks two groups that have met. A negative result means that `a` continues and `b` is fenced. The order is chosen so
- * that one stray server cannot stop a cluster. If `merits` don't decide, the group with more running servers wins, then
- * the one with more voters, then the one that has no seeds (the other has joined it), and then the older one.
+ * Ranks two groups that have met. A negative result means that `a` is the stronger. The order is chosen so that one
+ * stray server cannot stop a cluster. If `merits` don't decide, the group with more running servers wins, then the one
+ * with more voters, then the one without seeds (the other was told to join it), and then the older one.
  */
 export function compareGroups(a: GroupFacts, b: GroupFacts): number {
   const one = a.groupId?.value ?? '';
@@ -298,7 +297,8 @@ export function compareGroups(a: GroupFacts, b: GroupFacts): number {
 }
 
 /**
- * A peer's last view, which must exist. If the peer is silent, the time since is added to its time without a leader.
+ * Returns a peer's last view, which must exist. If the peer is silent, the time since it was last heard is added to its
+ * time without a leader.
  */
 export function viewNow({ now }: GroupState, { facts, reach, heardAt }: KnownPeer): GroupFacts {
   const view = facts.view as GroupFacts;
@@ -442,8 +442,9 @@ export function listedBeginning(state: GroupState): 'first-voter' | 'new-server'
 
 /**
  * Whether a sole voter must still wait for its contacts to respond before it serves. It needs no other server for a
- * quorum, but its directory may be left over from a trial run, while the other nodes have the real group. The wait is
- * limited to `foundingPatienceMs`. A server with a lineage follows the rules in restored.ts instead.
+ * quorum, but its directory may be left over from a trial run, while the other nodes have the real group. The wait ends
+ * at most `foundingPatienceMs` after startup, or after the seeds' names have been resolved if that is later. A server
+ * with a lineage follows the rules in restored.ts instead.
  */
 export function isChecking(state: GroupState): boolean {
   if (state.identity?.lineage !== undefined) return isSearchingRestored(state);

@@ -1,7 +1,7 @@
 // Decides which servers are treated as part of this cluster, or "invited" (`Peer.isInvited`). Only the group of an
-// invited server can stop this group from serving, or be replaced by it. A server is invited mainly if its address is a
-// "contact", that is, it comes from the seeds, the membership or a list of servers, or if its requests invite this
-// server.
+// invited server can stop this group from serving, or be replaced by it. A "contact" is an address from the seeds, the
+// membership or a list of servers. A peer is normally invited because its address is a contact, or because its requests
+// invite this server.
 //
 // Invariant: once an address is no longer a contact, its invitation holds only for the group that used to be there.
 //
@@ -21,7 +21,7 @@ function finalGroupOf({ view }: PeerFacts): string | undefined {
 }
 
 /**
- * Whether two successive facts from one address may come from different servers. Comparing the node names is not
+ * Whether an address may have passed to a different server between two messages. Comparing the node names is not
  * enough, because two clusters can use the same names.
  */
 export function mayBeOtherServer(before: PeerFacts, now: PeerFacts): boolean {

@@ -135,8 +135,7 @@ function asksToJoin(state: GroupState, status: RaftStatus, { facts, isInvited }:
   if (view === undefined) return wantsIn ? isInvited : state.forgotten.includes(facts.id ?? '');
   const chosen = view.groupId?.state === 'final' ? view.groupId.value : undefined;
   if (wantsIn) return isInvited && !view.isLeaving && chosen === (own?.state === 'final' ? own.value : undefined);
-  // This leader's directory may be a copy from before the group grew. It must not take servers away from the real
-  // group.
+  // This leader's directory may be a copy from before the group grew. It must not take the real group's servers.
   const isAhead = status.configuration.voters.length === 1 && view.lastIndex > status.lastIndex;
   if (isAhead || (view.leader ?? status.id) !== status.id) return false;
   return (
@@ -150,7 +149,7 @@ function newServers(state: GroupState, status: RaftStatus): readonly RunningServ
   const asking = peers
     .filter((peer) => asksToJoin(state, status, peer))
     .map(({ facts: { node, id, peer } }) => ({ name: node, id: id ?? '', address: peer }));
-  // Previews may not ask to join through their facts. The host reports them in `announced` instead.
+  // Some previews cannot ask to join through their facts, so the host reports them in `announced`.
   const isPreview = ({ address }: RunningServer): boolean => {
     const peer = state.peers.get(address);
     return (

@@ -310,8 +310,7 @@ function recordFacts(state: GroupState, peer: Peer, facts: PeerFacts): void {
   peer.refusals = 0;
   state.gaveWay ??= replacementIn(state, facts);
   const { id } = facts;
-  // The server may have moved here. Ask its old address immediately, so that it soon stops being treated as running
-  // there.
+  // The server may have moved here. Ask its old address immediately, to find out whether it still runs there.
   if (id !== null && before?.id !== id) for (const twin of serversWithId(state, id)) twin.hasNews ||= twin !== peer;
   if (id !== null && hasServer(state, id) && peerOf(state, id) === peer) {
     state.effects.push({ type: 'learn', id, address: facts.peer });
@@ -608,8 +607,7 @@ export function hasLeft(state: GroupState): boolean {
     return !hasVote || !hasMajority || now - ledAt >= electionMs;
   }
   const leader = peerOf(state, status.leader);
-  // A leader of a release before 0.1.0 never sends `mayLeave`, so don't wait for that from a leader that sends no facts
-  // or no view.
+  // A leader that sends no facts or no view may run a release before 0.1.0, and would then never send `mayLeave`.
   if (leader === undefined) return now - leavingSince >= electionMs || knownPeers(state).length === 0;
   return (
     !abilitiesOf(leader.facts.view).reportsView || (leader.heardAt >= leavingSince && leader.verdict?.mayLeave === true)

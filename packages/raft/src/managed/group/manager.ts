@@ -467,8 +467,8 @@ export class GroupManager {
       const needed = (): readonly MembershipStep[] =>
         steps.filter(({ type, id }) => type !== 'remove' || !this.hasDropped(id));
       await this.#requireMajority(needed());
-      // Store the lists first, or the leader could undo the change as soon as it is committed. If Raft refuses the
-      // change, the old list of removals is put back.
+      // Store the lists first, so that a crash right after the commit cannot leave the change without them. If Raft
+      // refuses the change, the old list of removals is put back.
       const before = state.memory.removals?.ids ?? [];
       await this.#storeLists((status) => listsAfter(state, status, steps));
       try {
@@ -542,10 +542,7 @@ export class GroupManager {
     await this.#until(() => state.now >= deadline || !allVoters(status.configuration).some(lacksPins));
   }
 
-  /**
-   * Stops the manager, and resolves when its last write has ended. Calls that are waiting for it, like `leave`,
-   * resolve.
-   */
+  /** Stops the manager, and resolves when its last write has ended. Pending calls, such as `leave`, resolve too. */
   async stop(): Promise<void> {
     this.#isStopped = true;
     this.#cancelRetry?.();
@@ -641,8 +638,7 @@ export class GroupManager {
   #push(input: GroupInput): void {
     // The second argument makes the driver accept the input even if its queue is full.
     this.#driver.push(input, true);
-    // If a step is running, the driver only queues the input. So check the waiters in a microtask, when it has been
-    // handled.
+    // If a step is running, the driver only queues the input. So check the waiters later, in a microtask.
     if (this.#waiting.size > 0) void Promise.resolve().then(() => this.#wake());
   }
 

@@ -17,7 +17,7 @@ import { hasServer, phaseOf, type GroupState, type Peer } from './state.ts';
 
 /** The pause between polls, and between requests to a peer, while the group is starting or changing. */
 export const busyMs: Millis = 100;
-/** The pause while the group is stable. Among its members, only the leader and a follower ask each other this often. */
+/** The pause while the group is stable. Between two followers, `rareMs` applies instead. */
 const quietMs: Millis = 1_000;
 /** The pause between two requests from one follower to another. */
 const rareMs: Millis = 5_000;
