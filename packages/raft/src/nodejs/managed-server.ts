@@ -63,7 +63,7 @@ export interface ServerPorts {
   readonly learn: (id: ServerId, address: string) => void;
   /** Returns extra fields for the facts that this server sends to other servers. */
   readonly facts?: () => object;
-  /** Returns the status that the leader sends to an operator after a membership change or a leadership transfer. */
+  /** Returns the status that the leader sends to an operator after a membership change. */
   readonly document?: () => object;
   /** Says why the server is not ready, for error messages (default: the reason from `notReady`). */
   readonly explain?: () => string | undefined;
@@ -91,7 +91,7 @@ export interface ServerOptions extends GroupOptions {
    * is treated as having no data.
    */
   readonly isUnused?: (() => boolean) | undefined;
-  /** True if nobody reads the logger's output. Warnings are then emitted as process warnings. */
+  /** True if nobody reads the logger's output. `budget` then emits its warnings as process warnings. */
   readonly isUnread: boolean;
   readonly raft: Pick<RaftOptions, 'priority' | 'preset' | 'config' | 'clients'>;
   readonly log?: Partial<LogConfig>;
@@ -197,7 +197,7 @@ export class ManagedServer {
     return this.#refusal;
   }
 
-  /** The conflict that causes `refusal`. Undefined if there is none, even if the server is still checking its group. */
+  /** The conflict that causes `refusal`. Undefined if the server may serve, or is merely still checking its group. */
   get conflict(): GroupConflict | undefined {
     return this.#conflict;
   }
@@ -362,8 +362,7 @@ export class ManagedServer {
   }
 
   /**
-   * Makes sure that there is a snapshot of everything applied so far. Returns false if that takes more than
-   * `timeoutMs`.
+   * Ensures that there is a snapshot of everything applied so far. Returns false if that takes more than `timeoutMs`.
    * @throws GrpError RAFT_SNAPSHOT_FAILED if two attempts fail, or if one has failed when the time runs out
    */
   async takeSnapshot(timeoutMs: Millis, signal?: AbortSignal): Promise<boolean> {
@@ -472,8 +471,8 @@ export class ManagedServer {
    * Sends a request of `consistency` to a server of this group. Returns undefined if the server's address is unknown,
    * or if the response comes from another group.
    *
-   * For example, server b of a staging cluster may get the former address of server b in production. Its digests of the
-   * state differ, and must not get the real b quarantined.
+   * For example, server b of a staging cluster may take over the former address of server b in production. Its state
+   * differs, so trusting its response would quarantine the real b.
    */
   async #askMember(id: ServerId, request: Extract<GroupRequest, { ask: 'server' }>, timeoutMs: Millis) {
     const address = this.#ports.network.addressOf(request.group, id);

@@ -2,8 +2,8 @@
 // group back after its majority is lost. `restoreRaft`, `recoverRaft` and the corresponding commands for nodes use it.
 //
 // - `restoreInto` starts the new group from a backup.
-// - `continueAlone` starts it from the data that this server still has, which are called its "remains". Before that,
-//   `inspectRemains` shows these data, and `pollOldGroup` checks whether the old group still runs.
+// - `continueAlone` starts it from the data that this server still has, called its "remains". Before that,
+//   `inspectRemains` describes the remains, and `pollOldGroup` checks whether the old group still runs.
 //
 // The new group gets a new "lineage": eight hex digits that are appended to the group's name in messages, so that
 // servers of the old and the new group cannot mix their logs. The work on the log itself is in server/offline.ts.
@@ -49,8 +49,8 @@ export async function restoreInto(folder: ServerFolder, beginning: SnapshotBegin
   const { randomDigits, isVolume, makeFolder, removeFolder, renameFile, syncFolder } = folder.system;
   const lineage = randomDigits();
   const identity = { id: beginning.id, bootstrap: undefined, lineage };
-  // Only offer the format level of new groups, instead of marking the log with it, because the server may be started
-  // with a lower `formatLevelMax`.
+  // `firstLevel` is the format level (the set of log features) with which new groups begin. Store it as an offer
+  // instead of marking the log with it now, because the server may be started with a lower `formatLevelMax`.
   const memory = { firstLevel };
   const begin = (opened: Log): Promise<void> => beginFromSnapshot(opened, { ...randomOf(folder), ...beginning });
 

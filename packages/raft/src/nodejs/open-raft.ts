@@ -274,9 +274,7 @@ function createLifetime(id: string, clock: Clock, onFault: Opening['fault']) {
 /** Runs a public call with tracing, and registers it so that `close` can wait for it. */
 type RunCall = <Value>(name: string, options: unknown, work: () => Promise<Value>) => Promise<Value>;
 
-/**
- * Routes the asynchronous calls of the handle through `call`. `ready` is only traced, so `close` doesn't wait for it.
- */
+/** Routes the methods that `close` waits for through `call`. `ready` is traced too, but `close` doesn't wait for it. */
 function tracedCalls<Command, Answer, Query, Result>(
   own: Pick<RaftServer<Command, Answer, Query, Result>, Operation | 'propose' | 'read'>,
   call: RunCall,

@@ -30,7 +30,7 @@ interface OwnerRecord extends Omit<Identity, 'bootstrap'> {
   readonly group: string;
   /**
    * The voters with which the group began, or an empty list if this server was not one of them. Absent while the
-   * directory is only reserved, and in files of release 0.1.0.
+   * directory is only reserved, and in files written before release 0.1.0.
    */
   readonly voters?: readonly string[];
 }
@@ -98,8 +98,8 @@ export async function ownRecord(folder: ServerFolder, { id, group }: Owner): Pro
 /**
  * Checks and records the owner of the directory, before the server starts.
  *
- * If the log has data but no first voters are stored, as with release 0.1.0, the servers in the option `servers` become
- * the first voters. An unused directory is only reserved, and gets its identity later from `ManagedServer.begin`.
+ * If the log has data but no first voters are stored, the servers in the option `servers` become the first voters. An
+ * unused directory is only reserved, and gets its identity later from `ManagedServer.begin`.
  * @param keepsName applies to a log whose identity files were lost. If true, it keeps the owner's name as its id. If
  * false, `ManagedServer.begin` chooses the id, as it does on a node
  * @throws the errors of `ownRecord`
@@ -109,7 +109,7 @@ export async function claimFolder(folder: ServerFolder, owner: Owner, keepsName:
   if (record?.voters !== undefined) return;
   const isUsed = record === undefined ? keepsName && (await folder.findOrphanedLog()) : (await folder.lastIndex()) > 0;
   if (isUsed) await folder.writeIdentity(firstVoter(owner));
-  // The reservation has no checksum, because release 0.1.0 may add fields to the file without updating it.
+  // The reservation has no checksum, because release 0.1.0 may add `voters` to the file and leave the checksum stale.
   else await folder.reserve(JSON.stringify({ id: owner.id, group: owner.group }));
 }
 

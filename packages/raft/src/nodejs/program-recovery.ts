@@ -108,7 +108,7 @@ export async function restoreRaft<Command, Answer, Query = Command, Result = Ans
  * meet the new group. Afterwards, open this server with the same options, and then open the other servers with empty
  * directories.
  * @param options the same options as for `openRaft`, with the same requirements for the state machine. The recovery
- * applies to it all entries that it lacks, unless `acceptDataLoss` is false or the old group still runs
+ * replays the log into that state machine, unless `acceptDataLoss` is false or the old group still runs
  * @throws GrpError RAFT_GROUP_RUNS if a leader of the old group responds; RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE,
  * RAFT_FOLDER_TAKEN, RAFT_FILE_FAILED, RAFT_SNAPSHOT_UNSAVED, RAFT_RECOVERY_UNFINISHED, DISK_LOCKED. The call can be
  * repeated after each of them
@@ -143,8 +143,7 @@ export async function recoverRaft<Command, Answer, Query = Command, Result = Ans
 
     onDisk?.useMark(folder.unfinished);
     // If the recovery fails, the program may retry with the same state machine, which would apply the log twice. A
-    // snapshot or an `appliedIndex` prevents that. Without either, remember the initial state in order to go back to
-    // it.
+    // snapshot or an `appliedIndex` prevents that. Without either, save the initial state and restore it on failure.
     const reset = hasSnapshot || onDisk !== undefined ? undefined : await captureState(stateMachine).catch(() => {});
     const lineage = randomDigits();
     const continued = await continueAlone(folder, {
@@ -201,8 +200,7 @@ export async function lockedFolder(
   try {
     const log = join(path, 'log');
     await checkMounts(path, [log], logger);
-    // A log behind a link or a mount point needs its own lock, because a copy of the directory can lead to the same
-    // log.
+    // A log behind a link or a mount point needs its own lock, because a copy of the directory may share that log.
     if (await isVolume(log)) unlockLog = await claimVolumes(path, [log]);
     await finishSwap(folder);
   } catch (cause) {

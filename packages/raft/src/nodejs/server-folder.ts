@@ -48,7 +48,8 @@ export interface Identity {
   /** The id by which clients know the old group. It lets them recognize the new group as its successor. */
   readonly formerStore?: string | undefined;
   /**
-   * Set if the group was forked from a copy of another group: the index of the last entry that came from the original.
+   * Set if this server was forked together with the other servers of its group: the index of the last entry that came
+   * from the original group. Addresses in the log up to this index belong to the original, and are ignored.
    */
   readonly forkedAt?: number | undefined;
 }
@@ -284,8 +285,7 @@ export class ServerFolder {
   }
 
   /**
-   * Periodically rewrites the identity files and `group.json` if they were removed or corrupted, until `stop` is
-   * called.
+   * Until `stop` is called, periodically rewrites the identity files and `group.json` if they are missing or corrupt.
    * @param disk the disk on which the log is open
    */
   watch(identity: Identity, disk: Disk): void {

@@ -22,7 +22,7 @@ export interface OpenDisk extends Disk {
   close(): void;
 }
 
-/** Members without a comment are documented at the functions of the same name in `@grp/storage`. */
+/** File operations and random ids. For members without a comment, see the matching functions in `@grp/storage`. */
 export interface ServerSystem {
   readonly openDisk: (folder: string) => OpenDisk;
   readonly readOnlyDisk: (folder: string) => OpenDisk;
