@@ -12,8 +12,8 @@
 //
 // If the cluster has a key, streams are encrypted. The oldest release cannot encrypt, so a group that is being upgraded
 // from it goes through a "plaintext phase". In this phase, a server may use unencrypted ("plain") streams for as long
-// as it is "unproven", which means that no encrypted stream has shown yet that it has the key. The phase ends when no
-// unproven server is left.
+// as it is "unproven". It proves that it has the key by opening or accepting an encrypted stream. The phase ends when
+// no unproven server is left.
 import {
   tryParseAddress,
   type ByteStream,
@@ -190,7 +190,7 @@ export class RaftNetwork {
     return this.#groups.get(group)?.addressOf(id) ?? this.#learned.get(group)?.get(id)?.[0];
   }
 
-  /** Closes all streams. This does not close the `streams` that you passed to the constructor. */
+  /** Disconnects all groups and stops accepting streams. You must close the constructor's `streams` yourself. */
   close(): void {
     this.#cancelAccept();
     this.#cancelPlain?.();
@@ -240,8 +240,8 @@ export class RaftNetwork {
     const { clock } = this.#ports;
     const reader = new FrameReader(frames.frameBytesMax);
     let joined: Joined | undefined;
-    // `arrival` decides whether the incomplete frame is arriving fast enough to be making progress. `partBytes` of it
-    // have arrived, and `hasBegun` is set once it has made progress for the first time.
+    // These three track the incomplete frame. `arrival` decides whether it is arriving fast enough to be making
+    // progress, `partBytes` counts its bytes, and `hasBegun` is set once it has made progress for the first time.
     const arrival = new Arrival();
     let partBytes = 0;
     let hasBegun = false;
@@ -259,8 +259,8 @@ export class RaftNetwork {
     const advance = (byteCount: number): void => {
       partBytes += byteCount;
       if (partBytes < frames.partBytesMin || !arrival.advances(byteCount, clock.now())) return;
-      // Report to a client only from a frame's second advance on, so only for frames that take time. Otherwise every
-      // new request would look like progress, and hide that earlier requests are stuck.
+      // Do not report a frame's first advance to a client, so that only slow frames are reported. Otherwise every new
+      // request would look like progress, and hide the fact that earlier requests are stuck.
       hasAdvanced ||= hasBegun;
       hasBegun = true;
       advancedAt = clock.now();
@@ -346,7 +346,7 @@ export class RaftNetwork {
  * one of them may be a leader that is adding it to the group.
  */
 const unknownPeersMax = 8;
-/** Limits the number of servers for which `learn` stores addresses, and the number of refused callers remembered. */
+/** `Group.learn` ignores new servers once it has addresses for this many. Also limits the size of `#refused`. */
 const addressBooksMax = 256;
 /** A stream from a server that sends keep-alives is closed after this many ticks of silence (3 s). */
 const silentTicksMax = 6;
@@ -409,9 +409,7 @@ interface GroupOptions {
 interface GroupPorts {
   readonly self: string;
   readonly dial: Dial;
-  /**
-   * Set if the group joined in its plaintext phase. Undefined if the cluster has no key, or requires it of everyone.
-   */
+  /** Set if the group joined in its plaintext phase. Undefined if there is no key, or all servers must use it. */
   readonly plaintext:
     | {
         readonly dial: Dial;
@@ -456,7 +454,7 @@ class Group {
   #voters: readonly ServerId[] = [];
   /**
    * In the plaintext phase: the servers that may still run a release without encryption. The set starts with the
-   * servers of the first configuration, and only shrinks. Servers that are added later must use the key.
+   * servers that `configure` is first given, and only shrinks. Servers that are added later must use the key.
    */
   #unproven: Set<ServerId> | undefined;
 

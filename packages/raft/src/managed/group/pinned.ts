@@ -20,8 +20,8 @@ import { nodeOf, peerOf } from './identity.ts';
 import { hasServer, type GroupState } from './state.ts';
 
 /**
- * Whether a learner is pinned. Learners that are left from a release before 0.1.0 can be pinned without being on the
- * list, until a leader has stored the first one: see `hasLearnersOfPreview`.
+ * Whether a learner is pinned. After an upgrade from a release before 0.1.0, all learners may be treated as pinned
+ * until a leader has stored the first list of pins: see `hasLearnersOfPreview`.
  */
 export function isPinned(state: GroupState, id: ServerId): boolean {
   return hasLearnersOfPreview(state) || state.memory.pinned?.ids.includes(firstNodeOf(id)) === true;

@@ -100,8 +100,8 @@ function serverReports(state: GroupState): readonly ServerReport[] {
     const silentMs = status.followers[id]?.silentMs ?? 0;
     if (peer !== undefined && hasFallenSilent(state, peer, silentMs)) return [peerReport(state, peer)];
 
-    // The server is running. If it does not answer polls but follows the leader, it is a "mute" server (see
-    // `hasMutePeer`), and its report has to be built from the Raft status.
+    // The server is running. It may follow the leader without answering polls, as "mute" servers do (`hasMutePeer`). In
+    // that case, build its report from the Raft status.
     const report: ServerReport =
       peer?.reach === 'answers'
         ? peerReport(state, peer)

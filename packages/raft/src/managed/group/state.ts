@@ -82,7 +82,7 @@ export interface RunningServer {
   readonly address: string;
 }
 
-/** What the host can tell the manager without asking other servers. It is refreshed at each poll. */
+/** What this node knows without asking other servers. The manager rereads it regularly (the effect `observe`). */
 export interface Surroundings {
   /** Addresses that belong to the cluster, according to the seeds, the cluster membership or a list of servers. */
   readonly contacts: readonly string[];
@@ -91,11 +91,11 @@ export interface Surroundings {
   /** The addresses at which the servers of the configuration were last reached. */
   readonly members: readonly string[];
   /**
-   * Servers that the host has learned of by itself. This is how the leader finds servers of older releases, which
-   * cannot ask to be added through their facts.
+   * Servers that this node knows from a source other than facts. This is how the leader finds servers of older
+   * releases, which cannot ask to be added through their facts.
    */
   readonly announced: readonly RunningServer[];
-  /** The host has found its disk full or failing. The log may not have noticed that yet. */
+  /** This node has found its disk full or failing. The log may not have noticed that yet. */
   readonly isDiskFull?: boolean | undefined;
   /** The state of this server differs from that of the majority. */
   readonly isAside?: boolean | undefined;
@@ -163,7 +163,7 @@ export interface Peer {
   refusals: number;
 }
 
-/** An action that `ManagerMachine` asks its host, the `GroupManager`, to perform. */
+/** An action that `ManagerMachine` asks the `GroupManager` to perform. */
 export type GroupEffect =
   /** Read the Raft status and the surroundings, and report them with the input `observed`. */
   | { readonly type: 'observe' }
@@ -188,9 +188,7 @@ export interface GroupState {
   now: Millis;
   /** Undefined if the directory is empty or has not been read yet. */
   identity: ServerIdentity | undefined;
-  /**
-   * Set in the phase `looking`. If this server is on a list of first voters, `listedCount` is the length of that list.
-   */
+  /** Set in the phase `looking`. If a list names this server as a first voter, `listedCount` is the list's length. */
   search: { readonly listedCount: number | undefined } | undefined;
   /** Undefined while the log is not open. */
   status: RaftStatus | undefined;
@@ -205,8 +203,8 @@ export interface GroupState {
   /** The servers that have most recently left the configuration, as far as this process has seen. */
   dropped: readonly ServerId[];
   /**
-   * The servers in `dropped` for which `memory.removals` reliably tells whether an operator removed them. It does not
-   * if the server or the leader was older than 0.1.0.
+   * The servers in `dropped` for which `memory.removals` reliably tells whether an operator removed them. A server is
+   * left out if it or the leader ran a release before 0.1.0, because those releases do not record the difference.
    */
   forgotten: readonly ServerId[];
   /** On the leader: since when each server of the configuration has been missing or leaving. */
@@ -215,7 +213,7 @@ export interface GroupState {
   readonly absentSince: Map<ServerId, Millis>;
   /** An automatic change of the configuration is in progress. */
   isChanging: boolean;
-  /** The number of an operator's changes that are in progress. Automatic changes pause while there are any. */
+  /** How many changes by an operator are in progress. Automatic changes pause while there are any. */
   operatorChanges: number;
   /** The earliest time for the next automatic change. */
   changeAt: Millis;

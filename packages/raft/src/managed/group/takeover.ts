@@ -4,7 +4,8 @@
 // Once the new group may have acknowledged writes, the old group must never serve again, even if its majority comes
 // back. A takeover therefore has three steps:
 // 1. The new group, which has a leader, learns from the old group's servers that they have no quorum (`nextReplaced`).
-// 2. It adds the old group to `memory.replaced`. It does not serve until that is on disk (`unreplacedRival`).
+// 2. It adds the old group to `memory.replaced`. If the old group could still win by regaining its quorum, the new
+//    group does not serve until that list is on disk (`unreplacedRival`).
 // 3. The old group's servers find their group in the `replaced` list that the winner sends with its facts. They store
 //    that as `gaveWay`, and pass it on to each other (`replacementIn`).
 import { abilitiesOf } from '../older-releases.ts';
@@ -21,7 +22,7 @@ function candidatesOf(state: GroupState, own: GroupFacts): readonly KnownPeer[] 
 }
 
 /**
- * Returns the voters' addresses of the groups that this group might replace. They are all polled before a takeover,
+ * Returns the addresses of the voters in groups that this group might replace. They are all polled before a takeover,
  * because one of them may still have a leader.
  */
 export function voterAddressesOfRivalGroups(state: GroupState): readonly string[] {

@@ -61,7 +61,8 @@ export interface VoteSituation {
  * - `voter`: a running voter.
  * - `late`: a voter that has been missing for less than `replaceMs`. It keeps its vote for now.
  * - `spare`: a learner that is ready to be promoted.
- * - `absent`: a voter that should give its vote to a spare, but for which the group does not shrink.
+ * - `absent`: a missing voter that the group no longer waits for. A spare takes its vote, but without a spare the group
+ *   does not shrink yet.
  * - `leaving`: a running voter that is shutting down.
  * - `lost`: a missing voter that is not expected back soon. It keeps its vote only to make up the numbers.
  * - `none`: a server that must not vote, or a learner that is not ready.

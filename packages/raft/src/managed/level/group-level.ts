@@ -56,7 +56,7 @@ export interface GroupLevelPorts {
   readonly levelMax?: number;
   /** The state machine is a database on disk, so even its first snapshot needs a level above 1 (default false). */
   readonly isDatabase?: boolean;
-  /** Undefined if the state machine knows no levels, in which case all its snapshots have level 1. */
+  /** Undefined if the state machine does not use levels, in which case all its snapshots have level 1. */
   readonly state: LeveledState | undefined;
   /** The mark in this server's directory: see `levelMark` in `@grp/storage/node`. */
   readonly mark: { read(): number; write(level: number): void; remove(): void };
@@ -206,7 +206,7 @@ export class GroupLevel {
     return statusOf(() => this.#ports.group().raft)?.snapshotIndex ?? 0;
   }
 
-  /** Handles the levels in a peer's request. Returns the result of `follow` for the peer's level. */
+  /** Adopts the level in a peer's request, and starts a rise if the peer asks for one. Returns as `follow` does. */
   hear({ level = 1, wantedLevel = 1 }: LevelQuestion): boolean {
     // A failure can be ignored, because the peer notices by itself that the level has not risen.
     if (wantedLevel <= newestLevel) this.raise(wantedLevel).catch(() => {});
@@ -321,8 +321,8 @@ export class GroupLevel {
     if (role === 'leader' && !this.#enforce(level, { isNew: true })) {
       return { problem: this.#cannotWrite(self), isFinal: false };
     }
-    // A follower proposes only to get the error that names the leader. It proposes level 1, which is harmless if it has
-    // just become the leader, without having marked its directory.
+    // A follower proposes only to get the error that names the leader. It may have become the leader in the meantime,
+    // and has not marked its directory, so it proposes level 1, which changes nothing.
     await raft.propose(levelEntry(role === 'leader' ? level : 1));
     return undefined;
   }
@@ -353,8 +353,8 @@ export class GroupLevel {
     const all = await Promise.all([...ids].map((id) => this.#requestLevel(id, {}, responseTimeoutMs)));
 
     // If the group has already agreed on the level, a silent server is an obstacle only if it might be a plain server.
-    // That excludes the founders, which are known to read the first level. It also excludes all servers of a group with
-    // a database, which plain servers do not support.
+    // A founder cannot be one, because it is known to read the first level. Nor can any server of a group whose state
+    // is a database, because plain servers have no database.
     const known = (hasAgreed && (this.#ports.isDatabase === true ? [...ids] : this.#ports.founders?.())) || [];
     const responses = all.filter(({ id, reads }) => reads !== undefined || !known.includes(id));
     return refusalToRise(group, level, responses);
@@ -431,7 +431,7 @@ export class GroupLevel {
     return this.#marked >= wanted;
   }
 
-  /** Requests a snapshot that can replace the mark (see `markFor`) unless there is one, and then updates the mark. */
+  /** Requests a snapshot that can replace the mark (see `markFor`) if none exists yet, and then updates the mark. */
   #checkMark(): void {
     const { group, clock } = this.#ports;
     try {

@@ -117,8 +117,8 @@ export class GroupVersion implements Versions {
 
   /**
    * Called on the leader before it proposes a client's command. Returns undefined if the command may be proposed
-   * immediately. Otherwise returns a promise of the reason to refuse it, which resolves to undefined if the version
-   * that the command needs could be raised.
+   * immediately. Otherwise returns a promise, which resolves either to the reason for refusing the command, or to
+   * undefined once the version that the command needs is in force.
    */
   admit(command: Uint8Array): Promise<string | undefined> | undefined {
     if (versionInEntry(command) !== undefined) return Promise.resolve('only a server can raise the version');
