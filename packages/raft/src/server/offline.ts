@@ -1,4 +1,15 @@
-// Functions for the log of a stopped server. They create a new group from a snapshot, or from one remaining server.
+// Disaster recovery: creates a new Raft group with a single voter by writing to the log of a stopped server. The
+// restore and recovery code in nodejs/ calls these functions. There are two starting points:
+//
+// - `beginFromSnapshot` restores a backup. It writes the snapshot into an empty log.
+// - `goOnAlone` recovers a group that has lost its majority for good. It takes the log of one remaining server, the
+//   "survivor", replays it into the state machine, and makes the survivor the only voter.
+//
+// `inspectSurvivor` and `replaySurvivor` only read the survivor's log. They let a caller examine it, or build the new
+// log in a different directory.
+//
+// A recovery bypasses consensus. It can lose committed entries, and it keeps entries that were never committed. The
+// servers of the old and the new group must therefore never talk to each other.
 import { defineErrors, invariant, systemRandom, type GrpError, type Random } from '@grp/core';
 import { isUnreadable, type Log, type LogInspection } from '@grp/storage';
 import type { PersistWrite } from '../protocol/effects.ts';
@@ -13,15 +24,21 @@ import { PayloadCodec } from '../protocol/payload.ts';
 
 const readBytes = 1_048_576;
 
-/** No group appends more entries on average. A higher rate would give the versions of files more than 15 digits. */
+/**
+ * The rate at which `indexAfterLoss` converts time into log indexes. We assume that no group appends entries faster
+ * than this on average. File versions are derived from indexes, and a higher rate would give them more than 15 digits.
+ */
 const indexesPerMs = 250;
-/** A clock outside the years 2001 to 2084 is wrong. */
+/** A clock that reads outside the years 2001 to 2084 is considered wrong. */
 const [wallMsMin, wallMsMax] = [1e12, 3.6e12];
 
 /**
- * The index at which a restored or recovered group continues. Clients may know later indexes than `last`, as ids of
- * sessions or versions of files: from the lost group, or from an earlier restore of the same backup. No group counts
- * faster than the clock, so its reading is above them all. A wrong clock still gives each attempt another index.
+ * Returns the index at which a restored or recovered group continues, given the `last` index that it still has.
+ *
+ * Continuing right after `last` would reuse indexes that clients may already hold as session ids or file versions,
+ * either from the lost group or from an earlier restore of the same backup. So the index is derived from the wall
+ * clock, which advances faster than any log and is therefore above all of those. If the clock is implausible, the index
+ * jumps ahead by at least a billion, plus an amount that still differs from one attempt to the next.
  */
 export function indexAfterLoss(last: LogIndex, wallMs: number): LogIndex {
   const byClock = Math.floor(Math.abs(wallMs)) * indexesPerMs;
@@ -29,11 +46,11 @@ export function indexAfterLoss(last: LogIndex, wallMs: number): LogIndex {
   return isPlausible ? byClock : last + 1e9 + (byClock % 1e12);
 }
 
-/** The first server and the state of a new group that continues the state of another one. */
+/** The options of `beginFromSnapshot`: the new group's first server, and the state that it takes over. */
 export interface SnapshotBeginning {
-  /** The first and only voter. */
+  /** The id of the new group's first and only voter. */
   readonly id: ServerId;
-  /** Its address for other servers (default: the log has none). */
+  /** The address at which other servers reach this server. By default, no address is stored in the log. */
   readonly address?: string | undefined;
   /** The last entry of the old log that the snapshot contains. The new log continues after it. */
   readonly position: LogPosition;
@@ -43,9 +60,10 @@ export interface SnapshotBeginning {
 }
 
 /**
- * Turns an empty log into the log of a new group with one voter. Add the other servers as usual. The network name of
- * the group must differ from that of the old group, because their logs must not be mixed.
- * @throws GrpError RAFT_LOG_TAKEN, and errors of the content and the disk
+ * Turns an empty log into the log of a new group that has one voter and starts with the snapshot's state. Add the other
+ * servers afterwards, as usual. Give the new group a different network name from the old one, so that their logs cannot
+ * get mixed.
+ * @throws GrpError RAFT_LOG_TAKEN if the log is not empty, and any error from reading `content` or writing to disk
  */
 export async function beginFromSnapshot(log: Log, beginning: SnapshotBeginning): Promise<void> {
   const { random = systemRandom() } = beginning;
@@ -58,7 +76,10 @@ export async function beginFromSnapshot(log: Log, beginning: SnapshotBeginning):
   }
 }
 
-/** @param number of the write to the storage, from 1 */
+/**
+ * Saves a snapshot whose configuration has `id` as the only voter, and then resets the log to start after it.
+ * @param number the sequence number of this write among all writes to `storage`, starting at 1
+ */
 async function replaceBySnapshot(
   storage: LogStorage,
   { id, address, position, content }: SnapshotBeginning,
@@ -69,34 +90,45 @@ async function replaceBySnapshot(
   storage.onUnsaved = (error) => void (cause = error);
   const unsaved = (problem = cause?.message ?? 'The log has a newer one.'): GrpError =>
     offlineError('RAFT_SNAPSHOT_UNSAVED', { context: { problem }, cause });
-  // A running server waits for space, but here nobody would know why.
+  // When the disk is full, the storage holds writes back until there is space. That suits a running server, but here
+  // the call would hang without an explanation, so fail instead.
   const full = new Promise<'full'>((resolve) => (storage.onSpace = (isLow) => void (isLow && resolve('full'))));
 
   await new Promise<void>((resolve, reject) =>
-    storage.saveSnapshot({ ...position, configuration: only(id, address) }, watched(content, reject), (saved, bug) => {
-      if (saved === undefined) reject(bug instanceof Error ? bug : unsaved());
-      else resolve();
-    }),
+    storage.saveSnapshot(
+      { ...position, configuration: withSingleVoter(id, address) },
+      reportingFailure(content, reject),
+      (saved, bug) => {
+        if (saved === undefined) reject(bug instanceof Error ? bug : unsaved());
+        else resolve();
+      },
+    ),
   );
   const write = { number, reset: position, entries: [], hardState: { term, vote: undefined }, commit };
-  if ((await Promise.race([persisted(storage, write), full])) === 'full') throw unsaved('The disk is full.');
+  if ((await Promise.race([persist(storage, write), full])) === 'full') throw unsaved('The disk is full.');
 }
 
-/** The remaining server, and its last commands. */
+/** The options of `goOnAlone`: the server that remains of a lost group, and any last changes to its state. */
 export interface Survivor {
-  /** The id that this log's server has. */
+  /** The id of the server that owns the log. */
   readonly id: ServerId;
-  /** Its address for other servers (default: the log has none). */
+  /** The address at which other servers reach this server. By default, no address is stored in the log. */
   readonly address?: string | undefined;
-  /** So many indexes are left out, because the old group may have used them. This needs a snapshot (default 0). */
+  /**
+   * The number of indexes to skip, because the old group may have used them (default 0). Skipping any replaces the log
+   * with a snapshot.
+   */
   readonly skippedCount?: number | undefined;
-  /** Receives all entries of the log. If it throws an error, the server cannot continue. */
+  /** The snapshot and all usable entries are replayed into this state machine. If it throws, the recovery fails. */
   readonly stateMachine: StateMachine;
-  /** If it keeps its state on disk. That state may get entries that were never committed, so call `trust` afterwards. */
+  /**
+   * Set this if the state machine keeps its state on disk. The replay may give that state entries that were never
+   * committed, and then marks it as untrusted. Call `onDisk.trust()` after the recovery has succeeded.
+   */
   readonly onDisk?: DiskState | undefined;
   /**
-   * Called when the state machine has applied all entries, before the log changes. The returned commands are added to
-   * the old log. If it throws, the log stays unchanged.
+   * Called after the replay and before the log is changed. The commands that it returns are appended after the old
+   * entries. If it throws, the log stays unchanged.
    */
   readonly prepare?: (found: Survival) => Promise<readonly Uint8Array[]>;
   /**
@@ -107,19 +139,22 @@ export interface Survivor {
   readonly random?: Random;
 }
 
-/** The data that the remaining server has. */
+/** Describes what the remaining server's log still contains. */
 export interface Survival {
-  /** The last configuration of the old group that this server knows; undefined: the first one. */
+  /** The old group's latest configuration that this server knows. Undefined if it knows only the initial one. */
   readonly configuration: Configuration | undefined;
-  /** The last entry of the old group that it has. */
+  /** The last usable entry that this server has from the old group. */
   readonly last: LogPosition;
-  /** Entries after the last one were corrupt and are dropped. */
+  /** True if entries after `last` were corrupt or incomplete, and are dropped. */
   readonly isCut: boolean;
-  /** Set if this is more than a torn last write. */
+  /** The lost entries. Set only if the log has lost more than a torn last write. */
   readonly loss?: Loss;
 }
 
-/** What `goOnAlone` would find in a log. @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE */
+/**
+ * Returns what `goOnAlone` would find in a log, without changing it.
+ * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE
+ */
 export async function inspectSurvivor(log: LogInspection): Promise<Survival> {
   const { restored } = await readStored(log, new PayloadCodec());
   if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
@@ -128,6 +163,7 @@ export async function inspectSurvivor(log: LogInspection): Promise<Survival> {
 
 function assessSurvival(log: LogInspection, { damage, log: held, snapshot, configurations }: Restored): Survival {
   const { index } = log.recovered.compacted;
+  // The state cannot be rebuilt if the log was compacted beyond what the snapshot covers.
   if (index > (snapshot?.index ?? 0)) throw offlineError('RAFT_SURVIVOR_INCOMPLETE', { context: { index } });
   const loss = lossOf(log);
   if (held.last === 0 && snapshot === undefined && loss === undefined) throw offlineError('RAFT_LOG_EMPTY');
@@ -138,10 +174,10 @@ function assessSurvival(log: LogInspection, { damage, log: held, snapshot, confi
 }
 
 /**
- * Makes one server the only voter of its group, without the agreement of the others. All its entries count as committed
- * from now on, and committed entries that it lacks are lost. Servers of the old group must never connect to the new
- * one, so first change the network name of the group.
- * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and what the state machine throws
+ * Makes one server the only voter of its group, without the agreement of the others. All entries in its log are treated
+ * as committed from now on, and committed entries that it lacks are lost. Servers of the old group must never connect
+ * to the new one, so change the group's network name first.
+ * @throws GrpError RAFT_LOG_EMPTY, RAFT_SURVIVOR_INCOMPLETE, and any error of the state machine
  */
 export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival> {
   const { id, address, skippedCount = 0, rewrite, random = systemRandom() } = survivor;
@@ -153,37 +189,44 @@ export async function goOnAlone(log: Log, survivor: Survivor): Promise<Survival>
     const { loss } = survival;
     const hardState = { term: end.term, vote: undefined };
 
+    // Minor damage, such as a torn last write, is cleared now. A real loss stays on record until the snapshot below has
+    // replaced the log.
     if (loss === undefined && (damage.log || damage.hardState)) storage.recovered();
+    // In the simple case, it is enough to append the new configuration and the commands from `prepare`.
     if (rewrite === undefined && loss === undefined && skippedCount === 0) {
-      await persisted(storage, { number: 1, entries, hardState, commit });
+      await persist(storage, { number: 1, entries, hardState, commit });
       return survival;
     }
 
-    // Only the snapshot makes this server the only voter, so it never runs alone with the state as it was.
-    await persisted(storage, { number: 1, entries: [], hardState, commit });
+    // Otherwise, a snapshot replaces the log. The first write stores the new term but not the new configuration, which
+    // takes effect only with the snapshot. A crash in between therefore cannot leave a sole voter with the old state.
+    await persist(storage, { number: 1, entries: [], hardState, commit });
     const position = { ...end, index: end.index + skippedCount };
     await replaceBySnapshot(storage, { id, address, position, content: snapshot() }, 2);
     if (loss === undefined) return survival;
     storage.recovered();
-    await persisted(storage, { number: 3, entries: [], commit: position.index });
+    await persist(storage, { number: 3, entries: [], commit: position.index });
     return survival;
   } finally {
     storage.close();
   }
 }
 
-/** The state of a remaining server, after its state machine has applied its log. */
+/** The result of replaying the survivor's log into its state machine. */
 interface Replayed {
   readonly survival: Survival;
-  /** They end the old log, and make this server the only voter. */
+  /** The entries to append: a configuration with the survivor as the only voter, and the commands from `prepare`. */
   readonly entries: readonly Entry[];
-  /** After these entries, and after the lost ones that the log knows of. */
+  /** The position for a snapshot. It leaves room for `entries`, and for all lost entries that the log knows of. */
   readonly position: LogPosition;
-  /** Applies the entries and `rewrite`, and returns the state. Call it once. */
+  /** Applies `entries`, calls `rewrite`, and returns a snapshot of the resulting state. Call it at most once. */
   readonly snapshot: () => SnapshotPieces;
 }
 
-/** The part of `goOnAlone` that only reads the log. @throws as `goOnAlone` */
+/**
+ * Does the first half of `goOnAlone`: replays the log into the state machine, without changing the log.
+ * @throws the same errors as `goOnAlone`
+ */
 export async function replaySurvivor(log: LogInspection, survivor: Survivor): Promise<Replayed> {
   const { restored } = await readStored(log, new PayloadCodec());
   if (restored === undefined) throw offlineError('RAFT_LOG_EMPTY');
@@ -197,10 +240,12 @@ async function replay(log: LogInspection, restored: Restored, survivor: Survivor
 
   const machine = new SessionedStateMachine(stateMachine, sessionRules, onDisk);
   const saved = restored.snapshot && readSnapshot(log);
-  if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot: saved }, false);
+  const mayRefetch = false; // no other server is left to supply lost entries
+  if (onDisk !== undefined) await onDisk.resume(machine, { restored, snapshot: saved }, mayRefetch);
   else if (saved !== undefined) await machine.restore(saved);
 
-  // If the recovery fails, a state on disk stays usable as long as it has only committed commands.
+  // A state on disk that has only committed commands stays usable even if this recovery fails. So mark it as untrusted
+  // only when it is about to get a new command that may not have been committed.
   let trustedThrough = Math.max(restored.commit, onDisk?.through ?? Infinity);
   for await (const batch of readEntries(log, restored)) {
     if (batch.some(({ index, payload }) => index > trustedThrough && payload.type === 'command')) {
@@ -214,7 +259,7 @@ async function replay(log: LogInspection, restored: Restored, survivor: Survivor
   const commands = (await prepare?.(survival)) ?? [];
   if (commands.length > 0 || rewrite !== undefined) await onDisk?.distrust();
   const added: Payload[] = [
-    { type: 'configuration', configuration: only(id, address) },
+    { type: 'configuration', configuration: withSingleVoter(id, address) },
     ...commands.map((command) => ({ type: 'command', session: 0, sequence: 0, acknowledged: 0, command }) as const),
   ];
   const entries = added.map((payload, at) => ({ index: last.index + 1 + at, term, payload }));
@@ -241,7 +286,7 @@ async function* readSnapshot({ snapshots }: LogInspection): AsyncGenerator<Uint8
   }
 }
 
-/** The usable entries after the snapshot, in batches. */
+/** Yields the usable entries after the snapshot, in batches. */
 async function* readEntries(log: LogInspection, { log: held, snapshot }: Restored): AsyncGenerator<readonly Entry[]> {
   const payloads = new PayloadCodec();
   for (let next = Math.max(held.base.index, snapshot?.index ?? 0) + 1; next <= held.last;) {
@@ -255,14 +300,20 @@ async function* readEntries(log: LogInspection, { log: held, snapshot }: Restore
   }
 }
 
-function persisted(storage: LogStorage, write: PersistWrite): Promise<void> {
+function persist(storage: LogStorage, write: PersistWrite): Promise<void> {
   return new Promise((resolve, reject) =>
     storage.persist(write, (problem) => (problem === undefined ? resolve() : reject(new Error(problem)))),
   );
 }
 
-/** Reports an error of the content itself, instead of the later error that the snapshot could not be saved. */
-async function* watched(content: SnapshotPieces, onFailed: (cause: unknown) => void): AsyncGenerator<Uint8Array> {
+/**
+ * Passes `content` through, and calls `onFailed` if reading it throws. The caller can then report that error instead of
+ * the less helpful one that follows, which only says that the snapshot could not be saved.
+ */
+async function* reportingFailure(
+  content: SnapshotPieces,
+  onFailed: (cause: unknown) => void,
+): AsyncGenerator<Uint8Array> {
   try {
     yield* content;
   } catch (cause) {
@@ -271,7 +322,7 @@ async function* watched(content: SnapshotPieces, onFailed: (cause: unknown) => v
   }
 }
 
-function only(id: ServerId, address: string | undefined): Configuration {
+function withSingleVoter(id: ServerId, address: string | undefined): Configuration {
   return { voters: [id], outgoing: [], learners: [], addresses: address === undefined ? {} : { [id]: address } };
 }
 

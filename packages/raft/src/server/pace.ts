@@ -1,5 +1,6 @@
-// Throttles background work on the whole state, such as a snapshot or a digest, so that requests get the thread (ADR 29).
-// The work runs in a duty cycle, its `Rhythm`: a short slice of work, and then a pause in proportion to it.
+// Throttles background work on the whole state, such as writing a snapshot or computing a digest, so that it does not
+// starve requests of the event loop (ADR 29). The work runs in a duty cycle, called its `Rhythm`: a short slice of
+// work, and then a pause in proportion to it.
 import { sleep, type Clock, type Millis } from '@grp/core';
 
 /** After `workMs` of work, the server pauses for `pauseFactor` times as long as it has worked. */
@@ -8,30 +9,35 @@ export interface Rhythm {
   readonly pauseFactor: number;
 }
 
-/** While no entries arrive. Heartbeats, reads and the program still need the thread. */
+/** The rhythm while no entries arrive. It still pauses, because heartbeats, reads and the application need to run. */
 export const idleRhythm: Rhythm = { workMs: 2, pauseFactor: 1 };
 
-/** Less work is never followed by a pause. */
+/** The shortest slice of work that is followed by a pause. */
 const workMsMin: Millis = 0.5;
 /** Limits the pause after work that was slow because the whole process was suspended. */
 const pauseMsMax: Millis = 50;
 
-/** While entries arrive: the work takes this share of the time. Each request needs the thread several times. */
+/**
+ * Returns the rhythm for a server under load, in which the work takes `share` of the time. Its slices are as short as
+ * possible, because a request needs several turns of the event loop and may wait for a slice in each of them.
+ */
 export function busyRhythm(share: number): Rhythm {
   return { workMs: workMsMin, pauseFactor: 1 / share - 1 };
 }
 
-/** Puts pauses between the steps of one piece of work. */
+/** Inserts pauses between the steps of one background task. */
 export class Pace {
   readonly #clock: Clock;
   readonly #load: () => number;
   readonly #rhythm: (isBusy: boolean) => Rhythm | undefined;
+  /** The value of `#load()` at the start of the last pause. If it has changed since, the server is busy. */
   #loadBefore: number;
+  /** The time worked since the last pause. */
   #workedMs: Millis = 0;
 
   /**
-   * @param load a number that changes when entries arrive
-   * @param rhythm undefined: full speed
+   * @param load returns a number that changes whenever entries arrive
+   * @param rhythm returns the rhythm to use now, or undefined to run at full speed
    */
   constructor(clock: Clock, load: () => number, rhythm: (isBusy: boolean) => Rhythm | undefined) {
     this.#clock = clock;
@@ -40,7 +46,7 @@ export class Pace {
     this.#loadBefore = load();
   }
 
-  /** Records a step that took this long. Returns the pause that is due now, if any. */
+  /** Records a step that took `ms`. If a pause is due, returns a promise to await before the next step. */
   after(ms: Millis): Promise<void> | undefined {
     this.#workedMs += ms;
     if (this.#workedMs < workMsMin) return undefined;

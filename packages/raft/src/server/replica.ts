@@ -1,3 +1,19 @@
+// `Replica` is the host of one server's `RaftMachine`, which implements the protocol but does no I/O. The replica turns
+// method calls into the machine's inputs, performs its effects on the storage, the network and the state machine, and
+// feeds the results back as further inputs. protocol/effects.ts describes the inputs and effects. `createRaft` in
+// node.ts wraps a replica in the promise-based API.
+//
+// The replica also tracks the callers that are waiting for a result. Each request gets a "ticket", a number by which
+// the machine's effects refer to it. A proposal goes through these steps:
+//
+// 1. `propose` stores the caller in `#callers` under a new ticket.
+// 2. The machine either refuses the proposal, or appends it and emits `accepted` with its index and term. The caller
+//    then moves to `#accepted`.
+// 3. The entry at that index is applied. If it has the same term, the caller gets its outcome. Otherwise, a different
+//    leader has replaced the entry, and the caller gets `overwritten`.
+//
+// A read stays in `#callers`, and runs when the machine emits `read-ready`. If it relies on the leader's lease, its
+// result is held back until `read-confirmed` says that the lease was still valid afterwards.
 import { drive, type Clock, type Driver } from '@grp/core';
 import type {
   ClientPayload,
@@ -18,20 +34,26 @@ import type { Entry, LogIndex, ServerId, SnapshotInfo, Term } from '../protocol/
 /** How an operation ended. */
 export type Ended =
   | Outcome
-  /** It was not executed. */
+  /** The operation was not executed. */
   | { readonly type: 'not-done'; readonly reason: Refusal | 'overwritten'; readonly leader: ServerId | undefined }
   /**
    * It is unknown whether it was or will be executed, because a snapshot replaced the entry or this server stopped.
    */
   | { readonly type: 'unknown' };
 
-/** Functions that a replica calls. */
+/** The callbacks through which a replica reports what happens. */
 export interface ReplicaListeners {
+  /** Called for each effect of the machine, before it is performed. */
   readonly onEffect?: (effect: Effect) => void;
   readonly onApplied?: (entry: Entry, outcome: Outcome) => void;
+  /** Called when the state machine has been restored from a received snapshot that ends at `index`. */
   readonly onRestored?: (index: LogIndex) => void;
-  /** The state machine could not give a snapshot. The log stays. Default: the server stops, with `onFatal`. */
+  /**
+   * Called when the state machine fails to produce a snapshot. The server keeps running, and keeps its log. Without
+   * this callback, the failure is fatal.
+   */
   readonly onSnapshotFailed?: (cause: unknown) => void;
+  /** Called when an error, such as one from the state machine, has stopped the replica. */
   readonly onFatal: (cause: unknown) => void;
 }
 
@@ -42,10 +64,11 @@ export interface ReplicaOptions extends ReplicaListeners {
   readonly storage: RaftStorage;
   readonly peers: RaftPeers;
   readonly clock: Clock;
+  /** Schedules the machine's next step, so that it can handle inputs in batches. By default, it runs immediately. */
   readonly defer?: (callback: () => void) => void;
 }
 
-/** Reads the state machine and passes the result to `respond`, at once or later. */
+/** Reads the state machine and passes the result to `respond`, either immediately or later. */
 export type Query = (respond: (value: unknown) => void) => void;
 
 /** How a read ended. */
@@ -53,24 +76,26 @@ export type ReadEnded = { readonly type: 'done'; readonly value: unknown } | Ext
 
 /** A caller that waits until its request is decided. */
 interface Caller {
-  /** A read ends with a value, an entry with the outcome of its command. */
+  /** A read ends with a `ReadEnded`, and a proposal with an `Ended`. */
   done(ended: Ended | ReadEnded): void;
-  /** Only for a read. */
+  /** Set only for a read. */
   readonly query?: Query;
+  /** The result of `query`, kept until the read is confirmed. */
   value?: unknown;
 }
 
+/** A proposal that was appended to the log in `term`, and is waiting for its index to be applied. */
 interface AcceptedProposal {
   readonly term: Term;
   readonly caller: Caller;
   /**
-   * Another proposal with the same index and a different term. It becomes clear which one is in the log when the index
-   * is applied.
+   * An earlier proposal that got the same index in a different term. This happens if the server loses its leadership,
+   * has its log truncated, and is elected again. The term of the applied entry shows which proposal, if any, won.
    */
   readonly other: AcceptedProposal | undefined;
 }
 
-/** The maps of callers are copied after so many more requests than they hold. */
+/** `#renewMaps` runs when the number of requests since its last run exceeds the size of the maps by this much. */
 const renewalCount = 256;
 
 const overwritten: Ended = { type: 'not-done', reason: 'overwritten', leader: undefined };
@@ -79,18 +104,21 @@ type Performer<Given> = (effect: Given) => void;
 type Performers = { readonly [Type in Effect['type']]?: Performer<Extract<Effect, { type: Type }>> };
 
 /**
- * Runs one server: connects the protocol machine with storage, peers and state machine, and keeps the callers that wait
- * for responses.
+ * Runs one server: connects the protocol machine to the storage, the peers and the state machine, and keeps track of
+ * the callers that are waiting for responses.
  */
 export class Replica {
   readonly #options: ReplicaOptions;
   readonly #driver: Driver<Input>;
   #ticket = 0;
   #isStopped = false;
+  /** Callers whose requests are pending, except for the proposals that have moved to `#accepted`. */
   #callers = new Map<Ticket, Caller>();
-  /** Callers whose entries are in the log. */
+  /** Proposals that have been appended to the log but not applied yet, by index. */
   #accepted = new Map<LogIndex, AcceptedProposal>();
+  /** The number of calls of `#takeCaller` since `#renewMaps` last ran. */
   #takenCount = 0;
+  /** The term of the last applied entry. */
   #appliedTerm: Term = 0;
   readonly #performers: Performers;
 
@@ -114,7 +142,7 @@ export class Replica {
     this.#push({ type: 'start' });
   }
 
-  /** Stops the server. Pending proposals end with `unknown`. */
+  /** Stops the server. Pending reads are refused with `stopped`, and pending proposals end with `unknown`. */
   stop(): void {
     this.#isStopped = true;
     this.#driver.stop();
@@ -134,7 +162,10 @@ export class Replica {
     this.#driver.push({ type: 'receive', from, message });
   }
 
-  /** Optional: reports that more bytes of a long message have arrived, so that its sender does not count as silent. */
+  /**
+   * Reports that more bytes of a long message have arrived, so that its sender is not considered silent. Calling this
+   * is optional.
+   */
   receiving(from: ServerId): void {
     this.#driver.push({ type: 'receiving', from });
   }
@@ -143,8 +174,8 @@ export class Replica {
   slowRequests(_waitedMs: number): void {}
 
   /**
-   * Optional: reports an open connection, so that followers wait longer for a silent leader. Report its end with
-   * `disconnected`.
+   * Reports that a connection to a peer is open. A follower waits longer for a silent leader to which it is connected.
+   * Calling this is optional, but if you do, also report the end of the connection with `disconnected`.
    */
   connected(peer: ServerId): void {
     this.#push({ type: 'connected', peer });
@@ -158,7 +189,7 @@ export class Replica {
     this.#push({ type: 'space', isLow });
   }
 
-  /** A server that is quarantined does not lead. It still stores and votes. */
+  /** Starts or ends a quarantine. A quarantined server does not lead, but it still stores entries and votes. */
   standAside(isAside: boolean): void {
     this.#push({ type: 'aside', isAside });
   }
@@ -168,34 +199,39 @@ export class Replica {
     this.#push({ type: 'snapshot' });
   }
 
-  /** Replaces the corrupt entries up to this index by a snapshot; without an index, the corrupt snapshot. */
+  /** Asks for a snapshot that replaces corrupt data: the entries up to `index` or, without it, the newest snapshot. */
   mend(index?: LogIndex): void {
     this.#push({ type: 'snapshot', damaged: index ?? 'snapshot' });
   }
 
   propose(payload: ClientPayload, done: (ended: Ended) => void): void {
-    this.#ask({ done }, (ticket) => ({ type: 'propose', ticket, payload }));
+    this.#submit({ done }, (ticket) => ({ type: 'propose', ticket, payload }));
   }
 
   change(steps: readonly MembershipStep[], done: (ended: Ended) => void): void {
-    this.#ask({ done }, (ticket) => ({ type: 'change', ticket, steps }));
+    this.#submit({ done }, (ticket) => ({ type: 'change', ticket, steps }));
   }
 
   /**
-   * Reads the state machine linearizably. Calls `query` when this is possible, and `done` when the result is confirmed.
+   * Reads the state machine linearizably. Calls `query` once the state is recent enough, and `done` with the confirmed
+   * result or a refusal. If the lease expires during a read in `lease` mode, `query` may be called again.
    */
   read(mode: 'read-index' | 'lease', query: Query, done: (ended: ReadEnded) => void): void {
-    this.#ask({ query, done }, (ticket) => ({ type: 'read', ticket, mode }));
+    this.#submit({ query, done }, (ticket) => ({ type: 'read', ticket, mode }));
   }
 
-  /** Whether the state machine may be read at this moment, linearizably, without `read`. */
+  /** Whether the leader's lease allows a linearizable read of the state machine right now, without calling `read`. */
   isLeased(): boolean {
     const { machine, clock } = this.#options;
     return !this.#isStopped && machine.isLeased(clock.now());
   }
 
+  /**
+   * Hands the leadership over to `to`, or by default to the best voter, and tells `done` whether that succeeded.
+   * @param isLasting whether the new leader keeps the leadership against servers of equal priority
+   */
   transfer(to: ServerId | undefined, done: (isDone: boolean) => void, isLasting = true): void {
-    this.#ask({ done: (ended) => done(ended.type === 'done') }, (ticket) => ({
+    this.#submit({ done: (ended) => done(ended.type === 'done') }, (ticket) => ({
       type: 'transfer',
       ticket,
       isLasting,
@@ -203,7 +239,7 @@ export class Replica {
     }));
   }
 
-  /** Much cheaper than `status`. */
+  /** Returns a few fields of the status, much more cheaply than `status`. */
   summary(): RaftSummary {
     return this.#options.machine.summary();
   }
@@ -212,14 +248,18 @@ export class Replica {
     return this.#options.machine.status();
   }
 
-  #ask(caller: Caller, input: (ticket: Ticket) => Input): void {
+  /** Gives a request a ticket and passes it to the machine. Refuses it if the driver is overloaded or has stopped. */
+  #submit(caller: Caller, input: (ticket: Ticket) => Input): void {
     const ticket = ++this.#ticket;
     this.#callers.set(ticket, caller);
     if (this.#driver.push(input(ticket))) return;
-    this.#refused(ticket, this.#isStopped ? 'stopped' : 'overloaded', undefined);
+    this.#refuse(ticket, this.#isStopped ? 'stopped' : 'overloaded', undefined);
   }
 
-  /** For inputs whose loss would change more than one request. */
+  /**
+   * Passes an input to the machine even if the driver's queue is full. A request or a peer's message can be dropped
+   * under overload, but losing an input such as `durable` would leave the machine waiting forever.
+   */
   #push(input: Input): void {
     this.#driver.push(input, true);
   }
@@ -228,20 +268,21 @@ export class Replica {
     return {
       send: ({ to, message }) => peers.send(to, message),
       role: ({ hasYielded = false }) => {
+        // A leader that stepped down for being slow drops its backlog, which would delay the next election.
         if (hasYielded) peers.dropQueues?.();
       },
       configuration: ({ configuration }) => peers.configure(configuration),
       apply: ({ entries }) => this.#apply(entries),
       accepted: ({ ticket, index, term }) => {
-        const caller = this.#take(ticket);
+        const caller = this.#takeCaller(ticket);
         if (caller !== undefined) this.#accepted.set(index, { term, caller, other: this.#accepted.get(index) });
       },
-      refused: ({ ticket, reason, leader }) => this.#refused(ticket, reason, leader),
+      refused: ({ ticket, reason, leader }) => this.#refuse(ticket, reason, leader),
       'read-ready': ({ ticket, mustConfirm }) => this.#read(ticket, mustConfirm),
       'read-confirmed': ({ ticket }) => this.#completeRead(ticket),
       transferred: ({ ticket, isDone }) => {
-        if (isDone) this.#take(ticket)?.done({ type: 'done', value: true });
-        else this.#refused(ticket, 'not-leader', undefined);
+        if (isDone) this.#takeCaller(ticket)?.done({ type: 'done', value: true });
+        else this.#refuse(ticket, 'not-leader', undefined);
       },
       stopped: () => this.stop(),
       persist: (write) =>
@@ -282,6 +323,7 @@ export class Replica {
     }
   }
 
+  /** Restores the state machine from a received snapshot. `pieces` is undefined if the snapshot was corrupt. */
   #install(snapshot: SnapshotInfo, pieces: SnapshotPieces | undefined): void {
     if (pieces === undefined) return this.#push({ type: 'snapshot-installed', id: snapshot.id, isWhole: false });
     try {
@@ -296,6 +338,7 @@ export class Replica {
   #installed({ id, index }: SnapshotInfo): void {
     if (this.#isStopped) return;
     this.#options.onRestored?.(index);
+    // The entries that the snapshot covers will never be applied here, so we cannot tell how their proposals ended.
     for (const [at, waiting] of this.#accepted) {
       if (at > index) continue;
       this.#accepted.delete(at);
@@ -328,8 +371,9 @@ export class Replica {
   }
 
   /**
-   * An entry of this term is committed, and terms never fall in a log. So no proposal of an earlier term can follow it.
-   * Otherwise, the callers of a former leader would wait until its slow link has brought the entries that replace theirs.
+   * Fails the waiting proposals from before `term`, once an entry of `term` has been applied. Terms never decrease
+   * along a log, so those proposals can no longer be committed. Without this, the callers of a deposed leader would
+   * have to wait until the entries that replace theirs have arrived, possibly over a slow link.
    */
   #endProposalsBefore(term: Term): void {
     const ended = [...this.#accepted].filter(([, waiting]) => waiting.term < term);
@@ -337,8 +381,8 @@ export class Replica {
     for (const [, waiting] of ended) notifyCallers(waiting, () => overwritten);
   }
 
-  /** The caller with this ticket, which waits no longer. */
-  #take(ticket: Ticket): Caller | undefined {
+  /** Removes the caller with this ticket from `#callers`, and returns it. */
+  #takeCaller(ticket: Ticket): Caller | undefined {
     const caller = this.#callers.get(ticket);
     this.#callers.delete(ticket);
     if (++this.#takenCount > renewalCount + this.#callers.size + this.#accepted.size) this.#renewMaps();
@@ -346,8 +390,9 @@ export class Replica {
   }
 
   /**
-   * In V8, each outdated table of a map points to the next one. Once one of them is in the old heap, all later ones and their
-   * callers survive each collection of the young heap. A copy ends this chain.
+   * Replaces both maps with copies, to help the garbage collector. When V8 rehashes a `Map`, the old hash table keeps a
+   * pointer to the new one. Once one table has been promoted to the old generation, it keeps all later tables and their
+   * callers alive through every minor collection. A fresh copy breaks that chain.
    */
   #renewMaps(): void {
     this.#takenCount = 0;
@@ -355,8 +400,8 @@ export class Replica {
     this.#accepted = new Map(this.#accepted);
   }
 
-  #refused(ticket: Ticket, reason: Refusal, leader: ServerId | undefined): void {
-    this.#take(ticket)?.done({ type: 'not-done', reason, leader });
+  #refuse(ticket: Ticket, reason: Refusal, leader: ServerId | undefined): void {
+    this.#takeCaller(ticket)?.done({ type: 'not-done', reason, leader });
   }
 
   #read(ticket: Ticket, mustConfirm: boolean): void {
@@ -369,11 +414,12 @@ export class Replica {
   }
 
   #completeRead(ticket: Ticket): void {
-    const read = this.#take(ticket);
+    const read = this.#takeCaller(ticket);
     read?.done({ type: 'done', value: read.value });
   }
 }
 
+/** Ends all proposals for one index. `ended` returns the result for the proposal of a given term. */
 function notifyCallers(waiting: AcceptedProposal, ended: (term: Term) => Ended): void {
   for (let one: AcceptedProposal | undefined = waiting; one !== undefined; one = one.other) {
     one.caller.done(ended(one.term));

@@ -1,17 +1,27 @@
+// Finds corruption on a running server's disk while it can still be repaired. The state machine holds the effect of
+// every applied entry, so a new snapshot can replace a corrupt snapshot or corrupt entries. After a restart, it would
+// be too late for that.
+//
+// node.ts runs one `Scrubber` for each server. It has two loops:
+// - Once an hour, it slowly reads the snapshot and the log, which makes the storage verify their checksums.
+// - Every ten seconds, it checks that none of the log's files has been removed or replaced.
+//
+// node.ts also calls `repair` when an ordinary read runs into corruption. Each finding is logged, and appears in the
+// server's status for a day.
 import { GrpError, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { isUnreadable, type Log } from '@grp/storage';
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Replica } from './replica.ts';
 import type { LogIndex } from '../protocol/types.ts';
 
-/** The pause before each pass. A start has just read everything. */
+/** The pause before each pass over the data. The first pass waits too, because startup has just read everything. */
 export const scrubIntervalMs: Millis = 3_600_000;
-/** Writes into a removed file would be lost at the next start, so files are looked for much more often. */
+/** How often to check for missing files. It is short, because writes to a removed file are lost at the next start. */
 export const fileCheckIntervalMs: Millis = 10_000;
 const stepBytes = 262_144;
-/** The pause after each step, which makes about 5 MB/s. */
+/** The pause between reads of `stepBytes`, which limits scrubbing to about 5 MB/s. */
 const stepMs: Millis = 50;
-/** A disk that has corrupted data stays suspect for a day. */
+/** How long `damage` keeps reporting a finding. Even after the repair, the disk remains suspect. */
 const suspectMs: Millis = 86_400_000;
 
 interface ScrubberParts {
@@ -22,25 +32,24 @@ interface ScrubberParts {
   readonly group: string;
 }
 
-/**
- * Reads the log and the snapshot of a running server again and again, and has corruption repaired: the state machine
- * still has the data, so a new snapshot replaces the corrupt part.
- */
+/** Checks one server's log and snapshot in the background, and asks its replica to replace corrupt data. */
 export class Scrubber {
   readonly #parts: ScrubberParts;
   readonly #stopping = new AbortController();
+  /** The most recent finding. */
   #found: { readonly problem: string; readonly at: Millis } | undefined;
 
   constructor(parts: ScrubberParts) {
     this.#parts = parts;
   }
 
-  /** The corruption that was found within the last day. */
+  /** Describes the most recent corruption, if it was found within the last day. */
   get damage(): string | undefined {
     const found = this.#found;
     return found !== undefined && this.#parts.clock.now() < found.at + suspectMs ? found.problem : undefined;
   }
 
+  /** Runs until `stop` is called or the log is closed. Rejects on any other failure of the checks. */
   async run(): Promise<void> {
     await Promise.all([this.#watchFiles(), this.#scrub()]).catch((cause: unknown) => {
       const isClosed = cause instanceof GrpError && cause.code === 'STORAGE_CLOSED';
@@ -56,6 +65,8 @@ export class Scrubber {
       const { segments, snapshot, state } = lost;
       const files = [...segments, snapshot, state].filter((file) => file !== undefined);
       if (files.length > 0) this.#report(`These files were removed or replaced: ${files.join(', ')}.`);
+      // A lost segment may have held any entry, so the snapshot must replace all of them. The log rewrites a lost state
+      // file by itself.
       if (segments.length > 0) replica.mend(log.entries.lastIndex);
       if (snapshot !== undefined) replica.mend();
     }
@@ -72,14 +83,20 @@ export class Scrubber {
     this.#stopping.abort();
   }
 
-  /** A read of this entry has failed; without an index, a read of the newest snapshot. */
+  /**
+   * Reports a failed read, and asks for a new snapshot that replaces the corrupt data.
+   * @param index the last entry to replace. Omit it if the newest snapshot is corrupt.
+   */
   repair(cause: GrpError, index?: LogIndex): void {
     if (this.#stopping.signal.aborted) return;
     this.#report(cause.message);
     this.#parts.replica.mend(index);
   }
 
-  /** Reports the corruption with which the only voter has started. No other server can say what it has dropped. */
+  /**
+   * Reports any corruption that the log found at startup. node.ts calls this for a group's only voter, which has no
+   * other server to tell it whether the entries that it dropped had been acknowledged.
+   */
   reportStart(): void {
     const { recovered, damageSites } = this.#parts.log;
     if (recovered.damage === undefined) return;
@@ -107,6 +124,7 @@ export class Scrubber {
     try {
       const reader = await snapshots.open();
       try {
+        // Stop early if a newer snapshot replaces this one.
         for (let offset = 0; offset < latest.sizeBytes && snapshots.latest === latest && (await this.#pause(stepMs));) {
           offset += (await reader.read(offset, stepBytes)).length;
         }
@@ -127,14 +145,14 @@ export class Scrubber {
       try {
         next += (await log.entries.readStored(next, last, stepBytes)).length;
       } catch (cause) {
-        // All entries go, because more of them may be corrupt.
+        // Replace all entries up to `last`, because more than this one may be corrupt.
         if (isUnreadable(cause)) this.repair(cause, last);
         return;
       }
     }
   }
 
-  /** False: the server has stopped. */
+  /** Sleeps for `ms`. Returns false if the scrubber has been stopped. */
   async #pause(ms: Millis): Promise<boolean> {
     const { signal } = this.#stopping;
     await sleep(this.#parts.clock, ms, signal);
@@ -142,7 +160,10 @@ export class Scrubber {
   }
 }
 
-/** The last entry that is on disk and can no longer change. */
+/**
+ * Returns the last index that is safe to check: it is on disk and applied, so it can no longer change. Returns 0 while
+ * the server is still recovering from corruption.
+ */
 function lastSettled({ isRecovering, appliedIndex, durableIndex }: RaftStatus): LogIndex {
   return isRecovering ? 0 : Math.min(appliedIndex, durableIndex);
 }

@@ -1,4 +1,11 @@
-// What stands between a server and the functions of a program: their errors, and their results.
+// Helpers for calling the application's code: its state machine, its codec, and the functions that it passes to `read`.
+// That code may throw anything, return the wrong type, or keep references to the data that it handles, so the server
+// and the client go through the functions here. They fall into three groups:
+//
+// - Errors. `describeThrown` and `textOfThrown` serialize an error of the state machine, so that it can travel in a
+//   response. `errorOfThrown` and `errorOfText` rebuild it for the caller.
+// - Validation. `checkMachine` checks a state machine's functions, and `checkedMachine` checks what they return.
+// - Copies. `copyOfResult` and `copyOfBytes` prevent a caller from changing the replicated state through a result.
 import { causeText, GrpError, isRecord, parseRecord, type Clock, type Codec } from '@grp/core';
 import {
   callbackError,
@@ -15,7 +22,7 @@ import type { WaitOptions } from '../checks.ts';
 import { raftError } from '../errors.ts';
 import type { StateMachine } from './state-machine.ts';
 
-/** An error of a state machine, as it travels to the caller. */
+/** An error of a state machine, in a form that can be serialized and sent to the caller. */
 export interface Thrown {
   readonly message: string;
   readonly name?: string;
@@ -23,11 +30,11 @@ export interface Thrown {
   readonly cause?: Thrown;
 }
 
-/** Sessions keep the responses of commands, so their errors are cut. */
+/** Errors are truncated to these limits, because they become responses, which sessions keep in memory. */
 const messageMax = 4_096;
 const causesMax = 3;
 
-/** Describes anything that was thrown. */
+/** Converts any thrown value into a `Thrown`, truncating long texts and long chains of causes. */
 export function describeThrown(thrown: unknown, depth = 0): Thrown {
   const message = causeText(thrown).slice(0, messageMax);
   try {
@@ -40,23 +47,26 @@ export function describeThrown(thrown: unknown, depth = 0): Thrown {
       ...(cause !== undefined && depth < causesMax && { cause: describeThrown(cause, depth + 1) }),
     };
   } catch {
-    return { message }; // a getter has failed
+    return { message }; // a getter of the thrown value has itself thrown
   }
 }
 
-/** The `cause` for the caller: an `Error` with the name, message, code and cause of the original one. */
+/** Rebuilds an `Error` with the name, message, code and cause of the original. */
 export function errorOfThrown({ message, name, code, cause }: Thrown): Error {
   const error = new Error(message, isRecord(cause) ? { cause: errorOfThrown(cause) } : {});
   return Object.assign(error, name === undefined ? {} : { name }, code === undefined ? {} : { code });
 }
 
-/** The message, and in a last line the rest as JSON. Clients of 0.1.0 show all of it as the reason. */
+/**
+ * Serializes a thrown value as text: its message, followed by a line of JSON with its other fields, if it has any.
+ * Clients of release 0.1.0 don't parse this, and show the whole text as the reason.
+ */
 export function textOfThrown(thrown: unknown): string {
   const { message, ...rest } = describeThrown(thrown);
   return Object.keys(rest).length === 0 ? message : `${message}\n${JSON.stringify({ thrown: rest })}`;
 }
 
-/** Reads the result of `textOfThrown`. */
+/** Rebuilds an `Error` from the result of `textOfThrown`. */
 export function errorOfText(text: string): Error {
   const at = text.lastIndexOf('\n');
   const rest = at === -1 ? undefined : parseRecord(text.slice(at + 1))?.['thrown'];
@@ -64,8 +74,9 @@ export function errorOfText(text: string): Error {
 }
 
 /**
- * Whether this server lacks memory. The others may have applied the command, so this is no refusal. A stack overflow
- * does not count: it is nearly always an endless recursion, which would stop all servers.
+ * Whether an error or one of its causes says that this server has run out of memory. Such an error must not be treated
+ * as a refusal of the command, because the other servers may have applied it. A stack overflow is deliberately not
+ * included: it nearly always comes from endless recursion, which would then stop every server.
  */
 export function isOutOfMemory(thrown: unknown): boolean {
   for (let one: Thrown | undefined = describeThrown(thrown); one !== undefined; one = one.cause) {
@@ -75,7 +86,7 @@ export function isOutOfMemory(thrown: unknown): boolean {
   return false;
 }
 
-/** The error for a caller whose function has thrown. Errors of grp keep their code. */
+/** Wraps an error that the application's function `what` has thrown. A `GrpError` is returned unchanged. */
 export function failureOf(what: string, thrown: unknown): GrpError {
   return thrown instanceof GrpError ? thrown : callbackError(what, thrown);
 }
@@ -88,7 +99,10 @@ export function checkMachine(call: string, name: string, machine: unknown): void
   if (query !== undefined && query !== null) checkValue(call, `${name}.query`, query, is.function);
 }
 
-/** Such a machine runs, but its log only grows. Undefined: it has both functions. */
+/**
+ * Returns an error if a state machine lacks `snapshot` or `restore`, and undefined if it has both. Such a machine can
+ * still run, but its log is never compacted.
+ */
 export function lackOf(machine: { readonly snapshot?: unknown; readonly restore?: unknown }): GrpError | undefined {
   const names = (['snapshot', 'restore'] as const).filter((name) => typeof machine[name] !== 'function');
   return names.length === 0
@@ -96,10 +110,13 @@ export function lackOf(machine: { readonly snapshot?: unknown; readonly restore?
     : raftError('RAFT_MACHINE_INCOMPLETE', { context: { names: names.join(' or ') } });
 }
 
-/** The key of a function with which a server gives its `onError` to the result of `typedStateMachine`. */
+/**
+ * The key of a hidden method on the result of `typedStateMachine`. That machine is created before its server, which
+ * later calls this method to have the machine's errors reported to the server's `onError`.
+ */
 export const reportsTo = Symbol('reportsTo');
 
-/** @throws GrpError ARGUMENT_INVALID */
+/** Checks that `apply` is a plain, synchronous function. @throws GrpError ARGUMENT_INVALID */
 export function checkApply(call: string, name: string, apply: unknown): void {
   const wanted = 'a function that returns at once (no async function and no generator)';
   checkValue(
@@ -110,7 +127,10 @@ export function checkApply(call: string, name: string, apply: unknown): void {
   );
 }
 
-/** Stands for the response of a command that was applied, if `apply` has returned no bytes. */
+/**
+ * The placeholder response for a command that was applied, but for which `apply` returned something other than bytes or
+ * undefined. Only its identity distinguishes it from an empty response, so it must not be copied.
+ */
 export const lostResult: Uint8Array = new Uint8Array(0);
 const noResult = new Uint8Array(0);
 
@@ -120,8 +140,8 @@ const snapshotCheck = is.such(
 );
 
 /**
- * Checks the results of a state machine for bytes. Its errors pass through: bytes cannot say that a command is refused,
- * so an error of `apply` stops the server.
+ * Wraps a byte-level state machine so that the results of its functions are validated. Errors that it throws pass
+ * through. A response of raw bytes has no way to express a refusal, so an error from `apply` stops the server.
  */
 export function checkedMachine(machine: StateMachine, report: Report): StateMachine {
   const lack = lackOf(machine);
@@ -143,7 +163,7 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
     snapshot() {
       if (lack !== undefined) throw lack;
       const state = callNow('snapshot', () => machine.snapshot());
-      // Later commands are applied while the bytes are written.
+      // Copy the bytes, because later commands may change them while the snapshot is being written.
       if (is.bytes.holds(state)) return new Uint8Array(state as Uint8Array);
       checkValue('snapshot', 'its result', state, snapshotCheck);
       return state;
@@ -152,7 +172,10 @@ export function checkedMachine(machine: StateMachine, report: Report): StateMach
   };
 }
 
-/** The result of a function that must return bytes. @throws GrpError CALLBACK_ASYNC, ARGUMENT_INVALID */
+/**
+ * Checks that the function `what` has returned bytes, and returns them.
+ * @throws GrpError CALLBACK_ASYNC, ARGUMENT_INVALID
+ */
 export function bytesFrom(what: string, result: unknown): Uint8Array {
   if (!(result instanceof Uint8Array)) {
     checkValue(
@@ -165,33 +188,37 @@ export function bytesFrom(what: string, result: unknown): Uint8Array {
   return result as Uint8Array;
 }
 
-/** Calls a codec of the program. */
+/** Encodes a value with the application's codec, and checks that the result is bytes. */
 export function encoded(value: unknown, codec: Codec): Uint8Array {
   return bytesFrom('codec.encode', codec.encode(value));
 }
 
-/** Calls a codec of the program. */
+/** Decodes bytes with the application's codec. A custom codec gets a copy, because it may return views of its input. */
 export function decoded(bytes: Uint8Array, codec: Codec): unknown {
   return decodeCopy(bytes, codec);
 }
 
-/** A copy of the same class. `slice` of a `Buffer` would not copy. */
+/** Copies bytes, so that a `Buffer` stays a `Buffer`. Calling `bytes.slice()` on a `Buffer` would not copy it. */
 export function copyOfBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }
 
 /**
- * Copies the result of a read, so that the caller cannot change the state through it. Instances of the program's
- * classes stay as they are, because their private fields cannot be copied.
+ * Makes a deep copy of a read's result, so that the caller cannot change the state through it. Instances of the
+ * application's own classes are returned as they are, because their private fields cannot be copied.
  */
 export function copyOfResult<Value>(value: Value): Value {
-  return (isThenable(value) ? value.then((found) => copied(found, new Map())) : copied(value, new Map())) as Value;
+  return (isThenable(value) ? value.then((found) => deepCopy(found, new Map())) : deepCopy(value, new Map())) as Value;
 }
 
-function copied(value: unknown, known: Map<object, unknown>): unknown {
+/** `known` maps each object seen so far to its copy, which preserves cycles and shared references. */
+function deepCopy(value: unknown, known: Map<object, unknown>): unknown {
   if (typeof value !== 'object' || value === null) return value;
   if (known.has(value)) return known.get(value);
-  const keep = <Copy>(copy: Copy): Copy => (known.set(value, copy), copy);
+  const keep = <Copy>(copy: Copy): Copy => {
+    known.set(value, copy);
+    return copy;
+  };
   const tag = tagOf(value);
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (isCopiedArray(value, tag, prototype)) return keep(copyOfBytes(value as Uint8Array));
@@ -200,39 +227,40 @@ function copied(value: unknown, known: Map<object, unknown>): unknown {
   if (tag === 'Date') return keep(new (value.constructor as DateConstructor)(value as Date));
   if (tag === 'Array') {
     const items = keep<unknown[]>([]);
-    for (const item of value as unknown[]) items.push(copied(item, known));
+    for (const item of value as unknown[]) items.push(deepCopy(item, known));
     return items;
   }
   if (tag === 'Set') {
     const set = keep(new Set());
-    for (const item of value as Set<unknown>) set.add(copied(item, known));
+    for (const item of value as Set<unknown>) set.add(deepCopy(item, known));
     return set;
   }
   if (tag === 'Map') {
     const map = keep(new Map());
-    for (const [key, item] of value as Map<unknown, unknown>) map.set(copied(key, known), copied(item, known));
+    for (const [key, item] of value as Map<unknown, unknown>) map.set(deepCopy(key, known), deepCopy(item, known));
     return map;
   }
   const fields: Record<string, unknown> = keep(
     prototype === null ? Object.assign(Object.create(null), value) : { ...value },
   );
-  for (const key of Object.keys(fields)) fields[key] = copied(fields[key], known);
+  for (const key of Object.keys(fields)) fields[key] = deepCopy(fields[key], known);
   return fields;
 }
 
 const copiedTags = new Set(['Object', 'Array', 'Map', 'Set', 'Date']);
 
+/** Whether an object has no prototype, or is a direct instance of a class in `copiedTags` rather than of a subclass. */
 function isCopiedObject(tag: string, prototype: object | null): boolean {
   return prototype === null || (prototype.constructor?.name === tag && copiedTags.has(tag));
 }
 
-/** Any `Uint8Array`, such as a `Buffer`, and the other typed arrays unless they are of a subclass. */
+/** Whether a value is a typed array to copy. Subclasses are left alone, except those of `Uint8Array`, like `Buffer`. */
 function isCopiedArray(value: object, tag: string, prototype: object | null): boolean {
   if (tag === 'Uint8Array') return true;
   return ArrayBuffer.isView(value) && tag !== 'DataView' && prototype?.constructor.name === tag;
 }
 
-/** Waits for a function of a read that has returned a promise. */
+/** If a read's function has returned a promise, applies the timeout and signal of `wait` to it. */
 export function resultWithin<Value>(result: Value, wait: WaitOptions, clock: Clock): Value | Promise<Value> {
   if (!isThenable(result)) return result;
   const timedOut = (ms: number): Error => callbackError('The function of a read', `no result after ${ms} ms`);

@@ -1,15 +1,16 @@
-// Notices in any function of a state machine that its database is corrupt.
+// Detects that a state machine's database is corrupt, by passing the errors of all its functions to the application's
+// `isCorruption`. value-machine.ts wraps each function with the guard in this file.
 //
-// Invariant: after the first such error, no function of the machine runs again, and no begun snapshot ends. Otherwise, a
-// snapshot would carry the bad page to other servers, under a good checksum.
+// After the first such error, none of the machine's functions is called again, and a snapshot that is in progress fails
+// at its next part. Otherwise, a snapshot could carry the corrupt data to other servers under a valid checksum.
 import { causeText, type GrpError } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
 import { partsOf } from './state-parts.ts';
 
-/** Stands between a server and the functions of its database. */
+/** Wraps the functions of one state machine, and makes all of them fail once one has reported corruption. */
 export class CorruptionGuard {
-  /** RAFT_STATE_CORRUPT; undefined: no corruption was found. */
+  /** The RAFT_STATE_CORRUPT error that every call now throws. Undefined until corruption is found. */
   error: GrpError | undefined;
   readonly #isCorruption: ((error: unknown) => boolean) | undefined;
   readonly #onCorrupt: (error: GrpError) => void;
@@ -19,7 +20,7 @@ export class CorruptionGuard {
     this.#onCorrupt = onCorrupt;
   }
 
-  /** Guards a function, and the promise that it may return. Without `isCorruption`, that costs nothing. */
+  /** Guards a function, and any promise that it returns. Without `isCorruption`, returns the function unchanged. */
   wrap<Args extends unknown[], Result>(call: (...args: Args) => Result): (...args: Args) => Result {
     if (this.#isCorruption === undefined) return call;
     return (...args) => {
@@ -33,7 +34,7 @@ export class CorruptionGuard {
     };
   }
 
-  /** Like `wrap`, for a function that may also yield its result in parts. */
+  /** Like `wrap`, for a function that may return a generator of parts. Each step of the generator is guarded, too. */
   wrapParts(call: () => unknown): () => unknown {
     if (this.#isCorruption === undefined) return call;
     return this.wrap(() => {

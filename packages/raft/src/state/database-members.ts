@@ -1,18 +1,23 @@
-// Reads the members of a state machine that are meant for a database.
+// Extracts and validates the optional members of a state machine whose state is in a database: `appliedIndex`,
+// `isFatal`, `isCorruption` and `digest`. `DatabaseMembers` in state-machine.ts documents them. See also ADR 33.
 import { causeText } from '@grp/core';
 import { callbackError, callNow, checkValue, edgeError, is, type Report } from '@grp/core/edge';
 import type { DatabaseMembers } from './state-machine.ts';
 
 const names = ['appliedIndex', 'isFatal', 'digest'] as const;
 
-/** A released program may use the names of the members for other purposes, so none is read without this flag. */
+/**
+ * Whether a state machine has opted in to the database members. An application that was written for an earlier release
+ * may use their names for other purposes, so they have no effect without this flag.
+ */
 export function isDatabase(machine: object): machine is DatabaseMembers {
   return (machine as { readonly isDatabase?: unknown }).isDatabase === true;
 }
 
 /**
- * The members that count, bound to their machine. The returned `isFatal` and `isCorruption` never throw.
- * @param canKeepState false: the server always restores its snapshot
+ * Returns the machine's database members, bound to the machine, and reports those that have to be ignored. The returned
+ * `isFatal` and `isCorruption` never throw.
+ * @param canKeepState false if the server always rebuilds the state at startup, so that `appliedIndex` is ignored
  * @throws GrpError ARGUMENT_INVALID
  */
 export function databaseMembers(machine: object, report: Report, canKeepState: boolean): DatabaseMembers {
@@ -30,7 +35,8 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
     if (machine[name] !== undefined) checkValue('The state machine', name, machine[name], is.function);
   }
   const { appliedIndex, isFatal, isCorruption, digest } = machine;
-  // A released database may have a field with this name.
+  // `isCorruption` was added after the other members, so an existing machine may have an unrelated field of that name.
+  // A value of the wrong type is therefore only reported.
   const hasCheck = typeof isCorruption === 'function';
   if (!hasCheck && isCorruption !== undefined) ignore('isCorruption', 'it is no function');
 
@@ -44,7 +50,10 @@ export function databaseMembers(machine: object, report: Report, canKeepState: b
   };
 }
 
-/** A check that fails does so on all servers, and again after each restart. So its error counts as not fatal. */
+/**
+ * Wraps `isFatal` or `isCorruption` so that it returns false if it throws. A buggy check would throw on every server,
+ * and again after each restart, so treating that as fatal would take the whole group down.
+ */
 function guardedVerdict(name: string, holds: (error: unknown) => unknown, report: Report): (error: unknown) => boolean {
   return (error) => {
     try {

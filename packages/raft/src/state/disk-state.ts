@@ -1,4 +1,19 @@
-// A state machine that keeps its state on disk, and tells which entry it has applied last. See ADR 33.
+// Supports a state machine that keeps its state on disk, typically in a database (ADR 33). An ordinary state machine is
+// rebuilt from the snapshot and the log at every start. This kind reports its "applied index", the index of the last
+// command that it contains, so that the server can keep the state and continue from there.
+//
+// At startup, `DiskState.resume` chooses one of three outcomes:
+// - Keep the state, if it fits the snapshot and the log.
+// - Restore it from the snapshot, if it is too old, comes from a different history, or is marked as untrusted.
+// - Refuse to start, if it is ahead of the log, or is untrusted and there is no snapshot. The state may be the newest
+//   copy of the data, so the server does not overwrite it.
+//
+// The log is replayed even if the state is kept, because the client sessions and the state machine's version (ADR 26)
+// are held in memory. During this replay, `skips` prevents commands and migrations from being applied twice.
+//
+// The invariant is that a trusted state equals the result of applying the log up to its applied index. It holds because
+// such a machine gets only entries that are both committed and on this server's disk, and because the state is marked
+// as untrusted for the duration of each restore.
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { callNow, checkValue, is } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
@@ -7,13 +22,19 @@ import { allVoters } from '../protocol/configurations.ts';
 import type { Restored } from '../protocol/state.ts';
 import type { Entry, LogIndex } from '../protocol/types.ts';
 
-/** A durable flag beside the log. It is set while the state on disk may be one that the group never had, or is corrupt. */
+/**
+ * A durable flag that is stored next to the log. It is set while the state on disk cannot be trusted: during a restore
+ * or a recovery, which may leave a state that the group never had, and after the state was found to be corrupt.
+ */
 export interface UnfinishedMark {
   read(): Promise<boolean>;
   write(isSet: boolean): Promise<void>;
 }
 
-/** The index that a migration stores if it is not the last one of its entry. No start keeps such a state. */
+/**
+ * The applied index that a migration stores if its log entry needs further migrations. A state that has this index at
+ * startup was interrupted between two of them, and is never kept.
+ */
 export const midMigration: LogIndex = Number.MAX_SAFE_INTEGER;
 
 /** What a server has found in its log. */
@@ -26,40 +47,38 @@ interface Stored {
   readonly snapshot: AsyncIterable<Uint8Array> | undefined;
 }
 
-/** The state machine with its sessions. */
+/** The part of `SessionedStateMachine` that is needed here. */
 interface Restorable {
   restore(snapshot: AsyncIterable<Uint8Array>): void | Promise<void>;
 }
 
-/** The parts of a machine for values that a state on disk needs. */
+/** What `DiskState` needs from value-machine.ts. */
 interface DiskStatePorts {
-  /** The program's function. */
+  /** The application's `appliedIndex`. */
   readonly appliedIndex: () => unknown;
-  /** Stands for a response that this server does not have. */
+  /** The placeholder for a response that this server does not have, for example because it has skipped the command. */
   readonly lostAnswer: Uint8Array;
-  /** Whether the version in force can rise no further with this code. */
+  /** Whether the state machine has reached the newest version that this code knows. */
   readonly isNewestVersion: () => boolean;
 }
 
-/**
- * Decides at a start whether the state on disk is kept, restored or refused. A kept state skips the commands that it has.
- *
- * Invariant: the state is that of the log up to its applied index. It holds because such a machine gets only entries that
- * are committed and on this server's disk, and because a mark covers each restore.
- */
+/** Decides at startup whether a state on disk is kept, and tracks which commands it has and whether it may be read. */
 export class DiskState {
   readonly lostAnswer: Uint8Array;
   readonly #ports: DiskStatePorts;
   #mark: UnfinishedMark = { read: async () => false, write: async () => {} };
-  /** The applied index at the start; 0 after a restore. */
+  /** The applied index that the state had at startup. A restore resets it to 0. */
   #through: LogIndex = 0;
-  /** The last command that was skipped. */
+  /** The index of the last command or migration that was skipped. */
   #skipped: LogIndex = 0;
-  /** While the state must not be read: at most until the replay has passed the entry `until`. */
+  /**
+   * Set while reads may have to wait for the replay, which is at most until it has passed the entry `until`. `isInLog`
+   * is false if the state is ahead of the log, or corrupt. See `unconfirmed`.
+   */
   #replay: (Resolvers<void> & { readonly isInLog: boolean; readonly until: LogIndex }) | undefined;
-  /** Set if the state is corrupt. Resolves when the mark is written, or cannot be. */
+  /** Set once the state is known to be corrupt. Resolves when the mark has been written, or the write has failed. */
   corruptionMarked: Promise<void> | undefined;
-  /** While the server's own snapshot is read at the start. */
+  /** Set while the server's own snapshot is read at startup. `keepsState` clears `isNeeded` to stop the reading. */
   #own: { readonly index: LogIndex; isNeeded: boolean } | undefined;
 
   constructor(ports: DiskStatePorts) {
@@ -67,31 +86,38 @@ export class DiskState {
     this.lostAnswer = ports.lostAnswer;
   }
 
-  /** The entries up to here are not applied again. */
+  /** The state already contained the commands up to this index at startup, so they are not applied again. */
   get through(): LogIndex {
     return this.#through;
   }
 
   /**
-   * Undefined: the state may be read. It may not if it is corrupt, while the log lacks some of its entries, or while the
-   * replay has not shown which version it has.
+   * Undefined if the state may be read. Otherwise, a promise to wait for. The state must not be read:
+   * - if it is corrupt;
+   * - while it contains entries that the log has lost and still has to fetch from other servers;
+   * - while the replay may still reach a migration that the state already has. Until then, a query would be told an
+   *   older version than that of the data. This cannot happen once the version is the newest that the code knows.
    */
   get unconfirmed(): Promise<void> | undefined {
     const replay = this.#replay;
     return replay?.isInLog === true && this.#ports.isNewestVersion() ? undefined : replay?.promise;
   }
 
-  /** Resolves `unconfirmed`, although the state must not be read. */
+  /** Releases those who wait for `unconfirmed`, when the server stops. The state still must not be read. */
   stopWaiting(): void {
     this.#replay?.resolve();
   }
 
-  /** Call it before `resume`. */
+  /** Sets where the mark is stored. Call it before `resume`. */
   useMark(mark: UnfinishedMark): void {
     this.#mark = mark;
   }
 
-  /** Asks the machine. `max()` of an empty table is null, and other libraries begin at -1. @throws GrpError ARGUMENT_INVALID */
+  /**
+   * Asks the state machine for its applied index. Null, undefined and -1 are treated as 0, because SQL's `max()` of an
+   * empty table is null, and other Raft libraries start at -1.
+   * @throws GrpError ARGUMENT_INVALID
+   */
   appliedIndex(): LogIndex {
     const index = callNow('appliedIndex', this.#ports.appliedIndex) ?? 0;
     checkValue('appliedIndex', 'its result', index, is.whole({ min: -1 }));
@@ -99,12 +125,12 @@ export class DiskState {
   }
 
   /**
-   * Restores the sessions from the snapshot, and the state only if that is necessary.
-   * @param mayRefetch other servers can give back the entries that the log has lost
-   * @throws GrpError RAFT_STATE_UNFIT
+   * Prepares the state at startup. Restores the sessions from the snapshot, and the state too if it cannot be kept.
+   * @param mayRefetch whether other servers can supply entries that the log has lost
+   * @throws GrpError RAFT_STATE_UNFIT if the state can neither be kept nor safely be replaced
    */
   async resume(machine: Restorable, { restored, snapshot }: Stored, mayRefetch: boolean): Promise<void> {
-    // An unfinished state may be unable to tell its index.
+    // Check the mark first, because `appliedIndex` may fail on a corrupt or half-restored state.
     const isMarked = await this.#mark.read();
     if (isMarked && snapshot !== undefined) return machine.restore(snapshot);
 
@@ -120,8 +146,10 @@ export class DiskState {
           'it is corrupt, or a restore, recovery or migration was interrupted, and the server has no snapshot',
         );
       }
+      // The state is empty, so the replay of the log rebuilds it.
       return this.trust();
     }
+    // The state may be ahead of the log only if corruption has shortened the log, and the entries can be fetched again.
     if (index > last && !(mayRefetch && restored?.damage.log === true)) {
       throw unfit(index, last === 0 ? 'the log of the server is empty' : `the log of the server ends at entry ${last}`);
     }
@@ -130,6 +158,7 @@ export class DiskState {
     if (snapshot !== undefined) await this.#restoreOwn(machine, snapshot, snapshotIndex);
   }
 
+  /** Arranges for the replay to skip the commands up to `index`, and for reads to wait if necessary. */
   #continueAfter(index: LogIndex, restored: Stored['restored'], isInLog: boolean): void {
     this.#through = index;
     const snapshotIndex = restored?.snapshot?.index ?? 0;
@@ -137,7 +166,7 @@ export class DiskState {
     if (until > snapshotIndex) this.#replay = { ...withResolvers<void>(), isInLog, until };
   }
 
-  /** Reads the server's own snapshot until `keepsState` finds that the rest is not needed. */
+  /** Restores from the server's own snapshot, but stops reading it if `keepsState` decides to keep the state. */
   async #restoreOwn(machine: Restorable, snapshot: NonNullable<Stored['snapshot']>, index: LogIndex): Promise<void> {
     const own = { index, isNeeded: true };
     this.#own = own;
@@ -152,9 +181,12 @@ export class DiskState {
   }
 
   /**
-   * Whether the state stays, so that the rest of the snapshot is not read. The last entries of a snapshot may have changed
-   * nothing, so its index alone does not tell. With a snapshot at entry 20 of a state that had applied 17, the states 17
-   * and 21 stay. State 16 is too old, and state 18 is from another history, as after a backup was restored.
+   * Decides whether to keep the state instead of restoring the snapshot that is being read. It can return true only for
+   * the server's own snapshot at startup.
+   *
+   * Comparing with the snapshot's index is not enough, because the last entries that it covers may not have changed the
+   * state. Suppose that a snapshot at entry 20 holds a state with the applied index 17. A state on disk at 17 or 21 is
+   * kept. One at 16 is too old. One at 18 must come from a different history, as after a backup was restored.
    * @param applied the applied index of the state in the snapshot
    */
   keepsState(applied: LogIndex): boolean {
@@ -164,7 +196,7 @@ export class DiskState {
     return !own.isNeeded;
   }
 
-  /** Runs the machine's `restore`. */
+  /** Runs the machine's `restore` with the mark set, so that a half-restored state is not kept after a crash. */
   async replace(restore: () => unknown): Promise<void> {
     this.#through = 0;
     await this.distrust();
@@ -173,7 +205,7 @@ export class DiskState {
     this.#endReplay();
   }
 
-  /** Until `trust`, no start uses the state as it is. */
+  /** Sets the mark. Until `trust` clears it, a restart will not keep the state. */
   distrust(): Promise<void> {
     return this.#mark.write(true);
   }
@@ -182,20 +214,27 @@ export class DiskState {
     return this.#mark.write(false);
   }
 
-  /** Sends clients to other servers, and makes the next start rebuild the state. */
+  /**
+   * Blocks reads, which sends clients to other servers, and sets the mark so that the next start rebuilds the state.
+   */
   markCorrupt(): void {
     this.#replay = { ...(this.#replay ?? withResolvers<void>()), isInLog: false, until: Infinity };
-    this.corruptionMarked = this.distrust().catch(() => {}); // the next start then meets the corruption again
+    // A failure to write the mark is ignored. The server then runs into the corruption again after its next start.
+    this.corruptionMarked = this.distrust().catch(() => {});
   }
 
-  /** Whether the state has this command or migration already. */
+  /** Returns true if the state already contains the command or migration at `index`, and records it as skipped. */
   skips(index: LogIndex): boolean {
     if (index > this.#through) return false;
     this.#skipped = index;
     return true;
   }
 
-  /** Call it after each entry. @throws GrpError RAFT_STATE_UNFIT */
+  /**
+   * Must be called after each entry. Releases the waiting reads once the replay has come far enough.
+   * @throws GrpError RAFT_STATE_UNFIT if the entry at the state's applied index is not one that the state machine could
+   *   have applied, which shows that the state does not belong to this log
+   */
   passed(index: LogIndex): void {
     if (index === this.#through && this.#skipped !== index) {
       throw unfit(index, 'that entry of the log is no command for it');
@@ -212,8 +251,12 @@ export class DiskState {
 }
 
 /**
- * The last entry up to `through` that may raise the version. The replay needs a majority only for the newest entries, which
- * it does not know to be committed. So if these are plain commands, a stale read need not wait for them.
+ * Returns the last index up to `through` at which the version may have changed. If `tail` has no such entry, that is
+ * the index before the tail, because older entries are not inspected.
+ *
+ * Reads wait for the replay to reach this index rather than `through`. The replay needs a majority only for the newest
+ * entries, which the server does not know to be committed. If those are plain commands, the server can thus serve stale
+ * reads without a majority.
  * @param tail the newest entries of the log
  */
 function lastVersionChange(tail: readonly Entry[], through: LogIndex): LogIndex {
@@ -224,7 +267,7 @@ function lastVersionChange(tail: readonly Entry[], through: LogIndex): LogIndex 
   return change?.index ?? Math.min(through, (tail[0]?.index ?? Infinity) - 1);
 }
 
-/** Whether a server has other voters, from which it can fetch lost entries. */
+/** Whether the group may have voters besides `id`, from which this server could fetch lost entries. */
 export function hasOtherVoters(
   id: string,
   restored: Restored | undefined,
@@ -232,7 +275,7 @@ export function hasOtherVoters(
 ): boolean {
   const newest = restored?.damage.configuration ?? restored?.configurations.at(-1) ?? restored?.snapshot;
   const voters = newest === undefined ? firstVoters : allVoters(newest.configuration);
-  // A server that was added and has lost its snapshot knows no voters.
+  // A server that joined an existing group and has lost its snapshot knows no voters, but the group has some.
   return voters.length === 0 || voters.some((voter) => voter !== id);
 }
 

@@ -1,28 +1,35 @@
+// A ready-made state machine: a map from strings to strings, with put, delete, compare-and-set and get. The role `raft`
+// serves it, and tests and benchmarks use it. This file also has the encoding of its commands and responses.
+//
+// Taking a snapshot normally does not copy the map. Instead, the map is frozen while the snapshot is being read, and
+// commands write to an overlay, `#changes`, which lookups check first. When the snapshot is done, later commands merge
+// the overlay back into the map, a few keys at a time. A snapshot is the number of pairs, followed by each key and
+// value.
 import { invariant } from '@grp/core';
 import { checkValue, is, type SizedState } from '@grp/core/edge';
 import { ByteReader, ByteWriter, digestOf } from '@grp/core/wire';
 import type { PiecePlace, StateMachine } from './state-machine.ts';
 import { RecordReader } from './sessions.ts';
 
-/** A command for one key. Values are texts. */
+/** A command for one key. Keys and values are strings. */
 export type MapCommand =
   | { readonly type: 'put'; readonly key: string; readonly value: string }
   | { readonly type: 'delete'; readonly key: string }
-  /** Sets `value` if the key has the value `expected` (undefined: if it has no value). */
+  /** Sets `value` if the key's current value is `expected`. If `expected` is undefined, the key must not exist. */
   | {
       readonly type: 'compare-and-set';
       readonly key: string;
       readonly expected: string | undefined;
       readonly value: string;
     }
-  /** A read that is an entry of the log. */
+  /** Reads a key. It can be proposed like any other command, or be sent as a query. */
   | { readonly type: 'get'; readonly key: string };
 
 /** The map's response to a command. */
 export interface MapAnswer {
-  /** For compare-and-set: whether the key had the expected value. True for other commands. */
+  /** For compare-and-set, whether the key had the expected value. True for all other valid commands. */
   readonly holds: boolean;
-  /** Of a get: the value. */
+  /** For get, the key's value if it has one. Undefined for all other commands. */
   readonly value: string | undefined;
 }
 
@@ -30,7 +37,7 @@ const commandTypes = ['put', 'delete', 'compare-and-set', 'get'] as const;
 
 const commandCheck = is.such('an object', (value) => typeof value === 'object' && value !== null);
 const typeCheck = is.oneOf(...commandTypes);
-/** UTF-8 cannot hold half of a surrogate pair. */
+/** Rejects strings with a lone surrogate, which UTF-8 cannot encode. */
 const textCheck = is.such('a well-formed string', (value) => typeof value === 'string' && !/\p{Cs}/u.test(value));
 
 /** Encodes a command of the map. @throws GrpError ARGUMENT_INVALID */
@@ -51,7 +58,7 @@ export function encodeMapCommand(command: MapCommand): Uint8Array {
   return writer.finish();
 }
 
-/** Undefined: the bytes are not a command. */
+/** Decodes a command of the map. Returns undefined if the bytes are not a valid command. */
 export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
   checkValue('decodeMapCommand', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
@@ -67,7 +74,7 @@ export function decodeMapCommand(bytes: Uint8Array): MapCommand | undefined {
   return reader.isBroken || reader.remaining > 0 ? undefined : command;
 }
 
-/** Decodes a response of the map. @throws GrpError if the bytes are not one */
+/** Decodes a response of the map. @throws GrpError ARGUMENT_INVALID if the argument is not a `Uint8Array` */
 export function decodeMapAnswer(bytes: Uint8Array): MapAnswer {
   checkValue('decodeMapAnswer', 'bytes', bytes, is.bytes);
   const reader = new ByteReader(bytes);
@@ -79,37 +86,40 @@ export function decodeMapAnswer(bytes: Uint8Array): MapAnswer {
 
 const pieceBytes = 65_536;
 /**
- * After a snapshot, each command moves this many waiting changes into the map. It is a small number, so that no command
- * is delayed.
+ * After a snapshot, each command merges this many keys of the overlay into the map. The number is small, so that no
+ * command is delayed noticeably.
  */
-const settledAtOnce = 8;
+const mergesPerCommand = 8;
 
+/** A restore in progress. It builds a new map, which replaces the current one after the last piece. */
 interface Restoring {
   readonly records: RecordReader;
   readonly map: Map<string, string>;
+  /** The number of pairs still to read. Undefined until the count at the start of the snapshot has arrived. */
   left: number | undefined;
   bytes: number;
 }
 
-/** The memory for a pair. A text may need two bytes for each character. */
+/** Estimates the memory for a pair: a fixed overhead, plus the two bytes per character that a string may need. */
 function sizeOf(key: string, value: string | undefined): number {
   return value === undefined ? 0 : 100 + 2 * (key.length + value.length);
 }
 
 /**
- * A map from keys to values: the state machine of the role `raft`, of tests and of benchmarks. While a snapshot is
- * being read, the map does not change, and changes are stored separately.
+ * A state machine that maps string keys to string values. Create its commands with `encodeMapCommand`, and read its
+ * responses with `decodeMapAnswer`.
  */
 export class MapStateMachine implements StateMachine {
   readonly inPieces = true;
   #map = new Map<string, string>();
-  /** Changes since the snapshot, by key. Undefined: the key was deleted. */
+  /** The overlay: changes that have not been merged into `#map` yet. The value undefined marks a deleted key. */
   #changes = new Map<string, string | undefined>();
-  #isDrawn = false;
+  /** True while a snapshot is reading `#map`, which must not change during that time. */
+  #isFrozen = false;
   #restoring: Restoring | undefined;
   #bytes = 0;
 
-  /** About how much memory the map needs. */
+  /** An estimate of the memory that the map uses. */
   get usedBytes(): number {
     return this.#bytes;
   }
@@ -127,7 +137,7 @@ export class MapStateMachine implements StateMachine {
   }
 
   apply(bytes: Uint8Array): Uint8Array {
-    if (this.#changes.size > 0 && !this.#isDrawn) this.#settle(settledAtOnce);
+    if (this.#changes.size > 0 && !this.#isFrozen) this.#mergeChanges(mergesPerCommand);
     const command = decodeMapCommand(bytes);
     if (command === undefined) return encodeResult({ holds: false, value: undefined });
     const { type, key } = command;
@@ -137,7 +147,7 @@ export class MapStateMachine implements StateMachine {
     }
     const value = type === 'delete' ? undefined : command.value;
     this.#bytes += sizeOf(key, value) - sizeOf(key, this.get(key));
-    if (this.#isDrawn) this.#changes.set(key, value);
+    if (this.#isFrozen) this.#changes.set(key, value);
     else this.#set(key, value);
     return doneResult;
   }
@@ -150,16 +160,18 @@ export class MapStateMachine implements StateMachine {
   }
 
   snapshot(): Iterable<Uint8Array> {
-    if (this.#isDrawn) this.#map = new Map(this.#map); // the last snapshot is still being read
-    this.#settle(Infinity);
+    // If the previous snapshot is still being read, leave the frozen map to it, and continue with a copy.
+    if (this.#isFrozen) this.#map = new Map(this.#map);
+    this.#mergeChanges(Infinity);
     const map = this.#map;
-    this.#isDrawn = true;
+    this.#isFrozen = true;
     const done = (): void => {
-      this.#isDrawn &&= this.#map !== map;
+      // If a later snapshot or a restore has replaced the map, the flag is no longer ours to clear.
+      if (this.#map === map) this.#isFrozen = false;
     };
     return (function* () {
       try {
-        yield* written(map);
+        yield* writePairs(map);
       } finally {
         done();
       }
@@ -189,16 +201,18 @@ export class MapStateMachine implements StateMachine {
     this.#map = map;
     this.#bytes = restoring.bytes;
     this.#changes = new Map();
-    this.#isDrawn = false;
+    this.#isFrozen = false;
   }
 
+  /** Writes directly to the map, and drops any change to the same key from the overlay. */
   #set(key: string, value: string | undefined): void {
     if (this.#changes.size > 0) this.#changes.delete(key);
     if (value === undefined) this.#map.delete(key);
     else this.#map.set(key, value);
   }
 
-  #settle(countMax: number): void {
+  /** Merges up to `countMax` keys of the overlay into the map. */
+  #mergeChanges(countMax: number): void {
     let left = countMax;
     for (const [key, value] of this.#changes) {
       if (left-- <= 0) return;
@@ -207,7 +221,7 @@ export class MapStateMachine implements StateMachine {
   }
 }
 
-function* written(map: ReadonlyMap<string, string>): Iterable<Uint8Array> {
+function* writePairs(map: ReadonlyMap<string, string>): Iterable<Uint8Array> {
   let writer = new ByteWriter(4_096).varint(map.size);
   for (const [key, value] of map) {
     writer.text(key).text(value);
@@ -218,7 +232,7 @@ function* written(map: ReadonlyMap<string, string>): Iterable<Uint8Array> {
   yield writer.finish();
 }
 
-/** The map, for the budget of its group. */
+/** Lets the group's memory `Budget` measure the map, and refuse commands that would make it exceed the limit. */
 export function sizedMap(map: MapStateMachine): SizedState {
   return {
     usedBytes: () => map.usedBytes,
@@ -226,12 +240,16 @@ export function sizedMap(map: MapStateMachine): SizedState {
       const command = decodeMapCommand(bytes);
       if (command === undefined || !('value' in command)) return undefined;
       const { key, value } = command;
+      // Undefined admits the command. An empty `Shortfall` makes its proposal fail with RAFT_FULL.
       return take(sizeOf(key, value) - sizeOf(key, map.get(key))) ? undefined : {};
     },
   };
 }
 
-/** The digests of the pairs in a snapshot of the map. Their order depends on when snapshots were taken. */
+/**
+ * Yields a digest for each pair in a snapshot of the map. The order of the pairs depends on when a server took its
+ * snapshots, so replicas must compare the sum of these digests rather than the snapshots' bytes.
+ */
 export function* digestsOfMap(pieces: Iterable<Uint8Array>): Generator<number> {
   const records = new RecordReader();
   const pair = () => records.take((reader) => [reader.text(), reader.text()]);

@@ -1,9 +1,20 @@
-// The sessions of clients, which make each command take effect exactly once.
+// Client sessions, which make a command take effect only once even if the client sends it repeatedly (Raft §8; Ongaro
+// 2014, §6.3). `SessionedStateMachine` in state-machine.ts consults the `SessionTable` for each command.
+//
+// 1. A client opens a session with a `register` entry. The index of that entry becomes the session's id.
+// 2. The client numbers its commands from 1. The table keeps the response to each applied command, and returns it if
+//    the same sequence number appears in the log again.
+// 3. Each command also carries `acknowledged`: the client needs no more responses below this sequence number, so the
+//    table can drop them.
+//
+// The table is part of the replicated state. It is stored at the start of each snapshot, and every server must close
+// the same sessions at the same entry. Sessions therefore never expire by time. Instead, the least recently used ones
+// are closed when the table exceeds its limits.
 import { invariant } from '@grp/core';
 import { ByteReader, ByteWriter, joined } from '@grp/core/wire';
 import type { Command, LogIndex } from '../protocol/types.ts';
 
-/** The first field of a snapshot. The sessions follow, and then the state. */
+/** The version of the snapshot format. A snapshot consists of this number, the sessions, and then the state. */
 export const formatVersion = 1;
 
 /**
@@ -11,11 +22,11 @@ export const formatVersion = 1;
  * responses.
  */
 export const sessionLimits = {
-  /** Number of sessions. If there are more, the one that was not used for the most log entries is closed. */
+  /** The number of open sessions. Above it, the least recently used session is closed. */
   sessionsMax: 65_536,
-  /** Commands of one session without a response or an acknowledgement of the response. */
+  /** How many sequence numbers a session may use, counting from its oldest unacknowledged one. */
   windowMax: 1_024,
-  /** Bytes of kept responses, of all sessions together. */
+  /** The total size of the responses that all sessions keep. */
   resultBytesMax: 67_108_864,
 } as const;
 
@@ -25,46 +36,47 @@ export type SessionRefusal =
   | 'session-expired'
   /** The client has already acknowledged the response. */
   | 'acknowledged'
-  /** Too far ahead of the oldest command without an acknowledgement. */
+  /** The command's sequence number is too far ahead of the oldest unacknowledged one. */
   | 'window-exceeded';
 
-/** What to do with a command. */
+/** What to do with a command: apply it, repeat the response that it got earlier, or refuse it. */
 export type Verdict =
   | { readonly type: 'apply' }
   | { readonly type: 'answer'; readonly answer: Uint8Array }
   | { readonly type: 'refuse'; readonly reason: SessionRefusal };
 
 interface Session {
-  /** All commands below have an acknowledged response. */
+  /** The client has acknowledged the responses to all commands with a lower sequence number. */
   acknowledged: number;
+  /** The responses that the client has not acknowledged yet, by sequence number. */
   readonly answers: Map<number, Uint8Array>;
   /**
-   * The number of snapshots when this object was created. If there are more now, one may still read it, so it is copied
-   * before a change.
+   * The table's `#captures` when this object was created. If the table's count is higher now, a snapshot that is being
+   * written may still refer to this object, so it must be copied before it is changed.
    */
   readonly captures: number;
 }
 
 const pieceBytes = 65_536;
 /**
- * With a state on disk, the size that each response counts for. It is more than twice that of the placeholder for a
- * lost one.
+ * The size that is assumed for every response if the state is on disk (see `SessionTable`). It is more than twice the
+ * size of the placeholder for a lost response, so `#forgetLong` can always get below its target.
  */
 const nominalBytes = 256;
-/** The share of the limit that stays in use when long responses are forgotten. */
+/** `#forgetLong` shrinks the kept responses to this share of `resultBytesMax`. */
 const keptShare = 0.75;
 
-/** The rules that ensure exactly-once. Tests replace them by known mistakes. */
+/** The rules that ensure that a command is applied only once. Tests replace them with deliberately wrong ones. */
 export interface SessionRules {
   readonly judge: (session: Pick<Session, 'acknowledged' | 'answers'> | undefined, command: Command) => Verdict;
-  /** For simulations: a smaller table. All servers must have the same one. */
+  /** Smaller limits, for simulations. All servers must use the same limits. */
   readonly limits?: { readonly sessionsMax: number; readonly resultBytesMax: number };
 }
 
 /**
- * Each command is applied once, however often it is proposed (§8; Ongaro 2014, §6.3). Each command has its own sequence
- * number, so commands that arrive in another order are all applied. Session ids are never reused, because each is the
- * log index at which the session was opened. Sessions are not closed by a clock.
+ * The standard session rules: a command is applied once, however often it is proposed (Raft §8; Ongaro 2014, §6.3). A
+ * session remembers each sequence number separately, so commands that arrive out of order are all applied. Session ids
+ * are never reused, because each is the log index at which the session was opened.
  */
 export const sessionRules: SessionRules = {
   judge(session, { sequence, acknowledged }) {
@@ -81,21 +93,24 @@ export const sessionRules: SessionRules = {
 /**
  * The sessions of all clients. They are part of the replicated state, so only log entries change them.
  *
- * All servers must close the same sessions. A server with a state on disk skips commands after a restart, and does not
- * know how long their responses were: 1 MiB on one server, and a short "lost" on the other. So with such a state, each
- * response counts for `nominalBytes`. Above the real limit, a server forgets long responses, but not their commands.
+ * A state on disk (disk-state.ts) needs special care. After a restart, the server skips the commands that the state
+ * already has, and stores a short placeholder instead of their responses. The same response may thus take 1 MiB on one
+ * server and a few bytes on another, so real sizes cannot decide which sessions to close. Each response is then treated
+ * as having `nominalBytes`. If the real total exceeds the limit, the server replaces long responses with the
+ * placeholder, which still prevents their commands from being applied again.
  */
 export class SessionTable {
   readonly #rules: SessionRules;
   readonly #limits: { readonly sessionsMax: number; readonly resultBytesMax: number };
-  // In the order of last use.
+  // Ordered from the least recently used session to the most recently used.
   #sessions = new Map<LogIndex, Session>();
   #resultBytes = 0;
   #resultCount = 0;
+  /** The number of calls of `capture` since the table was created or restored. */
   #captures = 0;
   readonly #lostResult: Uint8Array | undefined;
 
-  /** @param lostResult only for a state on disk */
+  /** @param lostResult the placeholder for a lost response. Pass it only if the state is on disk. */
   constructor(
     rules: SessionRules = sessionRules,
     limits: { readonly sessionsMax: number; readonly resultBytesMax: number } = sessionLimits,
@@ -116,11 +131,15 @@ export class SessionTable {
     this.#evict();
   }
 
+  /**
+   * Decides what to do with a command from the log. Also marks its session as recently used, and drops the responses
+   * that the command acknowledges.
+   */
   judge(command: Command): Verdict {
     const known = this.#sessions.get(command.session);
     const verdict = this.#rules.judge(known, command);
     if (known === undefined) return verdict;
-    const session = this.#own(known);
+    const session = this.#writable(known);
     this.#sessions.delete(command.session);
     this.#sessions.set(command.session, session);
     if (command.acknowledged <= session.acknowledged) return verdict;
@@ -134,12 +153,12 @@ export class SessionTable {
     return verdict;
   }
 
-  /** As `judge`, without a change. */
+  /** Whether `judge` would repeat a response or refuse the command, rather than have it applied. Changes nothing. */
   isSettled(command: Command): boolean {
     return this.#rules.judge(this.#sessions.get(command.session), command).type !== 'apply';
   }
 
-  /** Stores the response of an applied command, for the case that the command arrives again. */
+  /** Stores the response of an applied command, in case the command arrives again. */
   applied({ session: id, sequence }: Command, result: Uint8Array): void {
     // `judge` has found the session, and has copied it if a snapshot may still read it.
     const session = this.#sessions.get(id);
@@ -153,7 +172,10 @@ export class SessionTable {
     }
   }
 
-  /** Writes all current sessions after the content of `writer`. The pieces can be read later. */
+  /**
+   * Serializes the sessions as they are now, after what `writer` already contains. The pieces are produced lazily, and
+   * later commands don't affect them, because a captured session is copied before it is changed.
+   */
   capture(writer: ByteWriter): Iterable<Uint8Array> {
     this.#captures++;
     return writeSessions(writer, [...this.#sessions]);
@@ -167,12 +189,13 @@ export class SessionTable {
     this.#captures = 0;
   }
 
-  /** Returns the session for a change. If a snapshot may still read it, returns a copy. */
-  #own(session: Session): Session {
+  /** Returns a session object that is safe to change: a copy, if a snapshot may still read the original. */
+  #writable(session: Session): Session {
     const captures = this.#captures;
     return session.captures === captures ? session : { ...session, answers: new Map(session.answers), captures };
   }
 
+  /** Closes the least recently used sessions until the table is within its limits. */
   #evict(): void {
     for (const [id, { answers }] of this.#sessions) {
       const bytes = this.#lostResult === undefined ? this.#resultBytes : this.#resultCount * nominalBytes;
@@ -183,10 +206,13 @@ export class SessionTable {
     }
   }
 
-  /** Frees a quarter of the limit, the oldest sessions first, so that the next command need not search again. */
+  /**
+   * Replaces long responses with the placeholder, starting at the least recently used session. It goes well below the
+   * limit, so that the next command does not have to scan the table again.
+   */
   #forgetLong(lostResult: Uint8Array): void {
     for (const [id, known] of this.#sessions) {
-      const session = this.#own(known);
+      const session = this.#writable(known);
       this.#sessions.set(id, session);
       for (const [sequence, { length }] of session.answers) {
         if (this.#resultBytes <= this.#limits.resultBytesMax * keptShare) return;
@@ -220,7 +246,10 @@ export interface SessionContent {
   readonly resultBytes: number;
 }
 
-/** Reads the version and the output of `capture`. Yields when it needs another piece. Later bytes stay in the reader. */
+/**
+ * Parses the format version and the sessions from the start of a snapshot. The generator yields whenever it runs out of
+ * bytes, and the caller then pushes the next piece into `records`. The bytes after the sessions stay in `records`.
+ */
 export function* readSessions(records: RecordReader): Generator<undefined, SessionContent> {
   const take = function* <Value>(read: (reader: ByteReader) => Value): Generator<undefined, Value> {
     for (;;) {
@@ -247,7 +276,7 @@ export function* readSessions(records: RecordReader): Generator<undefined, Sessi
   return { sessions, resultBytes };
 }
 
-/** Reads records from pieces of any size. A record that is not complete waits for the next piece. */
+/** Parses records from a byte stream that arrives in pieces of any size. A record may span several pieces. */
 export class RecordReader {
   #bytes: Uint8Array = new Uint8Array(0);
   #offset = 0;
@@ -258,7 +287,7 @@ export class RecordReader {
     this.#offset = 0;
   }
 
-  /** The next record; undefined: it is not complete yet. */
+  /** Parses the next record with `read`. Returns undefined, and consumes nothing, if it has not fully arrived yet. */
   take<Value>(read: (reader: ByteReader) => Value): Value | undefined {
     const reader = new ByteReader(this.#bytes, this.#offset);
     const value = read(reader);
@@ -267,7 +296,7 @@ export class RecordReader {
     return value;
   }
 
-  /** The remaining bytes, not copied. */
+  /** Returns a view of the bytes that have not been consumed. */
   rest(): Uint8Array {
     return this.#bytes.subarray(this.#offset);
   }

@@ -1,33 +1,40 @@
+// Adapts the functional style of state machine that a role passes to `replicate`, where each function gets the state as
+// an argument, to a `VersionedStateMachine`, which holds its own state.
 import { tagOf } from '@grp/core/edge';
 import { decodeState, encodeOlderState } from '@grp/core/wire';
 import type { VersionedStateMachine } from './state-machine.ts';
 
-/** A state machine whose functions get the state as an argument, as `replicate` of a role takes it. */
+/** A state machine whose functions get the state as an argument. A role passes one to `replicate`. */
 export interface StateFunctions<State, Command, Answer> {
-  /** The state of a new group, which has version 1: an object or an array. It is copied. */
+  /** The state of a new group, in the form of version 1. It must be an object or an array, and is copied. */
   readonly initial: State;
   /**
-   * The newest version that this code knows, from 1. With it, a node that differs from the majority serves no reads.
+   * The newest version of the state machine that this code knows, starting at 1. If it is set, a node whose state
+   * differs from the majority's stops serving reads.
    */
   readonly version?: number;
-  /** The version that a command needs (default 1). The first such command raises the group's version. */
+  /** Returns the version that a command needs (default 1). The first command to need it raises the group's version. */
   versionOf?(command: Command): number | undefined;
-  /** Changes the state from the version before to this one, or returns a new state. */
+  /** Upgrades the state from `version - 1` to `version`, either in place or by returning a new state. */
   migrate?(state: State, version: number): State | void;
-  /** Changes the state, and returns the response. `version` is that of the group, if the machine declares one. */
+  /** Applies a command and returns the response. `version` is the group's version, if this machine declares one. */
   apply(state: State, command: Command, version: number): Answer;
-  /** For a large state: yields its parts. They are read while later commands are applied, and must not change. */
+  /**
+   * Yields a large state in parts, and requires `restore`. The parts are read while later commands are being applied,
+   * so those commands must not change them.
+   */
   snapshot?(state: State): Iterator<unknown> | AsyncIterable<unknown>;
-  /** Makes a state of the parts that `snapshot` has yielded. Read them with `for await`. */
+  /** Rebuilds the state from the parts that `snapshot` has yielded. Read them with `for await`. */
   restore?(parts: AsyncIterable<never>): Promise<State>;
 }
 
-/** Keeps the state for such functions. */
+/** Creates a state machine that holds the state and passes it to `functions`. Its `state()` returns that state. */
 export function machineOfState<State, Command, Answer>(
   functions: StateFunctions<State, Command, Answer>,
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
-  // As a snapshot would return it, so that the state is the same before and after the first one. A typed array
-  // becomes an object: all releases must apply a log to the same first state, and a new group has format level 1.
+  // Pass the initial state through the snapshot encoding, so that it looks the same before and after the first restore.
+  // This uses the older encoding, in which a typed array becomes a plain object, because every release must apply the
+  // log to the same initial state, even in a group that is still at format level 1 (ADR 20).
   const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();
@@ -39,7 +46,7 @@ export function machineOfState<State, Command, Answer>(
     migrate(version) {
       const migrated = functions.migrate?.(state, version);
       if (tagOf(migrated) !== 'Promise') state = (migrated as State | undefined) ?? state;
-      return migrated as void; // a promise is refused
+      return migrated as void; // passed on so that the caller can detect a promise, which is an error
     },
     apply: (command, _, version) => functions.apply(state, command, version),
     snapshot: () => (isInParts ? functions.snapshot?.(state) : state),

@@ -1,3 +1,14 @@
+// The interfaces that an application's state machine can implement, and the wrapper that adds client sessions to it.
+//
+// A server works with `StateMachine`, whose commands, responses and snapshots are bytes. Most applications implement
+// one of the interfaces for values instead, which value-machine.ts adapts to bytes. There are three:
+// - `TypedStateMachine` uses values, which a codec encodes.
+// - `VersionedStateMachine` adds versions with migrations, and can yield a large state in several values ("parts").
+// - `DatabaseStateMachine` can keep its state on disk across restarts.
+//
+// `Replica` applies entries through `SessionedStateMachine`, which filters out repeated commands (see sessions.ts). Its
+// snapshot is the session table followed by the application's snapshot. Snapshots are streamed as "pieces", byte arrays
+// whose boundaries have no meaning.
 import { invariant } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
 import { ByteWriter, joined } from '@grp/core/wire';
@@ -17,7 +28,7 @@ import {
 
 export type { SnapshotPieces };
 
-/** The position of a piece in its snapshot. A single piece is the first and the last. */
+/** The position of a piece in its snapshot. If there is only one piece, it is both the first and the last. */
 export interface PiecePlace {
   readonly isFirst: boolean;
   readonly isLast: boolean;
@@ -29,28 +40,30 @@ export interface PiecePlace {
  */
 export interface StateMachine {
   /**
-   * Applies one command and returns the response. The same commands in the same order give the same responses
-   * everywhere. If it throws, the server stops, so put refusals into the response.
+   * Applies one command and returns the response. The same commands in the same order must give the same responses on
+   * every server. If it throws, the server stops, so express a refusal in the response instead.
    */
   apply(command: Uint8Array, index: LogIndex): Uint8Array;
-  /** Responds to `RaftClient.read` without changing the state. Absent: clients can only send commands. */
+  /** Responds to `RaftClient.read` without changing the state. Without it, clients can only send commands. */
   query?(query: Uint8Array): Uint8Array;
   /**
-   * Returns the whole state after the commands so far, for `restore`. A large state can be returned in pieces. The
-   * first piece is read at once, the others while later commands are applied. The pieces are not kept or changed.
+   * Returns the whole state as of this call, for `restore`. A large state can be returned as an iterable of pieces. The
+   * server reads the first piece immediately, and the others while later commands are being applied. It neither keeps
+   * nor modifies the pieces.
    */
   snapshot(): Uint8Array | SnapshotPieces;
   /**
-   * Replaces the state by a snapshot. With `inPieces`, this is called for each piece; the pieces can have other sizes
-   * than those of `snapshot`. Between the first and the last piece, no command is applied and no read is
-   * served. Another first piece starts again. If it returns a promise, the server waits for it.
+   * Replaces the state with a snapshot. With `inPieces`, this is called once for each piece, and the pieces may be
+   * split differently from those that `snapshot` returned. Between the first and the last piece, no command is applied
+   * and no read is served. If a new first piece arrives before the last one, start over. If this returns a promise, the
+   * server waits for it.
    */
   restore(piece: Uint8Array, position: PiecePlace): void;
-  /** `restore` accepts pieces, so that a snapshot is never in memory as a whole (default false). */
+  /** Set this if `restore` accepts pieces, so that a snapshot never has to be in memory as a whole (default false). */
   readonly inPieces?: boolean;
 }
 
-/** The result of an entry. */
+/** The result of applying an entry: its response, or the reason why its session has refused it. */
 export type Outcome =
   | { readonly type: 'done'; readonly index: LogIndex; readonly answer: Uint8Array }
   | { readonly type: 'refused'; readonly reason: SessionRefusal };
@@ -78,22 +91,24 @@ export class SessionedStateMachine {
   #apply({ index, payload }: Entry): Outcome {
     if (payload.type === 'register') this.#sessions.register(index);
     if (payload.type !== 'command') return { type: 'done', index, answer: noBytes };
+    // Session 0 means that the command has no session, so it is not checked for duplicates.
     if (payload.session === 0) return { type: 'done', index, answer: this.#machine.apply(payload.command, index) };
     const verdict = this.#sessions.judge(payload);
     if (verdict.type === 'refuse') return { type: 'refused', reason: verdict.reason };
     if (verdict.type === 'answer') return { type: 'done', index, answer: verdict.answer };
     const answer = this.#machine.apply(payload.command, index);
-    // A copy, because the state machine may reuse its buffer.
+    // Keep a copy, because the state machine may reuse its buffer. An empty response is kept as it is, because it may
+    // be `lostResult` (callbacks.ts), which is recognized by its identity.
     this.#sessions.applied(payload, answer.length === 0 ? answer : new Uint8Array(answer));
     return { type: 'done', index, answer };
   }
 
-  /** Whether the session of a command would respond to it or refuse it without the state machine. */
+  /** Whether the command's session would repeat an earlier response or refuse it, so that it would not be applied. */
   isSettled(command: Command): boolean {
     return command.session !== 0 && this.#sessions.isSettled(command);
   }
 
-  /** Returns the current state. It is iterable without promises if that of the state machine is. */
+  /** Returns a snapshot of the sessions and the state. It is an async iterable only if the state machine's is. */
   snapshot(): SnapshotPieces {
     const sessions = this.#sessions.capture(new ByteWriter(4_096).varint(formatVersion));
     const given = this.#machine.snapshot();
@@ -101,40 +116,47 @@ export class SessionedStateMachine {
     return Symbol.asyncIterator in given ? concatAsync(sessions, given) : concat(sessions, given);
   }
 
-  /** Restores a snapshot, without a promise if the pieces are in memory. The storage has checked them. */
+  /**
+   * Restores the sessions and the state from a snapshot, which the storage must already have verified. Finishes
+   * synchronously if `pieces` and the state machine's `restore` are both synchronous, and otherwise returns a promise.
+   */
   restore(pieces: Iterable<Uint8Array>): void;
   restore(pieces: SnapshotPieces): void | Promise<void>;
   restore(pieces: SnapshotPieces): void | Promise<void> {
     const take = this.#restorer();
-    let held = noBytes; // each piece waits for the next, which shows that it is not the last
-    const rest = async (later: SnapshotPieces, first?: PromiseLike<unknown>): Promise<void> => {
+    // Each piece is held back until the next one arrives, because only then do we know whether it was the last.
+    let held = noBytes;
+    const continueAsync = async (later: SnapshotPieces, first?: PromiseLike<unknown>): Promise<void> => {
       await first;
       for await (const piece of later) {
-        await take(held, false);
+        await take(held, { isLast: false });
         held = piece;
       }
-      await take(held, true);
+      await take(held, { isLast: true });
     };
-    if (Symbol.asyncIterator in pieces) return rest(pieces);
+    if (Symbol.asyncIterator in pieces) return continueAsync(pieces);
     const iterator = pieces[Symbol.iterator]();
     for (let next = iterator.next(); next.done !== true; next = iterator.next()) {
-      const taking = take(held, false);
+      const taking = take(held, { isLast: false });
       held = next.value;
-      if (taking !== undefined) return rest({ [Symbol.iterator]: () => iterator }, taking);
+      if (taking !== undefined) return continueAsync({ [Symbol.iterator]: () => iterator }, taking);
     }
-    const taking = take(held, true);
+    const taking = take(held, { isLast: true });
     return taking && Promise.resolve(taking).then(() => {});
   }
 
-  /** Reads the sessions from the first pieces, and passes the rest to the state machine. */
-  #restorer(): (piece: Uint8Array, isLast: boolean) => PromiseLike<unknown> | undefined {
+  /**
+   * Returns a function that takes the pieces of one snapshot in order. It parses the sessions from the first bytes,
+   * passes the rest to the state machine, and returns the machine's promise, if there is one.
+   */
+  #restorer(): (piece: Uint8Array, place: Pick<PiecePlace, 'isLast'>) => PromiseLike<unknown> | undefined {
     const machine = this.#machine;
     const records = new RecordReader();
     const reading = readSessions(records);
-    const parts: Uint8Array[] = []; // for a state machine without `inPieces`
+    const parts: Uint8Array[] = []; // collects the pieces for a state machine without `inPieces`
     let sessions: SessionContent | undefined;
     let isFirst = true;
-    return (piece, isLast) => {
+    return (piece, { isLast }) => {
       let rest = piece;
       if (sessions === undefined) {
         records.push(piece);
@@ -156,8 +178,9 @@ export class SessionedStateMachine {
   }
 }
 
-// These two functions concatenate pieces. They read the first of the `later` pieces at once, because a generator copies
-// its state only when its first piece is read.
+// These two functions concatenate the pieces of the sessions and of the state. They request the first piece of `later`
+// immediately, because a generator does not run until then. It would otherwise capture the state too late, after
+// further commands have been applied.
 
 function concat(sooner: Iterable<Uint8Array>, later: Iterable<Uint8Array>): Iterable<Uint8Array> {
   const iterator = later[Symbol.iterator]();
@@ -175,7 +198,7 @@ function concat(sooner: Iterable<Uint8Array>, later: Iterable<Uint8Array>): Iter
 function concatAsync(sooner: Iterable<Uint8Array>, later: AsyncIterable<Uint8Array>): AsyncIterable<Uint8Array> {
   const iterator = later[Symbol.asyncIterator]();
   const first = iterator.next();
-  first.catch(() => {}); // reported when the piece is read
+  first.catch(() => {}); // avoids an unhandled rejection until the generator below awaits it
   return (async function* () {
     try {
       yield* sooner;
@@ -198,24 +221,24 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
   apply(command: Command, index: LogIndex): Answer;
   /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query): Result;
-  /** Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. */
+  /** Returns the whole state as a value for `restore`. If it throws, the log is kept, and `onError` gets the error. */
   snapshot(): unknown;
-  /** Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. */
+  /** Replaces the state with one that `snapshot` returned. If it returns a promise, the server waits for it. */
   restore(state: unknown): void;
 }
 
-/** A `TypedStateMachine` for `openRaft`, which can also have versions and a state in parts. */
+/** A `TypedStateMachine` for `openRaft`, which can also have versions and take snapshots in parts. */
 export interface VersionedStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer> {
   /**
-   * The newest version that this code knows, from 1. With it, the functions get the group's version as their last
-   * argument, and a server whose state differs from the majority's stops serving reads.
+   * The newest version of the state machine that this code knows, starting at 1. If it is set, the functions get the
+   * group's version as their last argument, and a server whose state differs from the majority's stops serving reads.
    */
   readonly version?: number;
-  /** The version that a command needs (default 1). The first such command raises the group's version. */
+  /** Returns the version that a command needs (default 1). The first command to need it raises the group's version. */
   versionOf?(command: Command): number | undefined;
   /**
-   * Changes the state from the version before to this one. Each server calls it once, at the same place in the log. A
-   * machine with `appliedIndex` also gets the index of that entry, and stores it as `apply` does.
+   * Upgrades the state from `version - 1` to `version`. Each server calls it once, at the same position in the log. A
+   * machine with `appliedIndex` also gets an `index`, which it must store just as `apply` does.
    */
   migrate?(version: number, index?: LogIndex): void;
   /**
@@ -226,40 +249,45 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
   /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query, version: number): Result;
   /**
-   * Returns the whole state, as a value for `restore`. If it fails, the log stays, and `onError` gets the error. A
-   * generator can yield a large state in parts, which are read while later commands are applied.
+   * Returns the whole state as a value for `restore`. If it throws, the log is kept, and `onError` gets the error. A
+   * generator can yield a large state in parts, which are read while later commands are being applied.
    */
   snapshot(version: number): unknown;
   /**
-   * Replaces the state by one that `snapshot` returned. If it returns a promise, the server waits for it. Of a state in
-   * parts, an `async` function gets an async iterable, and any other function an array.
+   * Replaces the state with one that `snapshot` returned. If it returns a promise, the server waits for it. If the
+   * snapshot was taken in parts, an `async` function receives them as an async iterable, and any other as an array.
    */
   restore(state: unknown, version: number): void;
 }
 
-/** The members for a state in a database. They count only beside `isDatabase: true`, and each works without the others. */
+/**
+ * Optional members of a state machine whose state is in a database. They take effect only if the machine has
+ * `isDatabase: true`, and each can be used without the others.
+ */
 export interface DatabaseMembers {
   /**
-   * The index of the last command that the state contains; 0: it is empty. Store the `index` of `apply` in the same
-   * transaction as the changes, and in the snapshot. A server then keeps the state across a restart, and continues after
-   * this index. Without this function, the state must start empty.
+   * Returns the index of the last command that the state contains, or 0 if it is empty. Store the `index` that `apply`
+   * gets in the same transaction as the command's changes, and include it in snapshots. The server then keeps the state
+   * across a restart, and continues after this index. Without this function, the state must start empty.
    */
   readonly appliedIndex?: (() => LogIndex) | undefined;
   /**
-   * Whether an error of `apply` is a failure of this server, such as a full disk. The server then stops, instead of
-   * refusing a command that the others apply. No command may be able to cause such an error, or it stops all servers.
+   * Returns true if an error from `apply` is a failure of this server alone, such as a full disk. The server then
+   * stops, instead of refusing a command that the others apply. Make sure that no command can cause such an error by
+   * itself, because that command would stop all servers.
    */
   // oxlint-disable-next-line typescript/no-explicit-any -- the program knows which errors its database throws
   readonly isFatal?: ((error: any) => boolean) | undefined;
   /**
-   * Whether an error of any function means that the database is corrupt. The server then stops, and its next start
-   * rebuilds the database. No command or query may be able to cause such an error.
+   * Returns true if an error from any of the machine's functions means that the database is corrupt. The server then
+   * stops, and rebuilds the database at its next start. Make sure that no command or query can cause such an error.
    */
   // oxlint-disable-next-line typescript/no-explicit-any -- as for isFatal
   readonly isCorruption?: ((error: any) => boolean) | undefined;
   /**
-   * What servers compare instead of their snapshots: any value that is equal for equal states, a promise of it, or a
-   * generator of its parts. Like a snapshot, it shows the state at the time of the call.
+   * Returns a value that servers compare instead of their snapshots, to detect states that differ. It must be equal for
+   * equal states. You can also return a promise of the value, or a generator of its parts. Like a snapshot, it must
+   * reflect the state at the time of the call.
    */
   readonly digest?: ((version: number) => unknown) | undefined;
 }
@@ -267,6 +295,6 @@ export interface DatabaseMembers {
 /** A `VersionedStateMachine` whose state is in a database. */
 export interface DatabaseStateMachine<Command = unknown, Answer = unknown, Query = Command, Result = Answer>
   extends VersionedStateMachine<Command, Answer, Query, Result>, DatabaseMembers {
-  /** Turns the members for a database on. */
+  /** Enables the `DatabaseMembers`. */
   readonly isDatabase: true;
 }

@@ -1,34 +1,48 @@
-// The snapshot of a state machine for values that has a version above 1, or yields its state in parts: see PROTOCOL.md.
+// The "parts" format for snapshots of a state machine for values. value-snapshots.ts uses it if the application yields
+// its state in parts, if the state machine's version is above 1, or if the state is on disk.
+//
+// A "part" is one value that the application's `snapshot` yields. A "piece" is a chunk of the resulting byte stream,
+// and may contain many parts or a fraction of one. The stream looks like this (see also PROTOCOL.md):
+//
+// ```
+// header   \xFFgrp-parts, format level (1 byte), version (2 bytes), isInParts (1 byte)
+// frames   [applied index]  value  value  ...  end
+// ```
+//
+// Each frame consists of its length (4 bytes), its kind (1 byte) and its content. `writeParts` produces the stream,
+// `PartsReader` parses it, and `PartsFeed` hands the parts to an `async` restore function as they arrive.
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { ByteReader, ByteWriter, extendedLevel, FrameReader, joined, stateLevelAt } from '@grp/core/wire';
 
-/** No JSON begins like this. The format level follows. */
+/** The magic bytes at the start of the header. No JSON text begins with them. */
 const head = Uint8Array.from('\u00ffgrp-parts', (letter) => letter.charCodeAt(0));
 const headerBytes = head.length + 4;
 const pieceBytes = 65_536;
-/** The first byte of a frame. */
+/** The kinds of frames. */
 const kinds = { value: 0, end: 1, applied: 2 } as const;
 
-/** What a snapshot says before its values. */
+/** The metadata that precedes a snapshot's values. */
 export interface PartsHeader {
-  /** The format level of the group when the snapshot began (default 4). A value may have a higher one. */
+  /** The group's format level (ADR 20) when the snapshot began (default 4). A single value may need a higher level. */
   readonly level?: number;
+  /** The version of the application's state machine. */
   readonly version: number;
-  /** False: there is one value, which is the whole state. */
+  /** If false, the snapshot has a single value, which is the whole state. */
   readonly isInParts: boolean;
-  /** The applied index of a state on disk. It is a frame before the values, which older releases skip. */
+  /** The applied index of a state on disk. It is stored in a frame before the values, which older releases skip. */
   readonly applied?: number | undefined;
 }
 
-/** The values of a state, of which the first one was asked for already. */
+/** An iterator over the parts of a state. Call `end` afterwards, so that a generator can clean up. */
 export interface Parts {
   next(): IteratorResult<unknown> | Promise<IteratorResult<unknown>>;
   end(): unknown;
 }
 
 /**
- * Undefined: the result of `snapshot` is the whole state; arrays, maps and sets are. A generator is started at once,
- * because it must see the state of this moment.
+ * Returns the parts if the result of `snapshot` is an iterator or an async iterable. Returns undefined if it is the
+ * whole state, which includes arrays, maps and sets. A generator is started immediately, because it has to capture the
+ * state before the next command is applied.
  */
 export function partsOf(state: unknown): Parts | undefined {
   if (typeof state !== 'object' || state === null) return undefined;
@@ -38,17 +52,20 @@ export function partsOf(state: unknown): Parts | undefined {
     ? (state as unknown as Iterator<unknown>)
     : (state as AsyncIterable<unknown>)[Symbol.asyncIterator]();
   const ahead = [iterator.next()];
-  Promise.resolve(ahead[0]).catch(() => {}); // reported when the value is read
+  Promise.resolve(ahead[0]).catch(() => {}); // avoids an unhandled rejection until the caller awaits `next()`
   return { next: () => ahead.pop() ?? iterator.next(), end: () => iterator.return?.() };
 }
 
-/** A whole state as its only part. */
+/** Presents a whole state as a single part. */
 export function onePart(state: unknown): Parts {
   const values = [state].values();
   return { next: () => values.next(), end() {} };
 }
 
-/** Writes values in pieces of about 64 KiB. `before` runs ahead of the first one. */
+/**
+ * Encodes a snapshot in the parts format, and yields it in pieces of about 64 KiB. Awaits `before` first, which lets
+ * the caller delay the snapshot or make it fail.
+ */
 export async function* writeParts(
   { level = extendedLevel, version, isInParts, applied }: PartsHeader,
   parts: Parts,
@@ -67,7 +84,8 @@ export async function* writeParts(
     }
     for (let next = await parts.next(); next.done !== true; next = await parts.next()) {
       const encoded = encode(next.value);
-      const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded; // a codec may reuse its bytes after a wait
+      // Avoid a needless `await`, during which the codec could be called again and reuse its buffer.
+      const bytes = ArrayBuffer.isView(encoded) ? encoded : await encoded;
       writer
         .u32(bytes.length + 1)
         .varint(kinds.value)
@@ -82,18 +100,25 @@ export async function* writeParts(
   }
 }
 
-/** Reads one snapshot from pieces of any size. */
+/**
+ * Parses one snapshot from pieces of any size. It also accepts a "plain" snapshot, which has no header and is a single
+ * encoded value.
+ */
 export class PartsReader {
-  /** Undefined: it is not known yet, or the snapshot is one value without a header. */
+  /** Undefined until the header has arrived, and always for a plain snapshot. */
   header: PartsHeader | undefined;
-  /** As in the header; it is known before the first value. */
+  /** The applied index of a state on disk. If the snapshot has one, it is set before the first value is returned. */
   applied: number | undefined;
   #isPlain = false;
+  /** The pieces so far, while the header is incomplete. For a plain snapshot, all pieces are collected here. */
   #held: Uint8Array[] = [];
   readonly #frames = new FrameReader(Infinity);
   #hasEnded = false;
 
-  /** Returns the encoded values that are complete now. @throws Error if the snapshot is cut, or of a newer release */
+  /**
+   * Takes the next piece, and returns the encoded values that it completes.
+   * @throws Error if the snapshot is truncated, or has the format of a newer release
+   */
   push(piece: Uint8Array, isLast: boolean): readonly Uint8Array[] {
     const rest = this.header === undefined ? this.#begin(piece, isLast) : piece;
     if (rest === undefined) return isLast ? [joined(this.#held.splice(0))] : [];
@@ -104,7 +129,7 @@ export class PartsReader {
     return frames.filter((frame) => frame[0] === kinds.value).map((frame) => frame.subarray(1));
   }
 
-  /** Returns the bytes after the header; undefined: there is no header so far. */
+  /** Tries to parse the header, and returns the bytes after it. Returns undefined if it is incomplete or absent. */
   #begin(piece: Uint8Array, isLast: boolean): Uint8Array | undefined {
     this.#held.push(piece);
     if (this.#isPlain) return undefined;
@@ -123,18 +148,26 @@ export class PartsReader {
   }
 }
 
-/** Passes values to an `async` function that reads them one by one, and keeps only those of one piece. */
+/**
+ * Streams the parts of a snapshot to the application's `async` restore function, which reads them with `for await`. The
+ * caller awaits `give` for each piece. This backpressure keeps only one piece's values in memory at a time.
+ */
 export class PartsFeed {
-  /** Settles when the function has ended. */
+  /** Settles when the restore function has returned or thrown. */
   readonly #ended: Promise<unknown>;
+  /** `give` resolves this to hand the next values to the function. */
   #batch: Resolvers<{ readonly values: readonly Uint8Array[]; readonly isLast: boolean }> = withResolvers();
+  /** Resolved when the function has consumed the current batch, or has ended. */
   #taken = withResolvers<void>();
-  #isRead = false;
+  /** True once the function has consumed the last part. */
+  #hasReadAll = false;
+  /** True once `#ended` has settled. */
   #isOver = false;
 
   constructor(read: (values: AsyncIterable<unknown>) => unknown, decode: (bytes: Uint8Array) => unknown) {
     this.#ended = Promise.resolve(read(this.#values(decode)));
-    // A race for each piece would keep all pieces until the function ends.
+    // Wake `give` if the function ends early. Calling `Promise.race` with `#ended` for each piece would be simpler, but
+    // would keep every piece in memory until the function ends.
     const wake = (): void => {
       this.#isOver = true;
       this.#taken.resolve();
@@ -142,7 +175,10 @@ export class PartsFeed {
     this.#ended.then(wake, wake);
   }
 
-  /** Resolves when the function has read these values, and after the last ones when it has ended. */
+  /**
+   * Hands values to the function, and resolves when it has consumed them. With `isLast`, also waits for it to return.
+   * Rejects if the function throws, or returns before it has read all parts.
+   */
   async give(values: readonly Uint8Array[], isLast: boolean): Promise<void> {
     const [batch, taken] = [this.#batch, withResolvers<void>()];
     this.#taken = taken;
@@ -150,21 +186,21 @@ export class PartsFeed {
     if (!isLast && !this.#isOver) await taken.promise;
     if (!isLast && !this.#isOver) return;
     await this.#ended;
-    if (!this.#isRead) throw new Error('it has ended before it has read all parts');
+    if (!this.#hasReadAll) throw new Error('it has ended before it has read all parts');
   }
 
-  /** Lets the function's loop throw, because the rest will not come. */
+  /** Makes the function's `for await` loop throw, because the rest of the snapshot will not arrive. */
   abandon(): void {
     this.#batch.promise.catch(() => {});
     this.#batch.reject(new Error('the snapshot was abandoned'));
   }
 
   async *#values(decode: (bytes: Uint8Array) => unknown): AsyncGenerator {
-    while (!this.#isRead) {
+    while (!this.#hasReadAll) {
       const { values, isLast } = await this.#batch.promise;
       this.#batch = withResolvers();
       for (const bytes of values) yield decode(bytes);
-      this.#isRead = isLast;
+      this.#hasReadAll = isLast;
       this.#taken.resolve();
     }
   }

@@ -1,4 +1,17 @@
-// State machines for values. The same code runs them for `openRaft` and for roles.
+// Adapts an application's state machine for values to the byte-level `StateMachine` that a server runs. `openRaft` and
+// the `replicate` of roles call `valueMachine`. The public `typedStateMachine` is a reduced form without versions.
+//
+// The adapter does the following:
+// - It decodes each command and encodes the response. If `apply` throws, the command is refused, and the error becomes
+//   the response. Only errors that are specific to this server, such as a lack of memory, stop the server.
+// - It runs the application's migrations when a log entry raises the state machine's "version" (ADR 26). This number
+//   belongs to the application, whereas the "format level" (ADR 20) says which of grp's formats the group may use.
+// - It computes digests of each command's outcome and of the whole state, which servers compare to detect replicas that
+//   have diverged.
+// - It connects the snapshot formats (value-snapshots.ts), and the support for databases (disk-state.ts,
+//   corruption.ts).
+//
+// The client's side of the encoding, `encodeValue` and `decodeValue`, is at the end of the file.
 import { causeText, InvariantError, jsonCodec, type Codec, type GrpError } from '@grp/core';
 import { callbackError, callNow, checkValue, is, isThenable, required, warn, type Report } from '@grp/core/edge';
 import { digestOf } from '@grp/core/wire';
@@ -37,35 +50,41 @@ import type {
 import { onePart, partsOf } from './state-parts.ts';
 import { checkKnown, ValueSnapshots, type Numbers } from './value-snapshots.ts';
 
-/** How the outcome of a command becomes its response. */
+/** Encodes the three possible outcomes of a command as a response. */
 export interface AnswerFormat {
-  /** Throws if the value cannot be encoded. */
+  /** Encodes the value that `apply` has returned. Throws if it cannot be encoded. */
   done(value: unknown, encode: (value: unknown) => Uint8Array): Uint8Array;
-  /** `apply` has thrown. If this throws, the server stops. */
+  /** Encodes the error with which a command was refused. If this function itself throws, the server stops. */
   refused(thrown: unknown): Uint8Array;
-  /** The command was applied, but its response cannot be sent. */
+  /** Encodes the reason why the response of an applied command is not available. */
   lost(thrown: unknown): Uint8Array;
 }
 
 interface ValueMachineOptions {
   readonly codec: Codec;
   readonly report: Report;
-  /** The machine has declared an error as corruption, and all its calls fail from now on (default: `report`). */
+  /**
+   * Called when the machine's `isCorruption` has recognized an error. All calls of the machine fail from then on. The
+   * default is `report`.
+   */
   readonly onCorrupt?: (error: GrpError) => void;
-  /** Default: the format that `RaftClient` reads. */
+  /** The format of responses. The default is the format that `RaftClient` reads. */
   readonly answers?: AnswerFormat;
-  /** Absent: the group has no format levels, so there are no versions, and snapshots must be plain JSON. */
+  /**
+   * Returns the object that raises the group's format level. Without it, the machine can have neither versions nor a
+   * state on disk, and a snapshot is a single plain value.
+   */
   readonly levels?: () => { obtain(level: number): Promise<LevelRefusal | undefined> };
 }
 
-/** The first byte of a response. Clients of 0.1.0 take all but `done` for a refusal. */
+/** The first byte of a response in the default format. Clients of release 0.1.0 treat `lost` as a refusal, too. */
 const marks = { done: 0, refused: 1, lost: 2 } as const;
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
 /**
- * Turns a state machine for values into one for bytes, which servers need. Only `openRaft` and roles can store a `Map`,
- * `Set`, `bigint` or typed array with `jsonCodec`; here, such a snapshot fails.
+ * Turns a state machine for values into the state machine for bytes that a server needs. With `jsonCodec`, a snapshot
+ * fails if the state contains a `Map`, a `Set`, a `bigint` or a typed array. Use `openRaft` or a role to store those.
  * @throws GrpError ARGUMENT_INVALID
  */
 export function typedStateMachine<Command, Answer, Query = Command, Result = Answer>(
@@ -79,27 +98,39 @@ export function typedStateMachine<Command, Answer, Query = Command, Result = Ans
   return Object.assign(stateMachine, { [reportsTo]: (given: Report) => void (report = given) });
 }
 
-/** A state machine for values, as the parts of a server need it. */
+/** An adapted state machine, with the views of it that the various parts of a server need. */
 export interface ValueMachine<Result = unknown, Query = unknown> {
   readonly stateMachine: StateMachine;
+  /** For `GroupLevel`, which manages the format level. */
   readonly leveled: LeveledState;
+  /** For the code that raises the version, in managed/level/group-version.ts. */
   readonly versioned: VersionedState;
+  /** For `ReplicaCheck`, which compares replicas. */
   readonly checked: CheckedState;
-  /** Undefined: the state starts empty. */
+  /** Set if the machine keeps its state on disk. Otherwise, the state is empty at each start. */
   readonly onDisk: DiskState | undefined;
-  /** Calls `query` of the machine. */
+  /** Calls the application's `query` directly, without encoding anything. */
   readonly query: (query: Query) => Result | undefined;
-  /** Resolves when the state is whole again, or at `stopWaiting`; undefined: it is whole. */
+  /**
+   * Returns undefined if the state may be read. Otherwise, for example during a restore, returns a promise to wait for.
+   * `stopWaiting` also resolves that promise, so check again afterwards.
+   */
   readonly restoring: () => Promise<void> | undefined;
-  /** Call it when the server has stopped, because a restore may then never end. */
+  /** Releases those who wait for `restoring`. Call it when the server has stopped, as a restore may then never end. */
   readonly stopWaiting: () => void;
 }
 
 const versionCheck = is.whole({ min: 1, max: versionMax });
-/** The digests of outcomes without a response. The text of an error may change from one deployment to the next. */
+/**
+ * Fixed digests for the outcomes that have no result value. An error's text is deliberately left out of the digest,
+ * because it may change from one deployment to the next.
+ */
 const outcomes = { none: 0, refused: 1, lost: 2, unknown: 3 } as const;
 
-/** As `typedStateMachine`, for a group with a `ReplicaConsistency`. */
+/**
+ * Like `typedStateMachine`, but also returns what `ReplicaConsistency` needs to manage a group's format level and
+ * version, and to compare its replicas.
+ */
 export function valueMachine<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   options: ValueMachineOptions,
@@ -111,7 +142,8 @@ export function valueMachine<Command, Answer, Query, Result>(
   if (lack !== undefined) report(lack);
   const declared = levels === undefined ? undefined : declaredVersion(machine, report);
   const numbers: Numbers = { level: 1, version: 1, known: declared ?? 1 };
-  // The functions of a released program may have further parameters with defaults.
+  // Pass the version only to a machine that declares one. The functions of an application that was written for an
+  // earlier release may have a parameter with a default value in that position.
   const versionArgument = (): number => (declared === undefined ? undefined : numbers.version) as number;
   const neededBy = (command: Command): number => (declared === undefined ? 1 : (machine.versionOf?.(command) ?? 1));
 
@@ -127,6 +159,7 @@ export function valueMachine<Command, Answer, Query, Result>(
   const stateMachine: StateMachine = {
     apply(bytes, index) {
       const version = levels === undefined ? undefined : versionInEntry(bytes);
+      // The entries that raise the version or the format level look like commands, but `apply` must not see them.
       if (version === undefined && levelInEntry(bytes) === undefined) {
         return onDisk?.skips(index) === true ? onDisk.lostAnswer : commands.apply(bytes, index);
       }
@@ -142,7 +175,7 @@ export function valueMachine<Command, Answer, Query, Result>(
       if (lack !== undefined) throw lack;
       return snapshots.write(state());
     },
-    // A released program may call it with the bytes alone.
+    // An application that was written for an earlier release may call this without a position.
     restore: (piece, position?: PiecePlace) =>
       snapshots.read(piece, position ?? { isFirst: true, isLast: true }) as void,
     ...(levels && { inPieces: true }),
@@ -155,6 +188,7 @@ export function valueMachine<Command, Answer, Query, Result>(
     checked: {
       isStrict: declared !== undefined,
       outcome: commands.outcome,
+      // In an older release, a custom codec might decode the entry that starts a comparison as if it were a command.
       needsLevel: !isJson,
       ...(lack === undefined && { digests: () => computeDigests(state(), codec) }),
       ...(digest && { digests: ownDigests(digest, report), hasOwnDigest: true }),
@@ -170,7 +204,11 @@ export function valueMachine<Command, Answer, Query, Result>(
   };
 }
 
-/** The program's functions, with the version as their last argument, behind the guard against corruption. */
+/**
+ * Wraps the application's functions so that they get the version argument and go through the `CorruptionGuard`. Also
+ * creates the `DiskState` if the machine has `appliedIndex`. The returned `isFatal` is true for every error once
+ * corruption has been found.
+ */
 function guardedCalls<Command, Answer, Query, Result>(
   machine: VersionedStateMachine<Command, Answer, Query, Result>,
   ports: ValueMachineOptions & {
@@ -211,12 +249,12 @@ interface CommandPorts<Command> extends ValueMachineOptions {
   readonly isFatal: DatabaseMembers['isFatal'];
 }
 
-/** Applies the program's commands, and keeps the last outcome. */
+/** Creates the functions that apply the application's commands, and that remember the last outcome for its digest. */
 function commandsOf<Command>(
   applyCommand: (command: Command, index: number) => unknown,
   { codec, answers, encode, neededBy, numbers, isFatal }: CommandPorts<Command>,
 ) {
-  /** Undefined: the last command has the response `lastResult`. */
+  /** One of `outcomes`, or undefined if the last command succeeded and returned `lastResult`. */
   let lastOutcome: number | undefined = outcomes.none;
   let lastResult: unknown;
   const note = (outcome: number | undefined, result?: unknown): void => {
@@ -229,14 +267,16 @@ function commandsOf<Command>(
     let isCalled = false;
     try {
       const command = decoded(bytes, codec) as Command;
-      // A leader with older code has stored it.
+      // A leader with older code may have appended this command without knowing that it needs a newer version.
       if (neededBy(command) > numbers.version) {
         throw new Error(`it needs version ${neededBy(command)}, but the group has version ${numbers.version}`);
       }
       isCalled = true;
       result = applyCommand(command, index);
     } catch (thrown) {
-      // The command stays in the log. If it stopped this server, it would stop all, and again after each restart.
+      // Refuse the command instead of stopping. It stays in the log, so it would stop every server, and again after
+      // each restart. The exception is a failure of this server alone: the others apply the command, so refusing it
+      // here would make the replicas diverge.
       if (isOutOfMemory(thrown) || (isCalled && isFatal?.(thrown))) throw thrown;
       note(outcomes.refused);
       return answers.refused(thrown);
@@ -257,10 +297,13 @@ function commandsOf<Command>(
   return {
     apply,
     note,
-    /** Call it right after the command, because the response may be a part of the state. */
+    /**
+     * Returns the digest of the last outcome. Call it before the next command, which may change the result if that
+     * refers to the state.
+     */
     outcome: (): number => {
       try {
-        return lastOutcome ?? computeDigest(codec, lastResult, false);
+        return lastOutcome ?? computeDigest(codec, lastResult, { isState: false });
       } catch {
         return outcomes.unknown;
       }
@@ -269,15 +312,19 @@ function commandsOf<Command>(
       try {
         return Math.ceil(neededBy(decoded(bytes, codec) as Command)) || 1;
       } catch {
-        return 1; // `apply` refuses it
+        return 1; // `apply` will run into the same error, and refuse the command
       }
     },
   };
 }
 
 /**
- * Release 0.3.0 raises several versions with one entry. Only the last step gets its index: after a crash between the
- * steps 2 and 3, the index would say that the state has both.
+ * Returns the function that runs one migration step on a state on disk, for the entry at `index` that raises the
+ * version to `version`. That function does nothing if the state already contains the entry.
+ *
+ * Release 0.3.0 can raise the version by several steps with one entry. Only the last step gets the entry's index, and
+ * earlier ones get `midMigration`. Otherwise, after a crash between the steps to versions 2 and 3, the stored index
+ * would claim that the state has both.
  */
 function migrationOnDisk(
   machine: Pick<VersionedStateMachine, 'migrate'>,
@@ -291,7 +338,10 @@ function migrationOnDisk(
   };
 }
 
-/** An error stops the server. The entry stays in the log, so corrected code migrates at its start. */
+/**
+ * Runs the migrations from the current version up to `version`. An error stops the server. The entry stays in the log,
+ * so the migration runs again when the server is restarted with corrected code.
+ */
 function migrateTo(
   version: number,
   machine: Pick<VersionedStateMachine & DatabaseMembers, 'migrate' | 'isFatal'>,
@@ -303,33 +353,42 @@ function migrateTo(
     try {
       callNow('migrate', () => machine.migrate?.(next));
     } catch (cause) {
-      if (machine.isFatal?.(cause)) throw cause; // the code needs no correction
+      if (machine.isFatal?.(cause)) throw cause; // a failure of this server, not a bug in the migration
       throw raftError('RAFT_MIGRATION_FAILED', { context: { version: next, reason: causeText(cause) }, cause });
     }
     numbers.version = next;
   }
 }
 
-/** The digest of a value as every server would have it, also one that has restored it. */
-function computeDigest(codec: Codec, value: unknown, isState: boolean): number {
+/**
+ * Computes a digest that is the same whether or not the value has been through the codec, so that a server that has
+ * restored a snapshot agrees with one that has not. `digestOf` already guarantees this for JSON.
+ *
+ * With JSON, `isState` includes the contents of a `Map` or `Set`, which a snapshot preserves but a response does not.
+ */
+function computeDigest(codec: Codec, value: unknown, { isState }: { readonly isState: boolean }): number {
   return codec === jsonCodec ? digestOf(value, isState) : digestOf(decoded(encoded(value, codec), codec), true);
 }
 
+/** Yields a digest for each part of a state, or a single digest if the state is not in parts. */
 async function* computeDigests(state: unknown, codec: Codec): AsyncGenerator<number> {
   const parts = partsOf(state) ?? onePart(state);
   try {
-    // A whole state is read before the first `await`, because later commands change it.
+    // Await only real promises. A whole state must be digested synchronously, before later commands change it.
     for (let next = parts.next(); ; next = parts.next()) {
       const { done, value } = isThenable(next) ? await next : next;
       if (done === true) return;
-      yield computeDigest(codec, value, true);
+      yield computeDigest(codec, value, { isState: true });
     }
   } finally {
     await parts.end();
   }
 }
 
-/** The digests of the program's `digest`, which do not pass through its codec. A failure is reported once, until it works again. */
+/**
+ * Adapts the application's own `digest` function, whose values bypass the codec. Only the first of several consecutive
+ * failures is reported.
+ */
 function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator<number> {
   let hasReported = false;
   return async function* () {
@@ -347,7 +406,10 @@ function ownDigests(digest: () => unknown, report: Report): () => AsyncGenerator
   };
 }
 
-/** Without a version, `versionOf` and `migrate` would never be called. @throws GrpError ARGUMENT_INVALID */
+/**
+ * Checks that a machine with `versionOf` or `migrate` declares a `version`, without which neither would ever be called.
+ * @throws GrpError ARGUMENT_INVALID
+ */
 export function checkVersioned(call: string, machine: object): void {
   const given = machine as Readonly<Record<string, unknown>>;
   for (const name of ['versionOf', 'migrate']) {
@@ -357,7 +419,10 @@ export function checkVersioned(call: string, machine: object): void {
   }
 }
 
-/** A released program may have a field `version` for another purpose, so a wrong one is only reported. */
+/**
+ * Returns the machine's `version`, if it is valid. An invalid one is only reported, because an application that was
+ * written for an earlier release may use that field for something else.
+ */
 function declaredVersion({ version }: { readonly version?: unknown }, report: Report): number | undefined {
   try {
     if (version !== undefined) checkValue('The state machine', 'version, which is ignored,', version, versionCheck);
@@ -368,7 +433,11 @@ function declaredVersion({ version }: { readonly version?: unknown }, report: Re
   }
 }
 
-/** `apply: (key) => map.set(key, 1)` returns a `Map` that nobody wants, so such a response must not fail the call. */
+/**
+ * Returns a JSON encoder for responses that falls back to `JSON.stringify` if `jsonCodec` rejects a value, and reports
+ * this once. For example, `apply: (key) => map.set(key, 1)` returns a `Map` by accident, which should not make the call
+ * fail.
+ */
 function lenientJson(report: Report): (value: unknown) => Uint8Array {
   let hasReported = false;
   return (value) => {
@@ -388,6 +457,7 @@ function lenientJson(report: Report): (value: unknown) => Uint8Array {
   };
 }
 
+/** The default format of responses: one byte of `marks`, followed by the encoded value or the text of the error. */
 const markedResults: AnswerFormat = {
   done: (value, encode) => marked(marks.done, encode(value)),
   refused(thrown) {
@@ -405,7 +475,7 @@ function marked(mark: number, bytes: Uint8Array): Uint8Array {
 }
 
 /**
- * Encodes a command or query into bytes that the caller does not have.
+ * Encodes a command or query. The result is a fresh array, so the caller cannot change it while the request is pending.
  * @throws GrpError RAFT_COMMAND_NOT_BYTES, VALUE_NOT_JSON, CALLBACK_FAILED
  */
 export function encodeValue(value: unknown, codec: Codec | undefined): Uint8Array {

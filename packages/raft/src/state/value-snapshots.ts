@@ -1,4 +1,15 @@
-// Writes and restores the state of a machine for values, in the oldest format that can hold it.
+// Encodes and restores the snapshots of a state machine for values, on behalf of value-machine.ts.
+//
+// Servers of different releases can share a group, so a snapshot uses the oldest format that can hold the state. The
+// group's "format level" (ADR 20) says which formats all of its servers can read:
+//
+// - Level 1: a single value in plain JSON, or in the encoding of the application's codec.
+// - Level 4 (`extendedLevel`): JSON that can also hold a `Map`, a `Set` or a `BigInt`. This level also allows the parts
+//   format (state-parts.ts), which is needed for a state in parts, a version above 1, or a state on disk.
+// - Level 6 (`typedArrayLevel`): JSON that can also hold typed arrays.
+//
+// A snapshot that needs a higher level than the group has is held back until the level has been raised. It fails if
+// that is not possible, for example because a server runs an older release.
 import { jsonCodec, type Codec } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { isThenable, tagOf } from '@grp/core/edge';
@@ -18,41 +29,46 @@ import type { DiskState } from './disk-state.ts';
 import type { PiecePlace, SnapshotPieces } from './state-machine.ts';
 import { onePart, PartsFeed, partsOf, PartsReader, writeParts, type Parts, type PartsHeader } from './state-parts.ts';
 
-/** What a snapshot has besides the state. */
+/**
+ * The format level and the version of a state machine. value-machine.ts shares this object with `ValueSnapshots`, which
+ * updates it when it restores a snapshot.
+ */
 export interface Numbers {
-  /** The format level. */
+  /** The format level that a release must be able to read to restore the current state. */
   level: number;
-  /** The version in force. */
+  /** The version that the state currently has. */
   version: number;
   /** The newest version that the code knows. */
   readonly known: number;
 }
 
-/** @throws GrpError RAFT_VERSION_NEWER */
+/** @throws GrpError RAFT_VERSION_NEWER if `version` is newer than this code knows */
 export function checkKnown(version: number, { known }: Numbers): void {
   if (version > known) throw raftError('RAFT_VERSION_NEWER', { context: { version, known } });
 }
 
 interface SnapshotPorts {
   readonly codec: Codec;
-  /** Absent: a snapshot is one value of the codec. */
+  /** Returns the object that raises the group's format level. Without it, a snapshot is always a single plain value. */
   readonly levels?: () => Pick<GroupLevel, 'obtain'> & Partial<Pick<GroupLevel, 'required' | 'blockSnapshot'>>;
+  /** Calls the application's `restore`. */
   readonly restore: (state: unknown) => unknown;
   readonly onDisk?: Pick<DiskState, 'appliedIndex' | 'keepsState'> | undefined;
 }
 
-/** The snapshots of one state machine. */
+/** Writes and reads the snapshots of one state machine. */
 export class ValueSnapshots {
   readonly #numbers: Numbers;
   readonly #ports: SnapshotPorts;
-  /** `restore` of the program is an `async` function. */
+  /** True if the application's `restore` is an `async` function, which gets parts as a stream instead of an array. */
   readonly #readsOneByOne: boolean;
   #reader = new PartsReader();
+  /** The values decoded so far, if `restore` gets all of them in one call. */
   #values: unknown[] = [];
   /** The highest format level in the snapshot that is being read. */
   #levelRead = extendedLevel;
   #feed: PartsFeed | undefined;
-  /** The state on disk has everything that the snapshot has, so only the header is read. */
+  /** True if the state on disk already has everything in this snapshot, so that the rest of it is ignored. */
   #isKept = false;
   #restoring: Resolvers<void> | undefined;
 
@@ -62,17 +78,23 @@ export class ValueSnapshots {
     this.#readsOneByOne = tagOf(machine.restore) === 'AsyncFunction';
   }
 
-  /** Undefined: the state is whole. It is not while `restore` runs, and after it has failed. */
+  /**
+   * Undefined if the state is complete and may be read. During an asynchronous restore, and after a failed one, this is
+   * a promise that resolves when a restore succeeds.
+   */
   get restoring(): Promise<void> | undefined {
     return this.#restoring?.promise;
   }
 
-  /** Resolves `restoring`, although the state is not whole. */
+  /** Releases those who wait for `restoring`, when the server stops. The state is still incomplete. */
   stopWaiting(): void {
     this.#restoring?.resolve();
   }
 
-  /** @param state the result of the program's `snapshot` */
+  /**
+   * Encodes a snapshot.
+   * @param state the result of the application's `snapshot`
+   */
   write(state: unknown): Uint8Array | SnapshotPieces {
     const { codec, levels, onDisk } = this.#ports;
     const { level, version } = this.#numbers;
@@ -89,7 +111,7 @@ export class ValueSnapshots {
     return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes, snapshot.level);
   }
 
-  /** @param parts undefined: the state is one value */
+  /** Writes a snapshot in the parts format. If `parts` is undefined, `state` becomes its only value. */
   #writeParts(state: unknown, parts: Parts | undefined): SnapshotPieces {
     const { codec, levels, onDisk } = this.#ports;
     let level = Math.max(extendedLevel, stateLevelAt(this.#numbers.level));
@@ -98,11 +120,13 @@ export class ValueSnapshots {
     const why = onDisk === undefined ? 'has a version' : 'is on disk';
     const before = (): Promise<void> => this.#obtain(header.level, header.isInParts ? 'is in parts' : why);
 
+    // These two values affect only the warnings that `encodeState` gives about the state.
     const groupLevel = Math.max(level, levels?.().required ?? typedArrayLevel);
     const isExport = onDisk !== undefined;
     const encode = (value: unknown): Uint8Array =>
       codec === jsonCodec ? encodeState(value, 1, groupLevel, { isExport }).bytes : encoded(value, codec);
-    // Any part can be the first one with a typed array.
+    // The header is written before the parts are known. If a later part needs a higher level, because it contains a
+    // typed array, that part has to wait for the level to rise.
     const whenAllowed = (bytes: Uint8Array): Uint8Array | Promise<Uint8Array> => {
       if (this.#levelOf(bytes) <= level) return bytes;
       level = this.#levelOf(bytes);
@@ -110,7 +134,8 @@ export class ValueSnapshots {
     };
 
     if (parts !== undefined) return writeParts(header, parts, { encode: (part) => whenAllowed(encode(part)), before });
-    const one = onePart(new Uint8Array(encode(state))); // later commands change the state
+    // Encode a whole state now, because later commands will change it while the snapshot is waiting to be written.
+    const one = onePart(new Uint8Array(encode(state)));
     return writeParts(header, one, { encode: (bytes) => whenAllowed(bytes as Uint8Array), before });
   }
 
@@ -118,7 +143,7 @@ export class ValueSnapshots {
     return this.#ports.codec === jsonCodec ? levelOfState(value) : 1;
   }
 
-  /** Takes a piece of a snapshot. Wait for the result before the next one. */
+  /** Takes the next piece of a snapshot to restore. If it returns a promise, await it before passing another piece. */
   read(piece: Uint8Array, position: PiecePlace): PromiseLike<unknown> | undefined {
     const failed = (thrown: unknown): never => {
       this.#restoring ??= withResolvers();
@@ -126,7 +151,10 @@ export class ValueSnapshots {
     };
     try {
       const reading = this.#read(piece, position);
-      if (!isThenable(reading)) return void (position.isLast && this.#finish());
+      if (!isThenable(reading)) {
+        if (position.isLast) this.#finish();
+        return undefined;
+      }
       this.#restoring ??= withResolvers();
       return reading.then(() => position.isLast && this.#finish(), failed);
     } catch (thrown) {
@@ -149,15 +177,17 @@ export class ValueSnapshots {
       Math.max(this.#levelRead, header.level ?? 1),
     );
     this.#isKept = applied !== undefined && onDisk?.keepsState(applied) === true;
-    const isFed = header.isInParts && this.#readsOneByOne;
-    if (isFed || isLast || this.#isKept) {
+    const isStreamed = header.isInParts && this.#readsOneByOne;
+    // Adopt the snapshot's level and version before `restore` is called, because it gets the version as an argument.
+    if (isStreamed || isLast || this.#isKept) {
       Object.assign(this.#numbers, { level: this.#levelRead, version: header.version });
     }
     if (this.#isKept) return undefined;
 
-    // The frame with the applied index may be in the next piece.
+    // Don't start to restore a state on disk before the first value. The frame with the applied index may be in the
+    // next piece, and may show that the state can be kept.
     if (onDisk !== undefined && values.length === 0 && !isLast) return undefined;
-    return isFed ? this.#passOn(values, isLast) : this.#collect(values, isLast, header);
+    return isStreamed ? this.#stream(values, isLast) : this.#collect(values, isLast, header);
   }
 
   #begin(): void {
@@ -169,7 +199,7 @@ export class ValueSnapshots {
     this.#isKept = false;
   }
 
-  #passOn(values: readonly Uint8Array[], isLast: boolean): Promise<void> {
+  #stream(values: readonly Uint8Array[], isLast: boolean): Promise<void> {
     this.#feed ??= new PartsFeed(this.#ports.restore, (bytes) => this.#decode(bytes));
     return this.#feed.give(values, isLast);
   }
@@ -197,12 +227,18 @@ export class ValueSnapshots {
     [this.#restoring, this.#feed] = [undefined, undefined];
   }
 
+  /** Yields `bytes` once the group has reached the format level that they need. */
   async *#atLevel(bytes: Uint8Array, level: number): AsyncGenerator<Uint8Array> {
     await this.#obtain(level);
     yield bytes;
   }
 
-  /** Holds a snapshot back until no older release can get it, or open this server's directory. */
+  /**
+   * Waits until the group has reached a format level. From then on, an older release that cannot read the snapshot can
+   * neither receive it nor open this server's directory.
+   * @param why completes the sentence "the state ..." in the error
+   * @throws Error if the level cannot be raised
+   */
   async #obtain(
     level: number,
     why = level === typedArrayLevel ? 'has a typed array' : 'has a Map, a Set or a BigInt',
