@@ -1,3 +1,21 @@
+// The link protocol of one node, without I/O: reliable, ordered messages over datagrams. `LinkDriver` (links.ts) and
+// `LinkMachine` (protocol.ts) drive it, and PROTOCOL.md specifies it. This file keeps the table of peers, sets up
+// sessions, and routes each packet to its session. The traffic within a session is handled in peer.ts.
+//
+// A node that has something to send starts a handshake, whose first two packets are called "greetings":
+//
+//   A                                            B
+//   picks a random id    ------ hello ----->     picks a random id, and notes the handshake as "pending"
+//   opens the session    <---- welcome -----
+//                        --- data or ack --->    opens the session, and ends any older session with A
+//
+// Data and ack packets carry a "key" that is derived from both ids. A session is "proven" once a packet with its key
+// has arrived, which shows that the peer has it too. B keeps its old session until then, so a forged or replayed hello
+// cannot end a session. A packet with an unknown key is answered with a reset, which is how a node learns that its peer
+// has restarted. No response to an unknown sender is longer than its request, which prevents amplification attacks.
+//
+// The key decides which session a packet belongs to, whatever address it comes from. A peer's "name" is the address by
+// which the user knows it, and its "path" is the address to which its datagrams are sent.
 import { Deadlines, type Address, type Clock, type Millis, type Random } from '@grp/core';
 import type { LinkSettings } from './config.ts';
 import { EventQueue } from './event-queue.ts';
@@ -24,54 +42,59 @@ import {
   type Id,
 } from './wire.ts';
 
-/** With more peers than this, acks wait longer. */
+/** A node with more peers than this delays its acks for longer (see `#paceAcks`). */
 const pacePeers = 16;
-/** The most by which the delay of acks grows: a datagram that is lost is repeated after this delay. */
+/** The largest factor by which the ack delay grows. It is limited because a longer delay also slows loss recovery. */
 const paceMax = 20;
 
 export interface EngineOptions extends Pick<Node, 'settings' | 'datagramBytes' | 'transmit'> {
-  /** The advertised address. */
+  /** This node's advertised address. */
   readonly self: Address | undefined;
   readonly random: Random;
-  /** Such a peer may be busy although it sends no datagrams. */
+  /** Whether the peer has a TCP stream (streams.ts). Such a peer may be busy even though it sends no datagrams. */
   readonly hasStream?: (peer: Address) => boolean;
-  /** Whether a session moves to a new port of its peer (default true). */
+  /** Whether a session follows its peer to a new port, for example after a NAT has changed it (default true). */
   readonly followsPorts?: boolean | undefined;
-  /** The user sends to an address that has no peer yet. */
+  /** Called when the user sends to an address for which there is no peer yet. */
   readonly onDial?: ((path: Address) => void) | undefined;
 }
 
-/** A greeting that got a response and waits for the greeter's proof that it got the response. */
+/** A handshake whose hello this node has answered. It is completed by the first packet that has the session's key. */
 interface Pending {
   readonly session: Session;
+  /** How many packets the peer has room for. */
   readonly windowPackets: number;
+  /** When the hello first arrived. */
   readonly at: Millis;
 }
 
-/** The counters of one peer, since it became known here. */
+/** The state and counters of the link to one peer. They cover datagrams, but not traffic over TCP streams. */
 export interface PeerStats {
   readonly peer: Address;
+  /** `idle` means that there is no session, `greeting` that a handshake is in progress, and `open` that it is done. */
   readonly state: 'idle' | 'greeting' | 'open';
-  /** Smoothed round trip; undefined before the first measurement. */
+  /** The smoothed round-trip time. It is undefined before the first measurement. */
   readonly rttMs: Millis | undefined;
+  /** The current retransmission timeout. */
   readonly rtoMs: Millis;
-  /** Waiting or not acknowledged, with headers. */
+  /** The bytes that are unsent or unacknowledged, including headers. */
   readonly queuedBytes: number;
   readonly inFlightBytes: number;
+  /** The size of the congestion window. */
   readonly windowBytes: number;
   readonly packetsSent: number;
   readonly packetsReceived: number;
   readonly messagesSent: number;
   readonly messagesDelivered: number;
-  /** Of the current session. */
+  /** The number of retransmitted packets. Like `timeouts`, it starts again at 0 after a reset. */
   readonly retransmits: number;
   readonly timeouts: number;
   readonly resets: number;
-  /** How many packets were dropped here, by reason. */
+  /** How many incoming packets were dropped and outgoing messages refused, by reason. */
   readonly drops: Readonly<Record<string, number>>;
 }
 
-/** Counters of all links of one process. */
+/** The counters of all links of one node. */
 export interface LinkStats {
   readonly peers: readonly PeerStats[];
   /** Drops that belong to no known peer. */
@@ -79,17 +102,9 @@ export interface LinkStats {
 }
 
 /**
- * The protocol of all links of one node, without I/O. Its methods take received datagrams and messages to send,
- * `transmit` sends datagrams, and `events` collects the events for the user. It sends only in `flush` and `wake`,
- * except for responses to unknown senders, which are never longer than the packet that they respond to.
- *
- * Two nodes agree on a session like this: a node that has something to send sends a hello with a new id. The peer responds
- * with its own id, and keeps its old session until a packet arrives that proves that the sender knows both ids. So a
- * forged or replayed hello ends no session, and an unknown sender never gets more bytes than it sent.
- *
- * A packet belongs to the session whose ids it has, whichever address it comes from. A hello may name the sender's
- * advertised address. The response then goes there, so only a node that receives at this address gets a session under
- * it.
+ * The links of one node. The caller passes in datagrams and messages, and calls `wake` at `nextDeadline`. Afterwards,
+ * it drains `events`, and calls `flush` to send the queued data and acks. Handshake packets and resets may be
+ * transmitted without waiting for a flush.
  */
 export class Engine {
   readonly events = new EventQueue();
@@ -102,9 +117,10 @@ export class Engine {
   readonly #hasStream: (peer: Address) => boolean;
   readonly #followsPorts: boolean;
   readonly #onDial: EngineOptions['onDial'];
-  /** Undefined: this node announces no address, and ignores those of others. */
+  /** The address that this node announces. If it is undefined, the node also ignores the announcements of others. */
   readonly #self: Address | undefined;
-  readonly #pending = new Map<Address, Pending>(); // the oldest first
+  /** The unfinished incoming handshakes by peer name, oldest first. */
+  readonly #pending = new Map<Address, Pending>();
 
   constructor({
     self,
@@ -123,6 +139,7 @@ export class Engine {
     this.#settings = settings;
     this.#random = random;
     this.#node = {
+      // This is a copy because the ack delays in it are adjusted to the number of peers.
       settings: { ...settings },
       datagramBytes,
       transmit,
@@ -138,18 +155,18 @@ export class Engine {
     return this.#node.dirty.length > 0;
   }
 
-  /** Whether all peers that respond have acknowledged everything. */
+  /** Whether everything has been acknowledged, except by peers that have been reported as silent twice in a row. */
   get isFlushed(): boolean {
     for (const peer of this.peers.values()) if (peer.send.heldBytes > 0 && peer.problemCount < 2) return false;
     return true;
   }
 
-  /** May be earlier than needed. Undefined: no timer is needed. */
+  /** When to call `wake` next, or undefined if no timer is needed. The time may be earlier than necessary. */
   nextDeadline(): Millis | undefined {
     return this.#node.timers.earliest();
   }
 
-  /** A copy of all counters. */
+  /** Returns a snapshot of all counters. */
   stats(): LinkStats {
     const peers = [...this.peers.values()].map(({ address, state, send, counters, drops }) => ({
       peer: address,
@@ -167,7 +184,7 @@ export class Engine {
     return { peers, drops: Object.fromEntries(this.#drops) };
   }
 
-  /** Queues a message. False: there is no room, or it is too long, and nothing was queued. */
+  /** Queues a message. Returns false if it is too long, or if the peer's queue or the table of peers is full. */
   send(to: Address, message: Uint8Array, clock: Pick<Clock, 'now'>): boolean {
     const known = this.peers.get(to);
     if (known === undefined) this.#onDial?.(pathOf(to));
@@ -195,7 +212,10 @@ export class Engine {
     if (packet.length < (type === packetTypes.data ? dataHeaderBytes : ackBytes)) {
       return this.#drop(known, 'receive.short');
     }
-    const peer = known?.session !== undefined && fits(known.session, packet) ? known : this.#peerOf(from, packet, now);
+    const peer =
+      known?.session !== undefined && belongsTo(known.session, packet)
+        ? known
+        : this.#handleUnmatched(from, packet, now);
     if (peer === undefined) return;
     if (!peer.isProven) peer.prove();
     if (from === peer.path) peer.isHeardOnPath = true;
@@ -217,15 +237,16 @@ export class Engine {
     this.#paceAcks();
   }
 
-  /** The transport has reported that no process listens on the peer's port. */
+  /** Handles the transport's report that no process is listening on the peer's port. */
   refused(address: Address, now: Millis): void {
     const peer = this.peers.get(address);
     if (peer === undefined || now - peer.refusedAt < this.#settings.rtoMinMs) return;
-    peer.refusedAt = now; // one hint is enough for all packets in flight
+    // Each packet in flight may cause such a report, so pass on at most one per `rtoMinMs`.
+    peer.refusedAt = now;
     this.events.add('refused', address);
   }
 
-  /** Sends waiting packets, as far as the windows allow, and acks that are due. */
+  /** Sends queued packets as far as the windows allow, and any acks that are due. Starts handshakes where needed. */
   flush(now: Millis): void {
     const { dirty } = this.#node;
     if (dirty.length === 0) return;
@@ -234,11 +255,13 @@ export class Engine {
       peer.isDirty = false;
       if (peer.isGone) continue;
       if (peer.session !== undefined) peer.flush(peer.session, now);
-      else if (peer.state === 'idle' && peer.send.heldBytes > 0 && peer.greetAt === Infinity) this.#begin(peer, now);
+      else if (peer.state === 'idle' && peer.send.heldBytes > 0 && peer.greetAt === Infinity) {
+        this.#startHandshake(peer, now);
+      }
     }
   }
 
-  /** Does everything that is due at this time. */
+  /** Handles the timers that have expired. */
   wake(now: Millis): void {
     const { timers } = this.#node;
     for (let peer = timers.takeDue(now); peer !== undefined; peer = timers.takeDue(now)) {
@@ -254,15 +277,17 @@ export class Engine {
     else peer.drop(reason);
   }
 
-  /** Takes time in proportion to the number of peers, so it is not used if the source of a packet is enough. */
+  /** Searches all peers. This takes linear time, so normal traffic is looked up by its source address instead. */
   #find(test: (peer: Peer) => boolean): Peer | undefined {
     for (const peer of this.peers.values()) if (test(peer)) return peer;
     return undefined;
   }
 
   /**
-   * A packet of the session has come from another port of the peer's host. Its source may be forged, so the session moves
-   * only when a random key has come back from there, as in QUIC (RFC 9000 §8.2). No packet is shorter than the challenge.
+   * Handles a packet of the session that has come from an address other than the peer's path. If only the port differs,
+   * a NAT may have changed it. But the source could also be forged, so the new path is validated first, as in QUIC (RFC
+   * 9000 §8.2). The challenge is an ack with a random key, which the peer answers with a reset that repeats the key
+   * (see `#onReset`). It is never longer than the packet that has caused it.
    */
   #challenge(peer: Peer, path: Address): void {
     if (!peer.isHeardOnPath || hostOf(path) !== hostOf(peer.path)) return;
@@ -270,7 +295,10 @@ export class Engine {
     this.#node.transmit(path, encodeChallenge(peer.challenge.key));
   }
 
-  /** The sender knows no session with the key of this packet. */
+  /**
+   * Handles a reset, which says that its sender has no session with the given key. It either answers a challenge, which
+   * confirms the peer's new path, or ends the session.
+   */
   #onReset(from: Address, packet: Uint8Array, now: Millis): void {
     const key = readId(packet, offsets.key);
     const moved = this.#find(({ challenge }) => challenge?.path === from && sameId(challenge.key, key));
@@ -282,11 +310,13 @@ export class Engine {
 
     const peer = this.#find(({ session }) => session !== undefined && sameId(session.outgoing, key));
     if (peer === undefined) return this.#drop(this.peers.get(from), 'receive.stale');
+    // The flag says that the peer has received data in this session, so that data must not be sent again in the next.
     if (((packet[offsets.type] as number) & usedFlag) !== 0) peer.prove();
     peer.leave(now);
-    if (peer.send.heldBytes > 0) this.#begin(peer, now);
+    if (peer.send.heldBytes > 0) this.#startHandshake(peer, now);
   }
 
+  /** Handles a packet that is neither data nor an ack. */
   #receiveControl(from: Address, known: Peer | undefined, packet: Uint8Array, now: Millis): void {
     const type = (packet[offsets.type] as number) & 0xf0;
     if (type === packetTypes.reset) return this.#onReset(from, packet, now);
@@ -299,19 +329,22 @@ export class Engine {
     }
   }
 
-  /** The first hello goes out at once. After repeated refusals, the next one waits longer. */
-  #begin(peer: Peer, now: Millis): void {
+  /**
+   * Starts a handshake. If earlier handshakes have not led to a proven session, the hello is delayed with exponential
+   * backoff, so that a peer that resets every session does not cause a busy loop.
+   */
+  #startHandshake(peer: Peer, now: Millis): void {
     if (peer.greetCount === 0) this.#greet(peer, now);
     else peer.greetAt = now + Math.min(2 ** peer.greetCount, this.#settings.rtoMaxMs);
     peer.arm();
   }
 
-  /** Sends a hello, the first time or again. */
+  /** Sends or retransmits a hello, and schedules the next attempt. */
   #greet(peer: Peer, now: Millis): void {
     const { rtoInitialMs, rtoMaxMs } = this.#settings;
     if (peer.state !== 'greeting') {
       peer.state = 'greeting';
-      // If both sides say hello at the same time, both end up in the same session.
+      // If the peer has sent a hello too, reuse the id from the response to it, so that both end up in one session.
       peer.local = this.#pendingOf(peer.address, now)?.session.local ?? this.#freshId();
     }
     peer.greetAt = now + Math.min(rtoInitialMs * 2 ** peer.greetCount, rtoMaxMs);
@@ -319,12 +352,20 @@ export class Engine {
     peer.greetCount = Math.min(peer.greetCount + 1, 20);
     peer.watch(now);
     const hello = { type: 'hello', source: peer.local, destination: { low: 0, high: 0 } } as const;
-    if (this.#self === undefined) return this.#say(peer.address, hello);
-    this.#say(peer.address, { ...hello, name: { address: this.#self, dialled: addressHash(peer.address) } });
-    this.#say(peer.address, { ...hello, name: 'doubled' }); // for peers that ignore named hellos
+    if (this.#self === undefined) return this.#sendGreeting(peer.address, hello);
+    // Send the hello twice: with this node's address, and in the plain form for peers that ignore announced addresses.
+    this.#sendGreeting(peer.address, { ...hello, name: { address: this.#self, dialled: addressHash(peer.address) } });
+    this.#sendGreeting(peer.address, { ...hello, name: 'doubled' });
   }
 
-  /** The name by which the user knows the sender of a hello. Undefined: the other hello of the pair counts. */
+  /**
+   * Returns the name for the sender of a hello. A node that announces its address sends each hello in two forms, and
+   * this returns undefined for the form that should be ignored.
+   *
+   * The announced address becomes the name if the sender has dialled this node's advertised address. The welcome then
+   * goes to that address, so a node cannot get a session under an address at which it does not receive. Otherwise the
+   * name is the source address, or a `sideName` if that would clash with the announced address.
+   */
   #nameOf(from: Address, { name }: Greeting): Address | undefined {
     if (this.#self === undefined) return typeof name === 'object' ? undefined : from;
     if (typeof name !== 'object') return name === 'doubled' ? undefined : from;
@@ -332,49 +373,58 @@ export class Engine {
     return from === name.address ? sideName(from, name.dialled) : from;
   }
 
+  /** Answers a hello with a welcome, and records the handshake as pending. An existing session is not affected. */
   #onHello(from: Address, { source, windowPackets }: Greeting, now: Millis): void {
     const peer = this.peers.get(from);
     if (peer?.session !== undefined && sameId(peer.session.remote, source)) {
+      // The hello belongs to the current session. Unless that is proven, the peer may still be waiting for a welcome.
       if (peer.isProven) peer.drop('receive.stale');
-      else this.#say(from, { type: 'welcome', source: peer.session.local, destination: source });
+      else this.#sendGreeting(from, { type: 'welcome', source: peer.session.local, destination: source });
       return;
     }
     let pending = this.#pendingOf(from, now);
     if (pending === undefined || !sameId(pending.session.remote, source)) {
+      // If this node is sending hellos too, reuse their id, so that both sides end up in the same session.
       const local = peer?.state === 'greeting' ? peer.local : this.#freshId();
       pending = { session: sessionOf(local, source), windowPackets, at: now };
+      // Delete the entry first, so that it moves to the end of the eviction order.
       this.#pending.delete(from);
       this.#pending.set(from, pending);
       const [oldest] = this.#pending.keys();
       if (this.#pending.size > this.#settings.pendingMax) this.#pending.delete(oldest as Address);
     }
-    this.#say(from, { type: 'welcome', source: pending.session.local, destination: source });
+    this.#sendGreeting(from, { type: 'welcome', source: pending.session.local, destination: source });
   }
 
+  /** Opens the session if the welcome answers a hello that this node is still sending. */
   #onWelcome(known: Peer | undefined, { source, destination, windowPackets }: Greeting, now: Millis): void {
     const isGreeter = ({ state, local }: Peer): boolean => state === 'greeting' && sameId(destination, local);
-    // A peer that knows this node by its source keeps one session with it, even if it is dialled at two addresses.
+    // A welcome may come from a different address than the one that was dialled, so the peer is found by its id.
+    // Without announced addresses, however, a welcome from a known address must be for that peer. A node that is
+    // dialled at two addresses sees the same source both times, and would replace one session with the other.
     const peer = known === undefined || this.#self !== undefined ? this.#find(isGreeter) : known;
     if (peer === undefined || !isGreeter(peer)) return this.#drop(known, 'receive.stale');
     this.#open(peer, sessionOf(peer.local, source), windowPackets);
-    // The first round trip. Without it, an early loss would wait for the initial timeout. Only measured if one hello
-    // was sent (Karn's algorithm).
+    // Measure the first round trip, so that an early loss need not wait for `rtoInitialMs`. After several hellos, it is
+    // unclear which one the welcome answers, so nothing is measured (Karn's algorithm).
     if (peer.greetCount === 1) peer.send.roundTrips.sample(now - peer.greetedAt);
     peer.heard(now);
-    peer.receive.ackDue = true; // the ack proves that this side has the session
+    // Send an ack even if there is no data, to prove the session to the peer.
+    peer.receive.ackDue = true;
     peer.touch();
   }
 
   /**
-   * Finds the peer of a packet that does not belong to a session with its source. It comes from another address of a
-   * peer, is the expected proof, or belongs to a session that has ended here.
+   * Handles a data or ack packet that does not match the session of its source address. Returns the peer if the packet
+   * belongs to another open session, or completes a pending handshake. If no session has its key, responds with a reset
+   * and returns undefined.
    */
-  #peerOf(from: Address, packet: Uint8Array, now: Millis): Peer | undefined {
-    const known = this.#find(({ session }) => session !== undefined && fits(session, packet));
+  #handleUnmatched(from: Address, packet: Uint8Array, now: Millis): Peer | undefined {
+    const known = this.#find(({ session }) => session !== undefined && belongsTo(session, packet));
     if (known !== undefined) return known;
     for (const [name, pending] of this.#pending) {
-      if (fits(pending.session, packet) && this.#pendingOf(name, now) === pending) {
-        return this.#prove(name, pending, now);
+      if (belongsTo(pending.session, packet) && this.#pendingOf(name, now) === pending) {
+        return this.#completeHandshake(name, pending, now);
       }
     }
     this.#drop(this.peers.get(from), 'receive.unknown-session');
@@ -382,7 +432,8 @@ export class Engine {
     return undefined;
   }
 
-  #prove(name: Address, pending: Pending, now: Millis): Peer | undefined {
+  /** Completes a pending handshake, replacing any older session. Returns undefined if there is no room for the peer. */
+  #completeHandshake(name: Address, pending: Pending, now: Millis): Peer | undefined {
     const peer = this.peers.get(name) ?? this.#makePeer(name, now);
     if (peer === undefined) {
       this.#drop(undefined, 'receive.peers-full');
@@ -394,7 +445,7 @@ export class Engine {
   }
 
   #open(peer: Peer, session: Session, windowPackets: number): void {
-    // An id is used for one session only. Otherwise late packets of the old session could be accepted in the new one.
+    // Use each id for only one session. Otherwise, late packets of an old session could be accepted in a new one.
     if (this.#pending.get(peer.address)?.session.local === session.local) this.#pending.delete(peer.address);
     peer.session = session;
     peer.state = 'open';
@@ -403,10 +454,11 @@ export class Engine {
     peer.send.peerPackets = windowPackets;
   }
 
-  #say(to: Address, greeting: Omit<Greeting, 'windowPackets'>): void {
+  #sendGreeting(to: Address, greeting: Omit<Greeting, 'windowPackets'>): void {
     this.#node.transmit(pathOf(to), encodeGreeting({ ...greeting, windowPackets: this.#settings.windowPacketsMax }));
   }
 
+  /** Returns the pending handshake with this peer, unless it has expired. */
   #pendingOf(from: Address, now: Millis): Pending | undefined {
     const pending = this.#pending.get(from);
     return pending !== undefined && now - pending.at <= this.#settings.pendingMs ? pending : undefined;
@@ -425,19 +477,27 @@ export class Engine {
   }
 
   /**
-   * Each message to many peers causes as many acks. If acks wait longer, more of them travel with messages, and one ack
-   * confirms more messages. The peers probably have as many peers, so this side also expects their acks later.
+   * Scales the ack delay with the number of peers, because a message to many peers causes just as many acks. With a
+   * longer delay, more acks ride on data packets, and each covers more packets. The peers are assumed to do the same,
+   * so this node's retransmission timers allow for the longer delay too.
    */
   #paceAcks(): void {
     this.#node.settings.ackDelayMs = this.#settings.ackDelayMs * paceOf(this.peers.size);
   }
 
-  /** This node belongs to a group with so many others, who wait for its acks as long as if it had a session with each. */
+  /**
+   * Tells the engine that this node is in a group with `count` other members, even if it has sessions with only a few.
+   * A member that sends to the whole group allows for the ack delay of that many peers, so this node may use that delay
+   * too (see `seriesAckDelayMs` in peer.ts).
+   */
   expectPeers(count: number): void {
     this.#node.settings.seriesAckDelayMs = count > pacePeers ? this.#settings.ackDelayMs * paceOf(count) : 0;
   }
 
-  /** Removes the peer that was silent for longest, unless messages to or from it are in progress. Streams go last. */
+  /**
+   * Makes room for a new peer by forgetting the least recently heard peer that has no messages in progress. Peers with
+   * a stream are chosen last. Returns false if all peers have messages in progress.
+   */
   #evict(): boolean {
     const heardAt = (peer: Peer): Millis => (this.#hasStream(peer.address) ? Infinity : peer.heardAt);
     let oldest: Peer | undefined;
@@ -450,6 +510,7 @@ export class Engine {
   }
 }
 
+/** The factor for the ack delay: 1 for up to 16 peers, 4 for 32 peers, and so on up to `paceMax`. */
 function paceOf(peerCount: number): number {
   return Math.min(paceMax, Math.max(1, (peerCount / pacePeers) ** 2));
 }
@@ -467,7 +528,7 @@ function sessionOf(local: Id, remote: Id): Session {
   };
 }
 
-/** Whether this data or ack packet comes from the peer of this session. */
-function fits({ incoming }: Session, packet: Uint8Array): boolean {
+/** Whether this data or ack packet has the key that the peer uses in this session. */
+function belongsTo({ incoming }: Session, packet: Uint8Array): boolean {
   return readI32(packet, offsets.key) === incoming.low && readI32(packet, offsets.key + 4) === incoming.high;
 }

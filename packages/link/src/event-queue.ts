@@ -1,9 +1,11 @@
+// Buffers the events that the engine (engine.ts) produces for the user. Listeners are called only after the engine has
+// finished its work, so they can safely call back into it, for example to send a response.
 import type { Address } from '@grp/core';
 
-/** Why a peer may have failed: its port was refused, or it does not respond. */
+/** Why a peer may have failed: nothing is listening on its port (`refused`), or it does not respond (`silent`). */
 export type Trouble = 'refused' | 'silent';
 
-/** The events of a link for its user. */
+/** The callbacks that receive the events. `Links` in links.ts describes what the events mean. */
 export interface LinkListeners {
   readonly deliver: (from: Address, message: Uint8Array) => void;
   readonly reset: (peer: Address) => void;
@@ -15,8 +17,8 @@ type Kind = 'deliver' | 'reset' | 'writable' | Trouble;
 const noBytes = new Uint8Array(0);
 
 /**
- * Events of a step that the listeners have not received yet, in order. They are kept in columns instead of objects, so
- * that a message needs no allocation.
+ * The events that the listeners have not received yet, in order. They are stored in three parallel arrays, so that
+ * queueing a message does not allocate an object.
  */
 export class EventQueue {
   #kinds: Kind[] = [];
@@ -33,8 +35,8 @@ export class EventQueue {
   }
 
   /**
-   * Passes all events to the listeners, including events that are added meanwhile. A listener that throws does not stop
-   * the others.
+   * Passes all events to the listeners, including events that the listeners themselves cause. If a listener throws, the
+   * error goes to `onListenerError`, and the remaining events are still delivered.
    */
   drain(listeners: LinkListeners, onListenerError: (cause: unknown) => void): void {
     if (this.#isDraining || this.count === 0) return;
@@ -50,7 +52,7 @@ export class EventQueue {
         onListenerError(cause);
       }
     }
-    // Frees the columns only if they were large. Otherwise the next turn reuses them.
+    // Free the arrays if they have grown large. Otherwise reuse them, but let the messages be garbage collected.
     if (this.count > 1_024) [this.#kinds, this.#peers, this.#messages] = [[], [], []];
     else for (let index = 0; index < this.count; index++) this.#messages[index] = noBytes;
     this.count = 0;

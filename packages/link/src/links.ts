@@ -1,3 +1,12 @@
+// The public interface of @grp/link, `Links`, and its implementation, `LinkDriver`.
+//
+// The protocol itself is in engine.ts, and does no I/O. The driver connects it to a datagram transport, a clock and the
+// user's listeners. It passes in each datagram, delivers the resulting events, and keeps one timer set for the engine's
+// next deadline. With the option `defer`, sending waits until the end of the turn of the event loop, so that messages
+// can share datagrams. With the option `streams`, the messages to a busy peer go over TCP instead (streams.ts).
+//
+// A driver starts as `open`. `close` makes it `closing`: it accepts no more messages, and waits up to `closeMs` for the
+// queued messages to be acknowledged. It is then `closed`, tells its peers so, and closes the transport.
 import {
   causeText,
   Events,
@@ -42,27 +51,30 @@ export interface RefusingTransport extends Transport {
   onRefused(listener: (peer: Address) => void): Cancel;
 }
 
-/** What links run on. */
+/** The options of `createLinks`. Only `transport` is required. */
 export interface LinksOptions {
-  /** Carries the datagrams and is closed with the links. It must copy what it sends. */
+  /**
+   * Carries the datagrams, and is closed with the links. Its `send` must copy the bytes, since the links reuse them.
+   */
   readonly transport: Transport | RefusingTransport;
   /**
-   * On the port of the transport, and closed with the links. With them, peers that get many messages get them over TCP,
-   * which needs a fraction of the CPU time. Peers without streams, or behind a firewall, get datagrams.
+   * TCP streams on the same port as the transport, which are closed with the links. If they are given, the messages to
+   * a busy peer go over TCP, which needs a fraction of the CPU time. Peers that have no streams or are behind a
+   * firewall still get datagrams.
    */
   readonly streams?: Streams | undefined;
-  /** Default: the system's. */
+  /** Defaults to the system clock. */
   readonly clock?: Clock;
-  /** Makes the session ids. An attacker who can predict them can forge packets. Default: the system's. */
+  /** Generates the session ids. An attacker who can predict them can forge packets. Defaults to `systemRandom()`. */
   readonly random?: Random;
   readonly logger?: Logger;
   /**
-   * Calls back at the end of this turn of the event loop (`setImmediate` in Node), so that all messages of a turn share
-   * datagrams. Default: each message is sent at once, in its own datagram.
+   * Schedules a callback for the end of this turn of the event loop (`setImmediate` in Node.js), so that all messages
+   * of a turn can share datagrams. Without it, each message is sent immediately.
    */
   readonly defer?: (callback: () => void) => void;
   readonly config?: Partial<LinkSettings>;
-  /** Gets the errors of listeners. Default: a process warning. */
+  /** Receives the errors that listeners throw. By default, they become process warnings. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
@@ -78,7 +90,7 @@ const linksChecks: OptionChecks<LinksOptions & { readonly keys?: never }> = {
   keys: secret(is.such('left out (use sealTransport, or openLinks)', () => false)),
 };
 
-/** An event of links. `Links` describes them. */
+/** An incoming message, or an event that `Links` also reports through `onReset`, `onWritable` or `onTrouble`. */
 export type LinkEvent =
   | { readonly type: 'message'; readonly from: Address; readonly message: Uint8Array }
   | { readonly type: 'reset'; readonly peer: Address }
@@ -88,46 +100,59 @@ export type LinkEvent =
 const eventNames: readonly LinkEvent['type'][] = ['message', 'reset', 'writable', 'trouble'];
 
 /**
- * How far the messages to and from one peer have come. The counts include headers, but no acks, keepalives or repeated
- * packets. They can fall after a reset or `forget`, so only a rise is progress.
+ * The progress of the traffic to and from one peer. The byte counts include headers, but not acks, keepalives or
+ * retransmissions. They can fall after a reset or `forget`, so treat only an increase as progress.
  */
 export interface LinkProgress {
-  /** Accepted by `send`, and not yet acknowledged. */
+  /** The bytes that `send` has accepted and the peer has not acknowledged yet. */
   readonly queuedBytes: number;
-  /** Acknowledged by the peer's process. The kernel of a frozen process acknowledges nothing here. */
+  /** The bytes that the peer's process has acknowledged. TCP acks from the kernel of a frozen process do not count. */
   readonly acknowledgedBytes: number;
-  /** Includes the parts of unfinished messages. */
+  /** The bytes received from the peer, including the parts of incomplete messages. */
   readonly receivedBytes: number;
-  /** A message of the peer has arrived in part, or waits for an earlier one. */
+  /** Whether a message from the peer has only partly arrived, or is waiting for an earlier message. */
   readonly isReceiving: boolean;
 }
 
-/** Sends messages to any peer, in order and exactly once, until the peer restarts. */
+/**
+ * Sends messages to any peer, with no need to connect first. They arrive in order and exactly once, unless a reset
+ * reports that some may have been lost, for example because the peer has restarted.
+ */
 export interface Links extends FifoTransport {
   /** A message of at most this size travels in one datagram. */
   readonly frameBytes: number;
-  /** `send` copies the message, and nobody else uses the bytes of a received one: the user may free the memory of both. */
+  /**
+   * If true, `send` copies its message, and the links do not use a received message after delivering it. The caller may
+   * then free the memory of both.
+   */
   readonly copies?: boolean;
-  /** False: the queue to this peer is full and nothing was queued; `onWritable` tells when there is room. */
+  /**
+   * Queues a message. Returns false if the queue to this peer is full, and `onWritable` then reports when it has room.
+   * It also returns false, with no `onWritable` to follow, if the message is longer than `maxPayloadBytes`, if there is
+   * no room for another peer, or if the links are closed.
+   */
   send(to: string, message: Uint8Array): boolean;
-  /** Sends at once what would be sent at the end of this turn. */
+  /** Sends immediately what would otherwise be sent at the end of this turn of the event loop. */
   flush(): void;
-  /** There is room again, after `send` returned false. */
+  /** Calls the listener when a full queue, for which `send` has returned false, has room again. */
   onWritable(listener: (peer: Address) => void): Cancel;
-  /** The peer's port was refused, or it has not acknowledged messages for some time. It may still be alive. */
+  /**
+   * Calls the listener when nothing is listening on a peer's port, or when the peer has not responded for `silentMs`.
+   * This is only a hint: the peer may still be alive, and the link keeps trying.
+   */
   onTrouble(listener: (peer: Address, reason: Trouble) => void): Cancel;
-  /** Drops everything kept for a peer; a later message begins a new session. */
+  /** Drops all state for a peer, including queued messages. A later message starts a new session. */
   forget(peer: string): void;
-  /** Tells a slow peer from a silent one. */
+  /** Returns byte counts for this peer, with which you can tell a slow peer from a silent one. */
   progress?(peer: string): LinkProgress;
   /**
-   * Follows the messages that were sent to this peer so far. The function returns true while one of them is under way:
-   * until the peer has acknowledged them, or a reset or `forget` has dropped them. Later messages do not count.
+   * Returns a function that tells whether any of the messages sent to this peer so far is still in flight. That ends
+   * when the peer has acknowledged them, or when a reset or `forget` has dropped them. Later messages are ignored.
    */
   track?(peer: string): () => boolean;
   /**
-   * Call it from `onTrouble` if you can repeat what a reset drops. If the peer's stream has stalled while datagrams pass,
-   * the link is then reset early, and continues with datagrams.
+   * Gives up the TCP stream to this peer early if it has stalled while datagrams still get through. The link is then
+   * reset, and continues with datagrams. Call this from `onTrouble` if you can resend the messages that a reset loses.
    */
   resetIfStalled?(peer: string): void;
   stats(): LinkStats;
@@ -149,6 +174,7 @@ export function createLinks(options: LinksOptions): OpenedLinks {
   return new LinkDriver(checkOptions('createLinks', options, linksChecks));
 }
 
+/** Implements `Links`. Other packages of grp construct it directly to pass options that `createLinks` does not have. */
 export class LinkDriver implements OpenedLinks {
   readonly self: Address;
   readonly maxPayloadBytes: number;
@@ -164,18 +190,25 @@ export class LinkDriver implements OpenedLinks {
   readonly #settings: LinkSettings;
   readonly #engine: Engine;
   readonly #streams: PeerStreams | undefined;
+  /** The listener of `onReceive`. The wrapper object tells two registrations of the same function apart. */
   #receiver: { readonly listener: (from: Address, message: Uint8Array) => unknown } | undefined;
-  /** For `on` and `events`. The others are apart, so that a message needs no object without such a listener. */
+  /**
+   * Serves `on` and `events`. The methods such as `onReceive` and `onReset` keep their listeners separately, so no
+   * event object is allocated for a message unless this emitter has listeners.
+   */
   readonly #events: Events<LinkEvent>;
   readonly #resets: Events<Address>;
   readonly #writables: Events<Address>;
   readonly #problems: Events<{ readonly peer: Address; readonly reason: Trouble }>;
   readonly #onListenerError: (cause: unknown) => void;
-  /** For events of the engine, which concern the streams of a peer, too. */
+  /** Receives the engine's events and passes them to the user, by way of the streams if there are any. */
   readonly #listeners: LinkListeners;
   #state: 'open' | 'closing' | 'closed' = 'open';
+  /** Ends the wait in `#close`, once everything has been acknowledged. */
   #onFlushed: () => void = () => {};
+  /** Whether a flush has been scheduled with `defer`. */
   #isScheduled = false;
+  /** When the timer fires, or Infinity if it is not set. */
   #armedAt: Millis = Infinity;
   #cancelTimer: Cancel = () => {};
 
@@ -227,16 +260,16 @@ export class LinkDriver implements OpenedLinks {
     this.onTrouble((peer, reason) => this.#events.emit({ type: 'trouble', peer, reason }));
     const streams = options.streams && this.#openStreams(options.streams, random, user);
     this.#streams = streams;
-    this.#listeners = streams === undefined ? user : alsoFor(streams, user);
+    this.#listeners = streams === undefined ? user : routeThroughStreams(streams, user);
     transport.onReceive((from, packet) => {
       if (this.#state === 'closed') return;
       this.#engine.receive(from, packet, clock.now());
-      this.#settle();
+      this.#afterInput();
     });
     if ('onRefused' in transport) {
       transport.onRefused((peer) => {
         this.#engine.refused(peer, clock.now());
-        this.#settle();
+        this.#afterInput();
       });
     }
   }
@@ -246,7 +279,8 @@ export class LinkDriver implements OpenedLinks {
     if (!(message instanceof Uint8Array)) checkValue('links.send', 'the message', message, is.bytes);
     if (this.#state !== 'open') return false;
     const peer = to as Address;
-    // The engine refuses and counts a message that is too long.
+    // `isStreamed` is undefined if the message is left to the engine, and false if the stream's queue is full. A
+    // message that is too long always goes to the engine, which refuses and counts it.
     const isStreamed = message.length > this.maxPayloadBytes ? undefined : this.#streams?.send(peer, message);
     const isQueued = isStreamed ?? this.#engine.send(peer, message, this.#clock);
     if ((isStreamed === true || this.#engine.needsFlush) && !this.#isScheduled) this.#schedule();
@@ -261,7 +295,7 @@ export class LinkDriver implements OpenedLinks {
     this.#arm();
   }
 
-  /** A new listener replaces the old one; after that, `cancel` of the old one has no effect. */
+  /** Sets the listener for incoming messages. It replaces any earlier listener, whose `Cancel` then has no effect. */
   onReceive(listener: (from: Address, message: Uint8Array) => void): Cancel {
     checkValue('links.onReceive', 'the listener', listener, is.function);
     const receiver = { listener };
@@ -309,7 +343,8 @@ export class LinkDriver implements OpenedLinks {
 
   track(peer: string): () => boolean {
     if (typeof peer !== 'string') checkValue('links.track', 'the address', peer, is.string);
-    // A peer reads a stream only after all datagrams, so the last message is in the stream if any is.
+    // It is enough to track the last message. If the stream holds any messages, the last is among them, because the
+    // peer reads a stream only after all earlier datagrams.
     const sender = this.#streams?.of(peer as Address).sender;
     const queue = sender !== undefined && sender.heldBytes > 0 ? sender : this.#engine.peers.get(peer as Address)?.send;
     if (queue === undefined) return () => false;
@@ -318,7 +353,7 @@ export class LinkDriver implements OpenedLinks {
     return () => queue.heldBytes > 0 && queue.releasedBytes < end;
   }
 
-  /** For a member of a large group that has sessions with only a few of the others. Static, because it is not public. */
+  /** Sets the size of the node's group (see `Engine.expectPeers`). It is static to keep it off the public object. */
   static expectPeers(links: LinkDriver, count: number): void {
     links.#engine.expectPeers(count);
   }
@@ -344,7 +379,8 @@ export class LinkDriver implements OpenedLinks {
     this.#state = 'closing';
     this.#receiver = undefined;
     for (const events of [this.#events, this.#resets, this.#writables, this.#problems]) events.close();
-    // A peer that has got no ack at all would send its messages again to the next process at this address.
+    // Send the delayed acks now. A peer that has not received any ack assumes that nothing was delivered, and would
+    // send its messages again to the next process at this address.
     for (const peer of this.#engine.peers.values()) peer.hurryAck();
     this.flush();
     if (!this.#isFlushed) {
@@ -358,7 +394,8 @@ export class LinkDriver implements OpenedLinks {
     }
     this.#state = 'closed';
     this.#cancelTimer();
-    for (const peer of this.#engine.peers.keys()) this.#engine.forget(peer); // also tells the peer
+    // Forgetting a peer also sends it a reset.
+    for (const peer of this.#engine.peers.keys()) this.#engine.forget(peer);
     await Promise.all([this.#transport.close(), this.#streams?.close()]);
   }
 
@@ -372,6 +409,8 @@ export class LinkDriver implements OpenedLinks {
       clock: this.#clock,
       random: random.fork('streams'),
       settings: this.#settings,
+      // A "ticket" is a random token that the receiver of a new stream issues. The sender returns it as its last
+      // message in datagrams, which identifies the stream and marks where the stream's messages belong in the order.
       sendTicket: (to, ticket) => {
         const isQueued = this.#engine.send(to, ticket, this.#clock);
         if (!this.#isScheduled) this.#schedule();
@@ -395,8 +434,10 @@ export class LinkDriver implements OpenedLinks {
     });
   }
 
-  /** Runs after every event: calls the listeners, and sends or schedules what is to be sent. */
-  #settle(): void {
+  /**
+   * Runs after the engine has handled a datagram, a refusal or a timer. Calls the listeners, and schedules more work.
+   */
+  #afterInput(): void {
     const engine = this.#engine;
     if (engine.events.count > 0) engine.events.drain(this.#listeners, this.#onListenerError);
     if (engine.needsFlush && !this.#isScheduled) this.#schedule();
@@ -415,9 +456,10 @@ export class LinkDriver implements OpenedLinks {
     this.flush();
   };
 
+  /** Sets the timer for the engine's next deadline. An earlier timer is left alone, and sets the next when it fires. */
   #arm(): void {
     const at = this.#engine.nextDeadline() ?? Infinity;
-    if (at >= this.#armedAt || this.#state === 'closed') return; // a timer that fires too early checks again
+    if (at >= this.#armedAt || this.#state === 'closed') return;
     this.#cancelTimer();
     this.#armedAt = at;
     this.#cancelTimer = this.#clock.wakeAt(at, () => {
@@ -425,18 +467,24 @@ export class LinkDriver implements OpenedLinks {
       if (this.#state === 'closed') return;
       this.#engine.wake(this.#clock.now());
       this.#engine.flush(this.#clock.now());
-      this.#settle();
+      this.#afterInput();
     });
   }
 }
 
-function alsoFor(streams: PeerStreams, user: LinkListeners): LinkListeners {
+/**
+ * Wraps the user's listeners so that the streams see the engine's events first. The streams consume the messages that
+ * are tickets, and a reset closes the peer's streams.
+ */
+function routeThroughStreams(streams: PeerStreams, user: LinkListeners): LinkListeners {
   return {
     trouble: user.trouble,
     deliver: (from, message) => {
       if (!streams.noteReceived(from, message)) user.deliver(from, message);
     },
     reset: (peer) => {
+      // If the stream had refused a message, the user is still waiting for `writable`, which a closed stream won't
+      // emit.
       const isWaiting = streams.drop(peer);
       user.reset(peer);
       if (isWaiting) user.writable(peer);

@@ -1,3 +1,11 @@
+// Packs outgoing messages into data packets for a `SendWindow` (send-window.ts).
+//
+// A data packet is a header followed by "frames", each of which is a 16-bit length and that many bytes. A frame holds
+// either a whole message or a fragment of a message that is too long for one datagram. The packer writes the frames and
+// the packet's type and flags, and the send window fills in the rest of the header. PROTOCOL.md has the layout.
+//
+// Each message is copied once, straight into its packet. Packets are built in "chunks", which are buffers from a pool
+// that all peers share. A chunk returns to the pool when all its packets have been acknowledged or dropped.
 import {
   dataHeaderBytes,
   frameHeaderBytes,
@@ -10,29 +18,29 @@ import {
   writeU16,
 } from './wire.ts';
 
-/** Memory for many outgoing datagrams, one after the other. */
+/** A buffer that holds several outgoing datagrams, one after the other. */
 export interface Chunk {
   readonly bytes: Uint8Array;
   /** Where the next datagram starts. */
   used: number;
-  /** Datagrams in it that are not acknowledged yet. */
+  /** How many of the completed datagrams in this chunk have not been released yet. */
   live: number;
 }
 
-/** Returned memory that is kept for later, in bytes. */
+/** The most memory that the pool keeps in unused chunks. */
 const keptBytesMax = 2_097_152;
 
 /**
- * Lends memory to the send windows of all peers. Recently returned memory is lent first, because it is still in the CPU
- * cache.
+ * Lends chunks to the packers of all peers. The most recently returned chunk is lent first, because it is likely to be
+ * in the CPU cache.
  */
 export class ChunkPool {
   readonly chunkBytes: number;
   readonly #kept: Chunk[] = [];
 
-  /** @param datagramBytes the longest datagram */
+  /** @param datagramBytes the size of the largest datagram */
   constructor(datagramBytes: number) {
-    // Each peer that has not acknowledged everything holds a chunk, so that large ones would cost much with many peers.
+    // Keep chunks small, because every peer with unacknowledged data holds at least one.
     this.chunkBytes = Math.max(8_192, 4 * datagramBytes);
   }
 
@@ -48,15 +56,15 @@ export class ChunkPool {
 }
 
 /**
- * Packs messages into datagrams. Each message is copied once, into memory that is kept until the peer has acknowledged
- * it. Short messages share a datagram, and a message that does not fit into one is split.
+ * Packs the messages for one peer. They are appended to the "open" datagram until it is full or `close` is called, and
+ * the datagram is then passed to `onFormed`.
  */
 export class Packer {
   readonly #pool: ChunkPool;
   readonly #datagramBytes: number;
   readonly #onFormed: (chunk: Chunk, bytes: Uint8Array) => void;
   #chunk: Chunk | undefined;
-  // The open datagram is chunk.bytes[start … at); start < 0: there is none.
+  // The open datagram is the range from `#start` up to `#at` in `#chunk`. `#start` is -1 if no datagram is open.
   #start = -1;
   #at = 0;
   #flags = 0;
@@ -67,11 +75,12 @@ export class Packer {
     this.#onFormed = onFormed;
   }
 
-  /** Bytes of the datagram that is being filled. */
+  /** The size of the open datagram including its header, or 0 if there is none. */
   get openBytes(): number {
     return this.#start < 0 ? 0 : this.#at - this.#start;
   }
 
+  /** Copies a message into the open datagram or a new one. It is split only if it would not fit into an empty one. */
   add(message: Uint8Array): void {
     const needed = frameHeaderBytes + message.length;
     if (dataHeaderBytes + needed > this.#datagramBytes) return this.#split(message);
@@ -96,7 +105,9 @@ export class Packer {
     this.#onFormed(chunk, bytes);
   }
 
-  /** A datagram in this chunk is no longer needed. */
+  /**
+   * Releases one datagram of this chunk. Returns the chunk to the pool if it has no other datagram, even an open one.
+   */
   release(chunk: Chunk): void {
     if (--chunk.live > 0) return;
     if (chunk !== this.#chunk) return this.#pool.giveBack(chunk);
@@ -105,7 +116,7 @@ export class Packer {
     this.#pool.giveBack(chunk);
   }
 
-  /** Forgets the open datagram. */
+  /** Discards the open datagram. Completed datagrams must still be released individually. */
   clear(): void {
     this.#start = -1;
     const chunk = this.#chunk;
@@ -125,10 +136,15 @@ export class Packer {
     this.#flags = 0;
   }
 
+  /**
+   * Writes a long message as a series of fragments. The first fragment starts with the length of the whole message. The
+   * flag `more` marks a packet whose last frame is continued, and `continues` marks the packet that continues it. The
+   * last datagram stays open for further messages.
+   */
   #split(message: Uint8Array): void {
     let offset = 0;
     while (offset < message.length) {
-      // If little room is left in a datagram, a fragment would not be worth its header.
+      // Use the rest of the open datagram only if a quarter of it is free. A smaller fragment isn't worth its header.
       const room = this.#start < 0 ? 0 : this.#start + this.#datagramBytes - this.#at;
       if (room < this.#datagramBytes / 4) {
         this.close();

@@ -1,3 +1,17 @@
+// The traffic between this node and one peer. The engine (engine.ts) creates a `Peer` for each address, performs the
+// handshake that opens a "session" with it, and passes it the session's packets. PROTOCOL.md has the details.
+//
+// - `Peer` connects the two directions, sends acks and keepalives, and reports a peer that has gone silent.
+// - `SendWindow` (send-window.ts) queues outgoing packets, and retransmits them until they are acknowledged.
+// - `ReceiveWindow` puts incoming packets in order, drops duplicates, and decides when to acknowledge.
+// - `Reassembly` joins the fragments of a message that spans several packets.
+//
+// A peer starts as `idle`. When there is something to send, it is `greeting` until the handshake has succeeded, and
+// then `open`. A handshake that the other side has started also makes it `open`. A reset makes it `idle` again.
+//
+// An open session is "proven" once the peer has sent a packet in it. That decides what happens when the session ends:
+// the queued messages of an unproven session move to the next session. Those of a proven session are dropped, because
+// the peer may already have delivered them, and the user gets a `reset` event.
 import type { Address, Deadlines, Millis } from '@grp/core';
 import type { LinkSettings } from './config.ts';
 import type { EventQueue } from './event-queue.ts';
@@ -25,36 +39,38 @@ import {
 } from './wire.ts';
 
 interface AckDelays {
+  /** The usual delay of an ack. The engine raises it above the configured value when there are many peers. */
   ackDelayMs: Millis;
   /**
-   * Applies to a packet that follows the last one within this time. A single packet is not acknowledged so late, because
-   * the sender would take the delay for a longer round trip, and repeat a lost packet later.
+   * A longer ack delay for members of a large group. It applies only to a packet that arrives within this time of the
+   * previous packet. An isolated packet gets the usual delay, because its sender would mistake a long delay for a long
+   * round trip, and be slower to retransmit.
    */
   seriesAckDelayMs?: Millis;
 }
 
 /** What all peers of one node share. */
 export interface Node {
-  /** The acks of many peers wait longer. */
   readonly settings: SendSettings & AckDelays;
   /** The longest datagram that the transport can send. */
   readonly datagramBytes: number;
-  /** Sends a datagram. The bytes change after the call. */
+  /** Sends a datagram. It must not keep `packet`, because the bytes are reused after the call. */
   readonly transmit: (to: Address, packet: Uint8Array) => void;
   readonly events: EventQueue;
   readonly pool: ChunkPool;
   readonly budget: ReassemblyBudget;
-  /** Those that may have something to send at the end of this turn. */
+  /** The peers that may have something to send in the next flush. */
   dirty: Peer[];
   /** When each peer is checked next. This may be earlier than its own deadline, but never later. */
   readonly timers: Deadlines<Peer>;
 }
 
-/** One session with a peer. It ends when one of the two nodes restarts. */
+/** The result of a handshake. It lasts until either node restarts, resets it or forgets the other. */
 export interface Session {
+  /** The random ids that this node and the peer have chosen for the session. */
   readonly local: Id;
   readonly remote: Id;
-  /** The keys in packets to the peer and from it. */
+  /** The keys that identify the session in packets to the peer and from it. Both are derived from the two ids. */
   readonly outgoing: Id;
   readonly incoming: Id;
 }
@@ -62,64 +78,81 @@ export interface Session {
 const sideMark = ' via ';
 
 /**
- * The name of a peer that has dialled another address of this node than the advertised one, such as that of a seed. The
- * peer takes that address for another node, so this side session must not replace the one between the advertised addresses.
+ * Returns the name for a peer that has dialled this node at an address other than its advertised one, such as a seed
+ * address. The peer regards the two addresses as different nodes, and may have a session with each. This "side session"
+ * needs its own name, so that it does not replace the session between the advertised addresses.
+ * @param dialled the hash of the address that the peer has dialled
  */
 export function sideName(source: Address, dialled: number): Address {
   return `${source}${sideMark}${dialled.toString(16)}` as Address;
 }
 
-/** Where the datagrams for a peer go. */
+/** Returns the address in a peer's name, without the suffix that `sideName` may have added. */
 export function pathOf(name: Address): Address {
   return name.split(sideMark, 1)[0] as Address;
 }
 
 const never: Millis = Infinity;
-const nothing: Id = { low: 0, high: 0 };
+const noId: Id = { low: 0, high: 0 };
+// All acks are written into this one buffer. `plainAck` is the part of it without selective acks.
 const ack = new Uint8Array(ackBytes + sackBitsMax / 8);
 const plainAck = ack.subarray(0, ackBytes);
 
-/**
- * One peer, and what a session with it does. `idle`: no session and nothing to send. `greeting`: sends hellos until the
- * peer responds. `open`: there is a session. `isProven`: the peer has used the session, so both sides have it.
- */
+/** One peer, and the current session with it. The engine manages the fields for the handshake and the path. */
 export class Peer {
-  /** The name by which the user knows it. */
+  /** The name by which the user knows this peer. */
   readonly address: Address;
-  /** Where each session begins, and where its datagrams go now. They differ after a NAT has changed the peer's port. */
+  /** The address to which each new session sends its datagrams. */
   readonly firstPath: Address;
+  /**
+   * The address to which datagrams are sent now. It differs from `firstPath` after a NAT has changed the peer's port.
+   */
   path: Address;
-  /** A packet of this session has come from `path`. Behind some forwarders none does, and other ports mean nothing. */
+  /**
+   * Whether a packet of this session has come from `path`. Behind some port forwarders, a peer always responds from a
+   * different port. So until this is set, a different port is not taken as a sign that the peer has moved.
+   */
   isHeardOnPath = false;
-  /** A new port of the peer, and the key that must come back from there. */
+  /** A new port of the peer that is being validated, and the random key that must come back from it. */
   challenge: { readonly path: Address; readonly key: Id } | undefined;
   readonly counters = { packetsSent: 0, packetsReceived: 0, messagesSent: 0, messagesDelivered: 0, resets: 0 };
   readonly drops = new Map<string, number>();
   readonly #node: Node;
   state: 'idle' | 'greeting' | 'open' = 'idle';
   isProven = false;
+  /** Whether this peer is listed in `Node.dirty`. */
   isDirty = false;
+  /** Whether the engine has forgotten this peer. It may still be listed in `Node.dirty`. */
   isGone = false;
-  /** Our id while greeting. */
-  local: Id = nothing;
+  /** The id that this node sends in its hellos while the state is `greeting`. */
+  local: Id = noId;
   session: Session | undefined;
   send: SendWindow;
   receive: ReceiveWindow;
-  readonly #stamp = { key: nothing, cumulative: 0 };
+  /** The header fields for outgoing packets. The object is reused to avoid an allocation in each flush. */
+  readonly #stamp = { key: noId, cumulative: 0 };
 
-  /** When the timer of this peer fires. */
+  /** This peer's deadline in `Node.timers`. */
   wakeAt: Millis = never;
+  /** When to send the next hello. */
   greetAt: Millis = never;
+  /** When the last hello was sent. */
   greetedAt: Millis = 0;
+  /** How many hellos have been sent since a session was last proven. It determines their backoff. */
   greetCount = 0;
   heardAt: Millis;
-  /** The bytes of all new data packets. */
+  /** The total size of the accepted data packets, not counting duplicates. */
   receivedBytes = 0;
   #keepaliveAt: Millis = never;
+  /** When to report the peer as silent, unless it is heard from first. */
   #problemAt: Millis = never;
+  /** How many times in a row the peer has been reported as silent. */
   problemCount = 0;
+  /** When the user was last told that nothing is listening on the peer's port. */
   refusedAt: Millis = -Infinity;
-  /** The length of the message that `send` refused last. Undefined: nobody waits for room. */
+  /**
+   * The length of the last message that the full queue refused. Undefined if the user is not waiting for `writable`.
+   */
   wantedBytes: number | undefined;
   #onPong: (() => void) | undefined;
 
@@ -132,29 +165,31 @@ export class Peer {
     this.receive = this.#makeReceive();
   }
 
-  /** No messages are in progress in either direction. */
+  /** Whether no messages are in progress in either direction. */
   get isQuiet(): boolean {
     return this.send.heldBytes === 0 && this.receive.isQuiet;
   }
 
+  /** Counts a dropped packet or a refused message for the statistics. */
   drop(reason: string): void {
     this.drops.set(reason, (this.drops.get(reason) ?? 0) + 1);
   }
 
+  /** Includes this peer in the engine's next flush. */
   touch(): void {
     if (this.isDirty) return;
     this.isDirty = true;
     this.#node.dirty.push(this);
   }
 
-  /** The earliest time at which this peer needs something. */
+  /** The earliest time at which this peer has work to do, or Infinity. */
   nextDeadline(): Millis {
     return Math.min(this.greetAt, this.#keepaliveAt, this.#problemAt, this.send.retransmitAt, this.receive.ackAt);
   }
 
   /**
-   * If a deadline moves to a later time, the timer stays and is checked when it fires. So a series of packets sets no
-   * timers.
+   * Makes sure that the peer's timer fires no later than its next deadline. If the deadline has moved back, the timer
+   * is left to fire early, which saves updating it for every packet.
    */
   arm(): void {
     const at = this.nextDeadline();
@@ -165,21 +200,21 @@ export class Peer {
 
   /** Starts or stops the check for silence, which runs while a response of the peer is expected. */
   watch(now: Millis): void {
-    const owes = this.state === 'greeting' || this.send.heldBytes > 0;
-    if (!owes) {
+    const owesResponse = this.state === 'greeting' || this.send.heldBytes > 0;
+    if (!owesResponse) {
       this.#problemAt = never;
       this.problemCount = 0;
     } else if (this.#problemAt === never) this.#problemAt = now + this.#node.settings.silentMs;
   }
 
-  /** The peer has used the session, so its messages are never sent again in another one. */
+  /** Records that the peer has used the session. From now on, queued messages are never moved to another session. */
   prove(): void {
     this.isProven = true;
     this.greetCount = 0;
     this.touch();
   }
 
-  /** The peer has sent a packet. */
+  /** Records that a packet has arrived from the peer, which restarts the timers for silence and keepalives. */
   heard(now: Millis): void {
     this.heardAt = now;
     this.problemCount = 0;
@@ -195,12 +230,13 @@ export class Peer {
     const { send, receive } = this;
     if (type === packetTypes.data) {
       const receipt = receive.accept(packet, now);
-      if (receipt === 'broken') return this.#tear('receive.broken', now);
+      if (receipt === 'broken') return this.#abortSession('receive.broken', now);
       if (receipt === 'duplicate') this.drop('receive.duplicate');
       else if (receipt === 'taken') this.receivedBytes += packet.length;
       else return this.drop(`receive.${receipt}`);
     } else if (((packet[offsets.type] as number) & packetFlags.ackNow) !== 0) receive.ackDue = true;
     else this.#pong();
+    // Data packets carry a cumulative ack too.
     this.#takeAcks(packet, type, now);
     if (receive.ackDue || send.heldBytes > send.inFlightBytes) this.touch();
     this.arm();
@@ -212,6 +248,7 @@ export class Peer {
     this.#stamp.key = outgoing;
     this.#stamp.cumulative = receive.next;
     const sentCount = send.flush(now, this.#stamp, this.#transmit);
+    // Data packets carry the cumulative ack, so a separate ack is needed only if none was sent, or for selective acks.
     if ((receive.hasGap || sentCount === 0) && receive.ackDue) this.#acknowledge(outgoing, 0);
     if (sentCount > 0) {
       receive.acknowledged();
@@ -220,12 +257,12 @@ export class Peer {
     this.arm();
   }
 
-  /** Does what is due at this time, but for greetings. */
+  /** Handles the deadlines that have passed, except `greetAt`, which the engine handles. */
   wake(now: Millis): void {
     const { send, receive, session } = this;
     const { keepaliveMs, silentMs } = this.#node.settings;
     if (send.retransmitAt <= now) {
-      if (!send.timeout(now)) return this.#tear('receive.astray', now);
+      if (!send.timeout(now)) return this.#abortSession('receive.astray', now);
       this.touch();
     }
     if (receive.ackAt <= now) this.hurryAck();
@@ -235,14 +272,14 @@ export class Peer {
       if (this.#problemAt === Infinity) this.#problemAt = now + silentMs;
     }
     if (this.#problemAt <= now) {
-      // Each hint doubles the time until the next one, so that a long outage causes few hints.
+      // Each report doubles the time until the next, so that a long outage causes only a few reports.
       this.problemCount++;
       this.#problemAt = now + silentMs * 2 ** Math.min(this.problemCount, 10);
       this.#node.events.add('silent', this.address);
     }
   }
 
-  /** Asks for an ack, as a keepalive does. Only the callback of the last ping is called. */
+  /** Asks the peer for an immediate ack, and calls `onPong` on its next ack. A new ping replaces the old callback. */
   ping(onPong: () => void): void {
     this.#onPong = onPong;
     if (this.session !== undefined) this.#acknowledge(this.session.outgoing, packetFlags.ackNow);
@@ -253,7 +290,7 @@ export class Peer {
     this.#onPong = undefined;
   }
 
-  /** Lets the next flush send an ack that waits for its timer. */
+  /** Makes the next flush send the delayed ack, if there is one. */
   hurryAck(): void {
     if (this.receive.ackAt === Infinity) return;
     this.receive.ackDue = true;
@@ -261,15 +298,18 @@ export class Peer {
     this.touch();
   }
 
-  /** Tells the peer that its session is over here. */
+  /**
+   * Sends a reset to tell the peer that the session has ended. `usedFlag` says that this node has received data in it,
+   * in case the peer has not had an ack yet and would otherwise send that data again.
+   */
   dismiss(): void {
     if (this.session === undefined) return;
     this.#node.transmit(this.path, encodeReset(this.session.incoming, this.receive.next === 0 ? 0 : usedFlag));
   }
 
   /**
-   * Ends the session. If the peer never used it, it has delivered nothing, so the queued messages go into the next
-   * session. Otherwise, they are lost, and the user is notified.
+   * Ends the session. If it was never proven, the peer is assumed to have delivered nothing, and the queued messages
+   * are kept for the next session. Otherwise they are dropped, and the user gets a `reset` event.
    */
   leave(now: Millis): void {
     const wasProven = this.isProven;
@@ -294,13 +334,14 @@ export class Peer {
     events.add('writable', this.address);
   }
 
-  /** The peer's packets contradict each other. Ends the session, so that both sides notice. */
-  #tear(reason: string, now: Millis): void {
+  /** Ends the session on both sides, because the peer's packets are inconsistent with it. */
+  #abortSession(reason: string, now: Millis): void {
     this.drop(reason);
     this.dismiss();
     this.leave(now);
   }
 
+  /** Applies the acks in a packet, and emits `writable` if they have made enough room in a full queue. */
   #takeAcks(packet: Uint8Array, type: number, now: Millis): void {
     const { send } = this;
     const cumulative = readI32(packet, offsets.cumulative);
@@ -311,7 +352,7 @@ export class Peer {
     if (type === packetTypes.ack && packet.length > ackBytes) send.acknowledgeSelectively(cumulative, packet, now);
     if (send.heldBytes === 0) this.watch(now);
     if (this.wantedBytes === undefined) return;
-    // Waits until half of the queue is free, so that the caller is not woken for every datagram.
+    // Wait until half of the queue is free and the refused message fits, so that the user is not woken for every ack.
     const { heldBytes } = send;
     const max = this.#node.settings.queueBytesMax;
     if (heldBytes > 0 && (heldBytes > max / 2 || heldBytes + this.wantedBytes > max)) return;
@@ -319,6 +360,7 @@ export class Peer {
     this.#node.events.add('writable', this.address);
   }
 
+  /** Sends an ack packet. With the flag `ackNow`, it asks for an ack in return, and so serves as a ping. */
   #acknowledge(key: Id, flags: number): void {
     const { receive } = this;
     ack[offsets.version] = protocolVersion;
@@ -335,7 +377,8 @@ export class Peer {
   readonly #transmit = (packet: Uint8Array): void => {
     this.counters.packetsSent++;
     this.#node.transmit(this.path, packet);
-    // The NAT may have forgotten the new port, while it forwards the first one permanently.
+    // If a peer that has moved goes silent, try its first port too. The NAT may have dropped the new mapping, while the
+    // first port may be forwarded permanently.
     if (this.problemCount > 0 && this.path !== this.firstPath) this.#node.transmit(this.firstPath, packet);
   };
 
@@ -348,44 +391,58 @@ export class Peer {
   }
 }
 
-/** No peer of any version repeats a packet before this time. */
+/** Duplicates never shorten the ack delay below this, because senders do not retransmit this soon by default. */
 const quickAckMs = 5;
 
-/** Room for packets after a gap, at first. */
+/** The initial capacity of the buffer for packets that arrive after a gap. */
 const earlyMin = 16;
 
-/** With each ack. Packets may have been repeated only because a computer was busy for a while. */
+/**
+ * A shortened ack delay grows back by this factor with each ack, because the duplicates that shortened it may have come
+ * from a machine that was only briefly overloaded.
+ */
 const ackDelayGrowth = 1.01;
 
-/** Whether a data packet was accepted, or why not. `broken`: it contradicts earlier packets of the peer. */
+/**
+ * What became of a data packet. `taken` means that it was accepted. `broken` means that its fragments contradict
+ * earlier packets, so the session must end. In all other cases the packet is just dropped.
+ */
 export type Receipt = 'taken' | 'duplicate' | 'beyond-window' | 'malformed' | 'no-room' | 'broken';
 
 /**
- * The incoming half of a session: delivers packets in order and once, keeps those after a gap, and knows what to
- * acknowledge. Rejects replays, because each packet number is accepted once, wraps included.
+ * The incoming half of a session. It delivers the messages of each packet once and in order, and buffers "early"
+ * packets, which arrive while a previous packet is missing.
+ *
+ * Packet numbers have 32 bits and wrap around, so they are compared by their difference, as in `(a - b) | 0`. Each
+ * packet also carries an "epoch", the number of wraps so far, so that a replay from before a wrap is rejected too.
  */
 export class ReceiveWindow {
   readonly #settings: LinkSettings & AckDelays;
   readonly #reassembly: Reassembly;
   readonly #deliver: (message: Uint8Array) => void;
-  /** Everything before it has been delivered. */
+  /** The number of the next packet to deliver. This is the cumulative ack. */
   next: number;
-  /** How often numbers have wrapped at `next`. */
+  /** The epoch of `next`. */
   epoch = 0;
-  // Packets after a gap, by number. The array is created at the first gap, and grows.
+  /** A ring buffer of early packets, indexed by `number & #mask`. It is allocated at the first gap, and grows. */
   #early: (Uint8Array | undefined)[] = [];
   #mask = 0;
   #earlyCount = 0;
   #earlyBytes = 0;
-  #highest = 0; // of the early ones
+  /** The highest number of an early packet. */
+  #highest = 0;
+  /** The count of packets since the last ack, which is compared with `ackEvery`. */
   #unacknowledged = 0;
   /** When the last packet was accepted in order. */
   #takenAt: Millis = -Infinity;
-  /** The share of the ack delay that is used for this peer: less if it has sent packets again. */
+  /**
+   * The fraction of the ack delay that is used for this peer. A duplicate halves it, because it suggests that the peer
+   * retransmits sooner than this node acknowledges.
+   */
   #ackDelayShare = 1;
-  /** The ack should be sent at the end of this turn. */
+  /** Whether the next flush must send an ack. */
   ackDue = false;
-  /** When a delayed ack is sent. Infinity: none is due. */
+  /** When the delayed ack becomes due, or Infinity if there is none. */
   ackAt: Millis = Infinity;
 
   /** @param first the number of the first packet. Always 0, except in tests of the wrap of packet numbers */
@@ -409,31 +466,33 @@ export class ReceiveWindow {
     return this.#earlyCount === 0 && !this.#reassembly.isOpen;
   }
 
+  /** Handles a data packet: delivers its messages if it is next in order, or else buffers it. Schedules the ack. */
   accept(packet: Uint8Array, now: Millis): Receipt {
     const number = readI32(packet, offsets.number);
     const distance = (number - this.next) | 0;
     if (readU16(packet, offsets.epoch) !== epochOf(number, { base: this.next, epoch: this.epoch })) return 'duplicate';
-    if (distance < 0) return this.#again();
+    if (distance < 0) return this.#onDuplicate();
     if (distance >= this.#settings.windowPacketsMax) return 'beyond-window';
     if (!framesAreSound(packet, this.#settings.maxPayloadBytes)) return 'malformed';
-    const asks = ((packet[offsets.type] as number) & packetFlags.ackNow) !== 0;
-    if (distance > 0) return this.#keep(number, packet);
+    const asksForAck = ((packet[offsets.type] as number) & packetFlags.ackNow) !== 0;
+    if (distance > 0) return this.#keepEarly(number, packet);
 
-    const receipt = this.#open(packet);
+    const receipt = this.#unpack(packet);
     if (receipt !== 'taken') return receipt;
     this.#advance();
     if (this.#earlyCount > 0) {
+      // This packet has filled at least part of a gap, which the sender should learn without delay.
       this.ackDue = true;
       const drained = this.#drain();
       if (drained !== 'taken') return drained;
     }
-    if (asks || this.#unacknowledged >= this.#settings.ackEvery) this.ackDue = true;
+    if (asksForAck || this.#unacknowledged >= this.#settings.ackEvery) this.ackDue = true;
     else if (this.ackAt === Infinity) this.ackAt = now + this.#ackDelayMs(now);
     this.#takenAt = now;
     return 'taken';
   }
 
-  /** An ack has been sent, or is being sent. */
+  /** Records that an ack has been sent, either by itself or as part of a data packet. */
   acknowledged(): void {
     this.#ackDelayShare = Math.min(1, this.#ackDelayShare * ackDelayGrowth);
     this.#unacknowledged = 0;
@@ -441,7 +500,10 @@ export class ReceiveWindow {
     this.ackAt = Infinity;
   }
 
-  /** Writes the selective part of an ack packet; returns the length of the whole. */
+  /**
+   * Writes the selective acks into an ack packet, and returns the packet's length. Bit i says that packet `next + 1 +
+   * i` has arrived.
+   */
   writeSack(ack: Uint8Array): number {
     if (this.#earlyCount === 0) return ackBytes;
     const bitCount = Math.min(sackBitsMax, (this.#highest - this.next) | 0);
@@ -469,13 +531,16 @@ export class ReceiveWindow {
     return Math.max(ackDelayMs * this.#ackDelayShare, Math.min(ackDelayMs, quickAckMs));
   }
 
-  #again(): Receipt {
-    this.ackDue = true; // our ack was lost or came too late for this peer, or the network doubles
+  /** Handles a packet that has already been delivered. */
+  #onDuplicate(): Receipt {
+    // Acknowledge again, because a duplicate usually means that the earlier ack was lost or late.
+    this.ackDue = true;
     this.#ackDelayShare /= 2;
     return 'duplicate';
   }
 
-  #keep(number: number, packet: Uint8Array): Receipt {
+  /** Buffers an early packet. It is acknowledged without delay, so that the sender learns of the gap. */
+  #keepEarly(number: number, packet: Uint8Array): Receipt {
     this.ackDue = true;
     if (((number - this.next) | 0) > this.#mask) this.#growEarly((number - this.next) | 0);
     const row = number & this.#mask;
@@ -488,7 +553,9 @@ export class ReceiveWindow {
     return 'taken';
   }
 
-  /** Makes room for a packet that is this far ahead. Most of many peers are never far ahead. */
+  /**
+   * Enlarges the ring buffer for a packet that is this far ahead. It grows on demand, as most peers need little room.
+   */
   #growEarly(distance: number): void {
     const size = 2 ** Math.ceil(Math.log2(Math.max(earlyMin, distance + 1)));
     const before = this.#early;
@@ -499,18 +566,20 @@ export class ReceiveWindow {
     }
   }
 
-  /** Delivers the packets after a gap that is now filled. */
+  /** Delivers the early packets that are now next in order. */
   #drain(): Receipt {
     while (this.#earlyCount > 0) {
       const row = this.next & this.#mask;
       const packet = this.#early[row];
       if (packet === undefined) break;
-      const receipt = this.#open(packet);
+      const receipt = this.#unpack(packet);
       if (receipt === 'broken') return receipt;
       this.#early[row] = undefined;
       this.#earlyCount--;
       this.#earlyBytes -= packet.length;
-      if (receipt !== 'taken') break; // treated as lost, so the peer sends it again
+      // There is no room to reassemble this packet's message. Treat the packet as lost, so that the peer retransmits
+      // it.
+      if (receipt !== 'taken') break;
       this.#advance();
     }
     return 'taken';
@@ -522,14 +591,19 @@ export class ReceiveWindow {
     if (this.next === 0) this.epoch = (this.epoch + 1) & 0xffff;
   }
 
-  /** Delivers the messages of a packet with valid frames. */
-  #open(packet: Uint8Array): Receipt {
+  /**
+   * Delivers the messages in a packet whose frames have been validated. Each frame is a length followed by a whole
+   * message, with two exceptions. With the flag `continues`, the first frame is the next fragment of the message that
+   * is being reassembled. With the flag `more`, the last frame is a fragment that the next packet continues.
+   */
+  #unpack(packet: Uint8Array): Receipt {
     const flags = packet[offsets.type] as number;
     const end = packet.length;
     let at: number = dataHeaderBytes;
     const continues = (flags & packetFlags.continues) !== 0;
     if (continues !== this.#reassembly.isOpen) return 'broken';
     const more = (flags & packetFlags.more) !== 0;
+    // Check for room before delivering anything, because a rejected packet is retransmitted and handled again in full.
     if (more && !this.#hasRoomForLast(packet, continues)) return 'no-room';
     while (at < end) {
       const from = at + frameHeaderBytes;
@@ -546,7 +620,7 @@ export class ReceiveWindow {
     return 'taken';
   }
 
-  /** Adds a fragment to the open message. False: the message has another length than announced. */
+  /** Adds a fragment, and delivers the message if it is complete. Returns false if its length is not as announced. */
   #appendFragment(fragment: Uint8Array, hasMore: boolean): boolean {
     if (!this.#reassembly.append(fragment)) return false;
     if (hasMore) return true;
@@ -556,7 +630,9 @@ export class ReceiveWindow {
     return true;
   }
 
-  /** Whether there is room for the message that the last frame begins, if it begins one. */
+  /**
+   * For a packet with the flag `more`: if its last frame starts a new message, whether there is room for that message.
+   */
   #hasRoomForLast(packet: Uint8Array, continues: boolean): boolean {
     let at: number = dataHeaderBytes;
     let last = at;
@@ -569,17 +645,22 @@ export class ReceiveWindow {
   }
 }
 
-/** Room for unfinished messages, shared by all peers. */
+/** Limits the memory for partly received messages. All peers share one budget. */
 export interface ReassemblyBudget {
-  /** The bytes of all messages that have begun but not ended. */
+  /** The announced total size of all messages that are being reassembled. */
   reserved: number;
   readonly maxBytes: number;
 }
 
-// Memory grows with the fragments that arrive, so a peer cannot make us reserve memory by announcing a long message.
+/**
+ * The largest initial buffer for a message. It then grows as fragments arrive, so that a peer cannot make this node
+ * allocate a lot of memory just by announcing a long message.
+ */
 const firstBytesMax = 262_144;
 
-/** The message of a peer that arrives in fragments. There is never more than one, because packets are in order. */
+/**
+ * Joins the fragments of a message. A peer has at most one incomplete message, because packets are handled in order.
+ */
 class Reassembly {
   readonly #budget: ReassemblyBudget;
   #buffer: Uint8Array | undefined;
@@ -594,7 +675,7 @@ class Reassembly {
     return this.#buffer !== undefined;
   }
 
-  /** Whether there is room for a message of this size after the open one has ended. */
+  /** Whether the budget has room for a message of this size, once the current message is complete. */
   hasRoom(totalBytes: number): boolean {
     const others = this.#budget.reserved - (this.isOpen ? this.#totalBytes : 0);
     return others + totalBytes <= this.#budget.maxBytes;
@@ -607,7 +688,7 @@ class Reassembly {
     this.#buffer = new Uint8Array(Math.min(totalBytes, firstBytesMax));
   }
 
-  /** False: longer than announced. */
+  /** Returns false if no message has begun, or if the fragment would make it longer than announced. */
   append(fragment: Uint8Array): boolean {
     const needed = this.#filledBytes + fragment.length;
     if (this.#buffer === undefined || needed > this.#totalBytes) return false;
@@ -621,7 +702,7 @@ class Reassembly {
     return true;
   }
 
-  /** The whole message; undefined when it is shorter than announced. */
+  /** Ends the message and returns it. Returns undefined if it is shorter than announced. */
   finish(): Uint8Array | undefined {
     const whole = this.#filledBytes === this.#totalBytes ? this.#buffer : undefined;
     this.clear();

@@ -9,7 +9,13 @@ import { linkConfig, type LinkSettings } from './config.ts';
 import { Engine, type LinkStats } from './engine.ts';
 import type { LinkListeners, Trouble } from './event-queue.ts';
 
-/** The inputs of a link machine. */
+/**
+ * The inputs of a `LinkMachine`:
+ * - `datagram`: A datagram has arrived.
+ * - `send`: The user sends a message.
+ * - `forget`: The user drops all state for a peer.
+ * - `refused`: The transport has reported that nothing is listening on the peer's port.
+ */
 export type LinkInput =
   | { readonly type: 'datagram'; readonly from: Address; readonly payload: Uint8Array }
   | { readonly type: 'send'; readonly to: Address; readonly message: Uint8Array }
@@ -17,8 +23,12 @@ export type LinkInput =
   | { readonly type: 'refused'; readonly peer: Address };
 
 /**
- * The effects that a link machine asks for. `refuse`: the message of a `send` was not queued; `writable` tells when to
- * try again.
+ * The effects of a `LinkMachine`:
+ * - `transmit`: Send this datagram.
+ * - `deliver`: A message has arrived.
+ * - `refuse`: The message of a `send` was not queued. If the queue was full, `writable` follows when it has room.
+ * - `reset`: The session with the peer has ended, and messages may have been lost.
+ * - `trouble`: The peer may have failed.
  */
 export type LinkEffect =
   | { readonly type: 'transmit'; readonly to: Address; readonly payload: Uint8Array }
@@ -31,16 +41,17 @@ export type LinkEffect =
 /** Options of `LinkMachine`. */
 export interface LinkMachineOptions {
   readonly random: Random;
-  /** The longest datagram that the transport takes, in bytes; at least 64. */
+  /** The size of the largest datagram that the transport accepts. It must be at least 64 bytes. */
   readonly datagramBytes: number;
-  /** The advertised address. Needed with the setting `announcesAddress`. */
+  /** This node's advertised address. It is required with the setting `announcesAddress`. */
   readonly self?: Address;
   readonly config?: Partial<LinkSettings>;
 }
 
 /**
- * All links of one node as a machine, for stacks that drive it themselves: `createLinks` runs the same engine without an
- * object per datagram. Effects, and the bytes in them that are to be transmitted, are valid until the next step.
+ * All links of one node, as a state machine without I/O. Pass inputs to `step`, carry out the effects that it returns,
+ * and pass a `wake` input at `nextDeadline`. The effects, including the bytes to transmit, are valid until the next
+ * step. `createLinks` runs the same protocol, but avoids allocating an input or effect for each datagram.
  */
 export class LinkMachine implements Machine<LinkInput, LinkEffect> {
   readonly #engine: Engine;

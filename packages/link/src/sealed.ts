@@ -1,33 +1,41 @@
+// Encryption for links. `sealTransport` wraps a datagram transport, and "seals" each datagram: it encrypts and
+// authenticates it with AES-GCM, using keys that all nodes share. The links above it need not know about this.
 import type { Address, Keyring, Transport } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, required, secret, warn } from '@grp/core/edge';
 import type { RefusingTransport } from './links.ts';
 import { packetTypes, protocolVersion } from './wire.ts';
 
-/** Nonce and tag of AES-GCM. */
+/** Sealing adds a nonce of 12 bytes and an authentication tag of 16 bytes. */
 const overheadBytes = 28;
-// Part of every seal, so that messages that another protocol has sealed with the same key are rejected here.
+/**
+ * Authenticated along with each datagram, so that data that another protocol has sealed with the same key is rejected.
+ */
 const purpose = new TextEncoder().encode('grp datagram 1');
 
-/** A datagram of this length, at least 64 bytes, that all links respond to with a short one. It tests a path. */
+/**
+ * Returns a datagram for testing whether datagrams of this size reach a node. It is a data packet of a session that
+ * does not exist, so the node's links answer it with a short reset.
+ * @param bytes the size of the datagram, including any encryption. It must be at least 64.
+ */
 export function probeDatagram(bytes: number, keyring: Keyring | undefined): Uint8Array {
-  // Data of a session that does not exist.
   const packet = new Uint8Array(keyring === undefined ? bytes : bytes - overheadBytes);
   packet.set([protocolVersion, packetTypes.data]);
   return keyring?.seal(packet, purpose) ?? packet;
 }
 
-/** Which datagrams are sealed, and with what keys. */
+/** The options of `sealTransport`. */
 export interface SealOptions {
   /** Carries the encrypted datagrams. */
   readonly transport: Transport | RefusingTransport;
   readonly keyring: Keyring;
-  /** Called for each datagram that no key opens. */
+  /** Called for each incoming datagram that none of the keys can decrypt. */
   readonly onUnopened?: (from: Address) => void;
 }
 
 /**
- * Seals all datagrams of a transport, and drops those that no key of the ring opens, also unsealed ones. Replayed
- * datagrams open, but the links reject them, because they accept each packet number once per session.
+ * Returns a transport that encrypts and authenticates all datagrams. It drops incoming datagrams that no key of the
+ * keyring can decrypt, including unencrypted ones. It does not detect replays, but links reject those, because they
+ * accept each packet number only once per session.
  */
 export function sealTransport(options: SealOptions): RefusingTransport {
   const { transport, keyring } = checkOptions('sealTransport', options, {
@@ -53,7 +61,6 @@ export function sealTransport(options: SealOptions): RefusingTransport {
         return payload === undefined ? onUnopened?.(from) : listener(from, payload);
       });
     },
-    // Reports closed ports, if the transport notices them.
     onRefused: (listener) => ('onRefused' in transport ? transport.onRefused(listener) : () => {}),
     close: () => transport.close(),
   };

@@ -1,54 +1,71 @@
+// The outgoing half of a session: the send queue, loss recovery and congestion control. Each `Peer` (peer.ts) has a
+// `SendWindow`, to which it passes the peer's acks. The algorithms are those of TCP, applied to whole packets.
+//
+// Messages are packed into numbered packets (packer.ts), which stay in the queue until a cumulative ack covers them:
+//
+//       #first                   #next             #end
+//   ------|------------------------|-----------------|------------------------------
+//   done  | sent at least once     | not yet sent    | the packer's open datagram
+//
+// Packet numbers have 32 bits and wrap around, so they are compared by their difference, as in `(a - b) | 0`. A
+// packet's "epoch" is the number of wraps before it. Losses are detected in three ways, from fastest to slowest:
+// 1. Selective acks show that later packets have arrived (`#findLost`).
+// 2. If no ack comes for about two round trips, one packet is retransmitted as a "probe", to provoke an ack.
+// 3. If there is still no ack after the retransmission timeout, all packets in flight are considered lost (`timeout`).
+//
+// `RoundTrips` calculates the timeouts, and `CongestionWindow` limits the bytes in flight.
 import { invariant, type Millis } from '@grp/core';
 import type { LinkSettings } from './config.ts';
 import { Packer, type Chunk, type ChunkPool } from './packer.ts';
 import { dataHeaderBytes, epochOf, offsets, packetFlags, sackBitsMax, writeI32, writeU16, type Id } from './wire.ts';
 
-// The states of a packet. Packets before `#first` and from `#end` on have no state.
-const waiting = 0; // never sent
+// The states of a packet in the queue.
+const waiting = 0;
 const inFlight = 1;
-const received = 2; // acknowledged selectively, kept until everything before it is, too
-const lost = 3; // to be sent again
+const received = 2; // acknowledged selectively, and kept until a cumulative ack covers it
+const lost = 3; // waiting to be retransmitted
 
-const reorderingMin = 3; // RFC 5681 §3.2: three later packets arrived
+/** The range of `SendWindow.#reordering`. It starts at three packets, as in RFC 5681 §3.2. */
+const reorderingMin = 3;
 const reorderingMax = 64;
-// Few, because most of a hundred peers get a packet now and then.
+/**
+ * The initial capacity of the queue, in packets. It is small because most peers of a large group get little traffic.
+ */
 const rowsMin = 8;
-// After this many timeouts, late acks cannot be the reason.
+/** After this many timeouts without progress, delayed or reordered acks no longer explain the lack of it. */
 const fruitlessMax = 4;
-// Below that, a busy event loop would look like a loss.
+/** The shortest wait before a probe. With less, a busy event loop would look like a loss. */
 const probeMinMs = 10;
-// Copies of this many datagrams do little harm, even on a slow network.
+/** More datagrams in flight than this are a "burst". Retransmitting fewer does little harm, even on a slow network. */
 const burstDatagrams = 4;
 
-/** The settings of a link, and one that only other packages of grp set. */
+/** The settings of a link, plus an internal setting that only other packages of grp use. */
 export interface SendSettings extends LinkSettings {
-  /** The shortest time between a probe and the repetition of a whole burst (default 0). */
+  /** The shortest time to wait after a probe before a whole burst is retransmitted (default 0). See `#burstWaitMs`. */
   readonly burstWaitMs?: Millis | undefined;
 }
 
-/** A datagram, from when it is full until the peer has it and all before it. */
+/** A completed datagram in the queue. */
 interface Packet {
   readonly bytes: Uint8Array;
   readonly chunk: Chunk;
   state: number;
+  /** How many times the packet has been sent. */
   tries: number;
-  /** Of the last transmission: which one it was, and when. */
+  /** The serial number of its latest transmission (see `SendWindow.#order`). */
   order: number;
   sentAt: Millis;
 }
 
 /** Fields that are written into a packet each time it is sent. */
 export interface Stamp {
+  /** Identifies the session. */
   readonly key: Id;
-  /** The next packet that is expected from the peer. */
+  /** The cumulative ack for the opposite direction: the number of the next packet that is expected from the peer. */
   readonly cumulative: number;
 }
 
-/**
- * The outgoing half of a session: packets that wait, that are in flight, or that are kept until all earlier ones have
- * arrived. Packet numbers are signed 32-bit numbers that wrap; only their differences are compared. #first ≤ #next ≤
- * #end: not yet acknowledged, not yet sent, not yet formed.
- */
+/** The queue of packets to one peer. It decides when each is sent and retransmitted. */
 export class SendWindow {
   readonly roundTrips: RoundTrips;
   readonly congestion: CongestionWindow;
@@ -58,31 +75,47 @@ export class SendWindow {
   #first: number;
   #next: number;
   #end: number;
-  #epoch = 0; // of #end: how often its number has wrapped
+  /** The epoch of `#end`. */
+  #epoch = 0;
   #firstEpoch = 0;
 
-  // By number; the ring grows with the queue.
+  /** A ring buffer of the packets from `#first` up to `#end`, indexed by `number & #mask`. It grows with the queue. */
   #packets: (Packet | undefined)[] = Array.from({ length: rowsMin }, () => undefined);
   #mask = rowsMin - 1;
 
+  /** The total size of the packets in `#packets`. */
   #formedBytes = 0;
-  /** The bytes of all packets that have left the queue, with headers. */
+  /** The total size of all packets that have left the queue, including headers. */
   releasedBytes = 0;
   inFlightBytes = 0;
+  // How many packets are in the states `lost` and `received`.
   #lostCount = 0;
   #receivedCount = 0;
-  #order = 0; // transmissions so far
-  #newestOrder = 0; // of those acknowledged
-  #newestTripMs: Millis = Infinity; // of the newest acknowledged packet that was sent once
+  /** Counts all transmissions. Unlike packet numbers, it shows the order of sending even after retransmissions. */
+  #order = 0;
+  /** The highest `order` of any acknowledged packet. */
+  #newestOrder = 0;
+  /** The round-trip time of the newest acknowledged packet that was sent only once. */
+  #newestTripMs: Millis = Infinity;
+  /** The highest packet number that has been acknowledged selectively. */
   #highestReceived = 0;
-  #recoverUntil: number; // losses before it belong to a decrease that has been made
+  /**
+   * The value of `#next` when the congestion window was last reduced. Losing an older packet doesn't reduce it again.
+   */
+  #recoverUntil: number;
+  /** How many later transmissions must overtake a packet before it is considered lost. */
   #reordering = reorderingMin;
-  #unaskedBytes = 0; // since an ack was asked for
+  /** The bytes sent since a packet last asked for an immediate ack. */
+  #unaskedBytes = 0;
+  /** Whether data has had to wait for room in the window since the last ack that made progress. */
   #wasFull = false;
+  /** Whether a probe has been sent since the last ack that made progress. */
   #probed = false;
-  #isAstray = false; // the last ack
-  #fruitlessCount = 0; // timeouts since something new was acknowledged
-  /** When to act if no ack comes; Infinity when nothing is in flight. */
+  /** Whether the last cumulative ack was out of range: it either went backwards, or covered unsent packets. */
+  #isAstray = false;
+  /** The number of timeouts since the last ack that made progress. */
+  #fruitlessCount = 0;
+  /** When `timeout` must be called if no ack comes. Infinity if no sent packet is waiting for an ack. */
   retransmitAt: Millis = Infinity;
   /** How many packets the peer has room for. */
   peerPackets: number;
@@ -100,12 +133,12 @@ export class SendWindow {
     this.#packer = new Packer(pool, datagramBytes, (chunk, bytes) => this.#push(chunk, bytes));
   }
 
-  /** The bytes of all packets that are not acknowledged, with headers. */
+  /** The size of the queue, including headers and the open datagram. */
   get heldBytes(): number {
     return this.#formedBytes + this.#packer.openBytes;
   }
 
-  /** False: the queue has no room, and nothing was added. */
+  /** Queues a message. Returns false, and adds nothing, if the queue has no room. */
   add(message: Uint8Array): boolean {
     const { heldBytes } = this;
     // An empty queue accepts any message, so that even a message above the limit can be sent.
@@ -121,10 +154,10 @@ export class SendWindow {
       for (let number = this.#first; number !== this.#next && this.#lostCount > 0; number = (number + 1) | 0) {
         const packet = this.#at(number);
         if (packet.state !== lost) continue;
-        if (!this.#fits(number, packet)) return count;
+        if (!this.#checkRoom(number, packet)) return count;
         this.#lostCount--;
         this.retransmitCount++;
-        this.#send(packet, now, stamp);
+        this.#prepareToSend(packet, now, stamp);
         transmit(packet.bytes);
         count++;
       }
@@ -137,20 +170,21 @@ export class SendWindow {
         this.#packer.close();
       }
       const packet = this.#at(this.#next);
-      if (!this.#fits(this.#next, packet)) break;
+      if (!this.#checkRoom(this.#next, packet)) break;
       this.#next = (this.#next + 1) | 0;
-      this.#send(packet, now, stamp);
+      this.#prepareToSend(packet, now, stamp);
       transmit(packet.bytes);
       count++;
     }
     return count;
   }
 
-  /** Handles an ack of all packets before `cumulative`. False: some of them were never sent. */
+  /** Handles an ack of all packets before `cumulative`. Returns false, and ignores it, if it covers unsent packets. */
   acknowledge(cumulative: number, now: Millis): boolean {
     const distance = (cumulative - this.#first) | 0;
     const isBeyond = ((cumulative - this.#next) | 0) > 0;
-    this.#isAstray = distance < 0 || isBeyond; // usually an old ack that arrived after a newer one
+    // A single stray ack is usually just an old one that was overtaken. `timeout` ends the session if they persist.
+    this.#isAstray = distance < 0 || isBeyond;
     if (distance <= 0) return true;
     if (isBeyond) return false;
     let ackedBytes = 0;
@@ -162,18 +196,18 @@ export class SendWindow {
       if (state === received) this.#receivedCount--;
       else ackedBytes += bytes.length;
       if (state === inFlight && packet.tries === 1) sampleAt = packet.sentAt;
-      this.#settle(packet, now);
+      this.#onAcknowledged(packet, now);
       this.#release(number, packet);
     }
     if (cumulative >>> 0 < this.#first >>> 0) this.#firstEpoch = (this.#firstEpoch + 1) & 0xffff;
     this.#first = cumulative;
     if (sampleAt >= 0) this.roundTrips.sample(now - sampleAt);
-    this.#progress(ackedBytes, now, hasGap);
+    this.#onProgress(ackedBytes, now, hasGap);
     if (this.#receivedCount > 0) this.#findLost(now);
     return true;
   }
 
-  /** False: the ack is a replay from before the packet numbers wrapped. */
+  /** Whether an ack has the expected epoch. If not, it is a replay from before the packet numbers wrapped. */
   isOfEpoch(cumulative: number, epoch: number): boolean {
     return epochOf(cumulative, { base: this.#first, epoch: this.#firstEpoch }) === epoch;
   }
@@ -185,6 +219,7 @@ export class SendWindow {
     for (let bit = 0; bit < bitCount; bit++) {
       const octet = packet[offsets.sack + (bit >> 3)] as number;
       if (octet === 0) {
+        // Skip the rest of this byte.
         bit |= 7;
         continue;
       }
@@ -195,17 +230,19 @@ export class SendWindow {
       const selected = this.#at(number);
       if (selected.state === received) continue;
       ackedBytes += selected.bytes.length;
-      this.#settle(selected, now);
+      this.#onAcknowledged(selected, now);
       selected.state = received;
       if (this.#receivedCount++ === 0 || ((number - this.#highestReceived) | 0) > 0) this.#highestReceived = number;
     }
-    if (ackedBytes > 0) this.#progress(ackedBytes, now, true);
+    if (ackedBytes > 0) this.#onProgress(ackedBytes, now, /* hasGap */ true);
     if (this.#receivedCount > 0) this.#findLost(now);
   }
 
   /**
-   * At `retransmitAt`, first sends the last packet again as a probe (RFC 8985 §7), then all packets in flight (RFC 6298
-   * §5.4). False: the session must end, because the acks of the peer contradict what was sent.
+   * Call this at `retransmitAt`. The first time, it marks one packet for retransmission as a probe (RFC 8985 §7). After
+   * that, it marks all packets in flight and backs off (RFC 6298 §5). The next `flush` sends the marked packets.
+   *
+   * Returns false if the session must end, because the peer's ack is still out of range after several timeouts.
    */
   timeout(now: Millis): boolean {
     if (this.#next === this.#first) {
@@ -219,31 +256,33 @@ export class SendWindow {
       this.roundTrips.backOff();
       this.congestion.timedOut();
       this.#recoverUntil = this.#next;
-      // The peer may have dropped packets after a selective ack (RFC 2018 §8).
-      const doubts = this.#fruitlessCount > fruitlessMax;
+      // A peer may drop packets that it has acknowledged selectively (RFC 2018 §8), so eventually resend those too.
+      const distrustsSacks = this.#fruitlessCount > fruitlessMax;
       for (let number = this.#first; number !== this.#next; number = (number + 1) | 0) {
-        this.#lose(this.#at(number), doubts);
+        this.#markLost(this.#at(number), distrustsSacks);
       }
     } else {
       this.#probed = true;
       this.roundTrips.probed();
       const last = this.#at(this.#next - 1);
-      this.#lose(last.state === inFlight ? last : this.#at(this.#first));
+      this.#markLost(last.state === inFlight ? last : this.#at(this.#first));
     }
     this.retransmitAt = now + Math.max(this.roundTrips.timeoutMs, this.#burstWaitMs());
     return true;
   }
 
   /**
-   * Round trips of short packets do not show that a network is slow. Example: at 64 kbit/s, a ping needs 25 ms, and a full
-   * datagram 150 ms. A timeout of 50 ms would repeat the burst before its first ack. A gap shows a real loss.
+   * Returns a lower limit for the timeout while a burst is in flight, because round trips that were measured with short
+   * packets do not reveal a slow network. At 64 kbit/s, a ping takes 25 ms, but a full datagram takes 150 ms, so a
+   * timeout of 50 ms would retransmit the burst before its first ack could arrive. There is no limit once selective
+   * acks show a gap, since that indicates a real loss.
    */
   #burstWaitMs(): Millis {
     if (this.#receivedCount > 0 || this.inFlightBytes <= burstDatagrams * this.#datagramBytes) return 0;
     return this.#settings.burstWaitMs ?? 0;
   }
 
-  /** Starts again with the first packet, because the peer has restarted and has received none of them. */
+  /** Marks all packets as unsent, for use in a new session. The peer must not have acknowledged any of them. */
   rewind(): void {
     invariant(this.#first === 0 && this.#epoch === 0, 'nothing was acknowledged before the peer was proven');
     for (let number = 0; number !== this.#next; number++) {
@@ -268,6 +307,7 @@ export class SendWindow {
     this.retransmitAt = Infinity;
   }
 
+  /** Numbers a datagram that the packer has completed, and appends it to the queue. */
   #push(chunk: Chunk, bytes: Uint8Array): void {
     if (((this.#end - this.#first) | 0) > this.#mask) this.#grow();
     writeU16(bytes, offsets.epoch, this.#epoch);
@@ -289,7 +329,11 @@ export class SendWindow {
     this.#packer.release(chunk);
   }
 
-  #fits(number: number, { bytes: { length } }: Packet): boolean {
+  /**
+   * Returns whether both the congestion window and the peer's window have room for this packet, and sets `#wasFull` if
+   * not. With nothing in flight, the congestion window admits any packet.
+   */
+  #checkRoom(number: number, { bytes: { length } }: Packet): boolean {
     const room = Math.min(this.peerPackets, this.#settings.windowPacketsMax);
     const fits =
       (this.inFlightBytes === 0 || this.inFlightBytes + length <= this.congestion.bytes) &&
@@ -298,93 +342,104 @@ export class SendWindow {
     return fits;
   }
 
-  /** Brings a packet up to date, to be sent now. */
-  #send(packet: Packet, now: Millis, stamp: Stamp): void {
+  /** Fills in a packet's header and records it as in flight. The caller then transmits it. */
+  #prepareToSend(packet: Packet, now: Millis, stamp: Stamp): void {
     const { bytes } = packet;
     const { length } = bytes;
     if (this.inFlightBytes === 0) this.retransmitAt = now + this.#timeoutMs();
     this.inFlightBytes += length;
     this.#unaskedBytes += length;
-    // Four acks per window, or per queue if that is shorter, are enough to keep sending.
+    // Ask for an immediate ack four times per window (or per queue, if that is smaller), which is enough to keep
+    // sending. Also ask when the window is about to be full, and while recovering from a missing ack.
     const windowBytes = this.congestion.bytes;
-    const asks =
+    const asksForAck =
       this.#unaskedBytes * 4 >= Math.min(windowBytes, this.#settings.queueBytesMax) ||
       this.inFlightBytes + this.#datagramBytes > windowBytes ||
       this.#probed;
-    if (asks) this.#unaskedBytes = 0;
+    if (asksForAck) this.#unaskedBytes = 0;
     const type = bytes[offsets.type] as number;
-    bytes[offsets.type] = asks ? type | packetFlags.ackNow : type & ~packetFlags.ackNow;
+    bytes[offsets.type] = asksForAck ? type | packetFlags.ackNow : type & ~packetFlags.ackNow;
     writeI32(bytes, offsets.key, stamp.key.low);
     writeI32(bytes, offsets.key + 4, stamp.key.high);
     writeI32(bytes, offsets.cumulative, stamp.cumulative);
     packet.state = inFlight;
-    packet.order = this.#order = (this.#order + 1) | 0;
+    this.#order = (this.#order + 1) | 0;
+    packet.order = this.#order;
     packet.sentAt = now;
     packet.tries++;
   }
 
+  /** How long to wait for an ack: until the probe is due or, if that has been sent, for the retransmission timeout. */
   #timeoutMs(): Millis {
     const { timeoutMs } = this.roundTrips;
     return this.#probed ? timeoutMs : Math.min(timeoutMs, this.roundTrips.probeAfterMs());
   }
 
-  /** The peer has received a packet. */
-  #settle({ state, bytes, order, tries, sentAt }: Packet, now: Millis): void {
+  /** Records that the peer has acknowledged a packet, either cumulatively or selectively. */
+  #onAcknowledged({ state, bytes, order, tries, sentAt }: Packet, now: Millis): void {
     if (state === inFlight) this.inFlightBytes -= bytes.length;
     else if (state === lost) this.#lostCount--;
     if (((order - this.#newestOrder) | 0) > 0) {
       this.#newestOrder = order;
       if (tries === 1) this.#newestTripMs = now - sentAt;
     }
-    // The ack arrived less than a round trip after the packet was sent again, so the first packet was late, not lost.
+    // An ack that arrives within half a round trip of a retransmission must be for the original, which was therefore
+    // late and not lost. Tolerate more reordering from now on.
     const { smoothedMs } = this.roundTrips;
     if (tries < 2 || smoothedMs === undefined || state === received) return;
     if (now - sentAt < smoothedMs / 2) this.#reordering = Math.min(2 * this.#reordering, reorderingMax);
   }
 
-  #progress(ackedBytes: number, now: Millis, hasGap: boolean): void {
+  /** Updates the congestion window and restarts the timer, after an ack that has covered new packets. */
+  #onProgress(ackedBytes: number, now: Millis, hasGap: boolean): void {
     this.congestion.acknowledged(ackedBytes, this.#wasFull);
     this.#wasFull = false;
     this.#fruitlessCount = 0;
-    // The ack of a repeated packet may be the late one of its first copy. If that ended the backoff, a timeout that is too
-    // short for a busy network would repeat every packet, and none could be measured (RFC 6298 §5). A gap shows a real loss.
+    // Progress alone does not end the backoff, because the ack of a retransmitted packet may be a late ack of the
+    // original. A timeout that is too short would then keep retransmitting every packet, and no round trip could be
+    // measured to correct it (RFC 6298 §5). A gap, however, shows that packets were really lost.
     if (hasGap || this.heldBytes === 0) this.roundTrips.endBackoff();
     this.#probed = false;
     this.retransmitAt = this.#first === this.#next ? Infinity : now + this.#timeoutMs();
   }
 
   /**
-   * A packet counts as lost when at least three packets that were sent after it have arrived (RFC 6675), or when one
-   * has, and more than a round trip has passed (RFC 8985 §6.2). The second rule helps when only few packets are in
-   * flight.
+   * Marks the packets that selective acks show to be lost, and reduces the congestion window. A packet is lost if one
+   * that was sent at least `#reordering` transmissions later has arrived (after RFC 6675). It is also lost if any later
+   * one has arrived and well over a round trip has passed (RFC 8985 §6.2), which helps when few are in flight.
    */
   #findLost(now: Millis): void {
-    // After a process was paused, the smoothed round trip is far too long, and acks beyond a gap do not correct it.
+    // Cap the smoothed round trip with a recent measurement. It is far too long after a process has been paused, and
+    // selective acks do not update it.
     const tripMaxMs = Math.max(4 * this.#newestTripMs, this.#settings.rtoMinMs);
     const tripMs = Math.min(this.roundTrips.smoothedMs ?? Infinity, tripMaxMs);
-    // 1.25 round trips, and more where packets overtake each other. Acks of later packets postpone the timeout, so it is a limit.
+    // Wait for 1.25 round trips, or longer if packets have been reordered. The wait is capped at about the timeout. The
+    // timer itself would not limit it, because each ack of a later packet restarts the timer.
     const waitMaxMs = Math.max(2 * tripMs, this.roundTrips.timeoutMs);
     const lateBefore = now - Math.min((1 + this.#reordering / 12) * tripMs, waitMaxMs);
     let found = false;
-    let inWindow = false;
+    let isNewCongestion = false;
     for (let number = this.#first; ((number - this.#highestReceived) | 0) < 0; number = (number + 1) | 0) {
       const packet = this.#at(number);
       if (packet.state !== inFlight) continue;
       const laterCount = (this.#newestOrder - packet.order) | 0;
       const isLate = laterCount > 0 && packet.sentAt < lateBefore;
       if (laterCount < this.#reordering && !isLate) continue;
-      this.#lose(packet);
+      this.#markLost(packet);
       found = true;
-      if (((number - this.#recoverUntil) | 0) >= 0) inWindow = true;
+      if (((number - this.#recoverUntil) | 0) >= 0) isNewCongestion = true;
     }
-    if (!found || !inWindow) return;
+    if (!found || !isNewCongestion) return;
     this.congestion.lost();
     this.#recoverUntil = this.#next;
   }
 
-  #lose(packet: Packet, doubts = false): void {
+  /**
+   * Marks a packet in flight for retransmission. With `distrustsSacks`, also marks a selectively acknowledged packet.
+   */
+  #markLost(packet: Packet, distrustsSacks = false): void {
     if (packet.state === inFlight) this.inFlightBytes -= packet.bytes.length;
-    else if (packet.state === received && doubts) this.#receivedCount--;
+    else if (packet.state === received && distrustsSacks) this.#receivedCount--;
     else return;
     packet.state = lost;
     this.#lostCount++;
@@ -401,13 +456,14 @@ export class SendWindow {
   }
 }
 
-/** Retransmission timeout from measured round trips: RFC 6298 §2, with the bounds of the settings. */
+/** Calculates the retransmission timeout from measured round trips (RFC 6298 §2), within the configured limits. */
 class RoundTrips {
   readonly #settings: LinkSettings;
-  /** Smoothed, in ms; undefined before the first measurement. */
+  /** The smoothed round-trip time. It is undefined before the first measurement. */
   smoothedMs: Millis | undefined;
   #variationMs = 0;
   #timeoutMs: Millis;
+  // The factors by which the timeout and the wait before a probe are currently extended.
   #backoff = 1;
   #probeBackoff = 1;
 
@@ -416,14 +472,17 @@ class RoundTrips {
     this.#timeoutMs = settings.rtoInitialMs;
   }
 
-  /** With the backoff of §5.5. */
+  /** The retransmission timeout, including its exponential backoff (RFC 6298 §5.5). */
   get timeoutMs(): Millis {
     const { ackDelayMs, rtoMaxMs } = this.#settings;
-    // Allows for peers that delay their acks.
+    // Wait for at least two ack delays, because the peer may be delaying its ack.
     return Math.min(Math.max(this.#timeoutMs, 2 * ackDelayMs) * this.#backoff, rtoMaxMs);
   }
 
-  /** A packet that was sent only once has been acknowledged. Others are not measured (Karn's algorithm). */
+  /**
+   * Adds a measured round trip. Only measure packets that were sent once, since the ack of a retransmitted packet could
+   * be for either copy (Karn's algorithm).
+   */
   sample(ms: Millis): void {
     this.#backoff = this.#probeBackoff = 1;
     if (this.smoothedMs === undefined) {
@@ -446,14 +505,14 @@ class RoundTrips {
   }
 
   /**
-   * The next probe waits longer until a round trip is measured, because packets that were sent twice measure none.
-   * Otherwise, a peer that has become slow would be sent everything twice.
+   * Doubles the wait before the next probe, until a round trip is measured again. Otherwise, a peer that has become
+   * slow would be sent everything twice, and the retransmitted packets would yield no measurement to correct that.
    */
   probed(): void {
     this.#probeBackoff *= 2;
   }
 
-  /** How long after the last packet a probe is sent if no ack comes (RFC 8985 §7.2). Allows for a delayed ack. */
+  /** How long to wait for an ack before sending a probe: two round trips plus the ack delay (RFC 8985 §7.2). */
   probeAfterMs(): Millis {
     const { ackDelayMs, rtoInitialMs } = this.#settings;
     if (this.smoothedMs === undefined) return rtoInitialMs;
@@ -461,11 +520,15 @@ class RoundTrips {
   }
 }
 
-/** How many bytes may be in flight: slow start and additive increase (RFC 5681), decrease by 0.7 (RFC 9438 §4.6). */
+/**
+ * Limits the bytes in flight. The window grows by slow start and then by additive increase (RFC 5681). It shrinks to
+ * 70% after a loss (RFC 9438 §4.6), and to its minimum after a timeout.
+ */
 class CongestionWindow {
   readonly #settings: LinkSettings;
   readonly #datagramBytes: number;
   readonly #minBytes: number;
+  /** The window size at which slow start ends. */
   #threshold = Infinity;
   bytes: number;
 
@@ -476,14 +539,18 @@ class CongestionWindow {
     this.bytes = Math.max(settings.windowBytesInitial, this.#minBytes);
   }
 
-  /** @param wasFull whether packets waited for the window. Otherwise, it must not grow */
+  /**
+   * Grows the window after an ack for this many bytes.
+   * @param wasFull whether data had to wait for the window. If not, the ack does not show that the network could carry
+   * more, so the window keeps its size.
+   */
   acknowledged(bytes: number, wasFull: boolean): void {
     if (!wasFull) return;
     const growth = this.bytes < this.#threshold ? bytes : (bytes * this.#datagramBytes) / this.bytes;
     this.bytes = Math.min(this.bytes + growth, Math.max(this.#settings.windowBytesMax, this.#minBytes));
   }
 
-  /** The caller calls this at most once per window of packets. */
+  /** Shrinks the window after a loss. Call it at most once per window of packets. */
   lost(): void {
     this.#threshold = Math.max(this.bytes * 0.7, this.#minBytes);
     this.bytes = this.#threshold;
@@ -495,7 +562,7 @@ class CongestionWindow {
   }
 }
 
-/** The longest message that fits into one datagram. */
+/** The size of the longest message that fits into one datagram, after the packet header and the 2-byte frame length. */
 export function frameBytesOf(datagramBytes: number): number {
   return datagramBytes - dataHeaderBytes - 2;
 }

@@ -1,3 +1,17 @@
+// The data of one member of an ordered group, and the inputs and effects of its state machine (machine.ts). The classes
+// here only hold data. The protocol's rules are functions in the other files, which take this state as an argument.
+//
+// `MemberState` lasts as long as the member. It contains an `Epoch`, the state for the installed view, which is
+// replaced with each new view, and a `FlushState` for the view change in progress.
+//
+// - A "view" is a numbered list of members, and a "rank" is the index of a member in it.
+// - A "round" is a batch of messages from one sender. It is "stable" once all members have delivered it, and its
+//   messages are "settled" once their sender knows that.
+// - Total order comes in two forms. Either the first member, the "sequencer", orders all messages, or every member
+//   proposes a "key" (a place in the order) for each round and the highest key wins (the ISIS algorithm).
+// - A "flush" is a view change. The first member of the new view leads it, and decides on the "cut", which says which
+//   rounds the old view delivers.
+// - A "step" is one call of the machine, which handles a batch of inputs and returns effects.
 import { Deadlines, type Address, type Millis, type NodeId } from '@grp/core';
 import type { Delivery, Gap, InstalledView, Order, OrderingMember, OrderingView } from './api.ts';
 import type { OrderingConfig } from './config.ts';
@@ -13,21 +27,21 @@ import {
 } from './messages.ts';
 import { CausalOrder, fifoOrder, SenderLog, TotalOrder, type HeldRound, type OrderRule } from './orders.ts';
 
-// What a member knows, and what goes into and out of its machine. The rules are functions in the other files: each takes
-// this state first.
-
-/** What the network knows about unfinished messages. The machine only reads it, before it repeats a message. */
+/**
+ * Tells the machine what is still in transit on its links, so that it does not retransmit a message that is just slow.
+ */
 export interface Lines {
-  /** The messages to this peer that have neither arrived nor are lost. */
+  /** The messages to this peer that are still in flight. */
   underWay(peer: Address): readonly Message[];
-  /** All bytes from this peer so far, if one of its messages has arrived in part. */
+  /** The total bytes received from this peer, or undefined unless one of its messages has only partly arrived. */
   arrivedBytes(peer: Address): number | undefined;
 }
 
-/** What `seemsLost` has seen while one response is overdue. */
+/** What `seemsLost` (repeats.ts) remembers between its checks of one overdue response. */
 export interface Wait {
+  /** The previous check found nothing in flight. */
   wasQuiet?: boolean;
-  /** The peer's `arrivedBytes`, and when they last changed. */
+  /** The first and the latest value of the peer's `arrivedBytes` during this wait, and when it last changed. */
   arrival?: { readonly firstBytes: number; readonly lastBytes: number; readonly at: Millis };
 }
 
@@ -36,49 +50,58 @@ export class MemberState {
   readonly self: OrderingMember;
   readonly order: Order;
   readonly config: OrderingConfig;
-  /** Total order: this member can work with a sequencer. */
+  /** Whether this member offers to use a sequencer. A view has a sequencer only if all its members do. */
   readonly isAble: boolean;
   lines: Lines | undefined;
-  /** The time of this step. */
+  /** The time of the current step. */
   now: Millis = 0;
   readonly timers = new Deadlines<TimerName>();
-  /** The effects of this step, in order. */
+  /** The effects that the current step has produced so far, in order. */
   effects: Effect[] = [];
-  /** Own messages that have not been sent yet, and their bytes. */
+  /** This member's messages that are waiting to be sent. */
   outbox: Uint8Array[] = [];
   outboxBytes = 0;
-  /** The number of the last own message. It counts from 1 after each start. */
+  /** The sequence number of the last message that was added to the outbox. It counts from 1 after each start. */
   lastSequence = 0;
-  /** The sequence in the last effect `settled`. */
+  /** The sequence number in the last `settled` effect. */
   reportedSettled = 0;
-  /** Checksums of delivered messages that may come again, by sender and sequence. See `duplicates.ts`. */
+  /** The checksums of delivered messages that the group might order again, by sender and sequence (duplicates.ts). */
   readonly deliveredApart = new Map<NodeId, Map<number, number>>();
-  /** The installed view. */
+  /** The state for the installed view. It is undefined before the first view, and after an exclusion. */
   epoch: Epoch | undefined;
-  /** Messages that the group has delivered, as far as this member knows. */
+  /** How many messages the group has delivered, as far as this member knows. */
   position = 0;
-  /** The greatest known view number. */
+  /** The highest view number that the application has set. */
   lastView = 0;
   isExcluded = false;
-  /** The last installed view, also after an exclusion. */
+  /** The last view that this member installed. Unlike `epoch`, it is kept after an exclusion. */
   lastInstalled: OrderingView | undefined;
-  /** The tag of `lastInstalled`, or of the last view under an earlier id of this member; 0: none. See `merge.ts`. */
+  /**
+   * A hash that identifies `lastInstalled`, or the last view that this member was in under an earlier id. It is 0 if
+   * there is no such view. See `tagOf` in merge.ts.
+   */
   lastViewTag = 0;
-  /** By member, the last two views with it that were installed here. The member that left first comes first. */
+  /**
+   * For each member id, the numbers of the last two views installed here that contained that member. The members that
+   * left longest ago come first.
+   */
   readonly sharedViews = new Map<string, readonly [before: number, last: number]>();
-  /** A cut has named a view that this member has missed. The next installed view reports it, even with another cut. */
+  /**
+   * Set when a cut names a view that this member was not part of. The next installed view reports this as `isMerged`,
+   * even if the flush starts over with a different cut.
+   */
   hasMissedView = false;
-  /** The last view about which a difference was reported. */
+  /** The number of the last view for which a `disagreement` was reported, so that each view gets only one. */
   disagreedIn = 0;
-  /** Own messages that other members may have delivered, and that are not sent again. */
+  /** How many of this member's messages were reported as `unsettled` since it last installed a view. */
   unknownCount = 0;
-  /** With a sequencer: this member orders nothing. */
+  /** The application has asked this member not to order any messages while it is the sequencer. */
   isHeld = false;
-  /** Messages of the next view, which other members have already installed. */
+  /** Messages of the next view, from members that have already installed it. They wait until this member has too. */
   early: { readonly from: Address; readonly message: OrderMessage }[] = [];
   earlyBytes = 0;
   flush = new FlushState();
-  /** Rejected messages, by reason. */
+  /** The number of rejected messages for each reason. */
   readonly refused = new Map<string, number>();
   readonly counters = {
     delivered: 0,
@@ -101,66 +124,72 @@ export class MemberState {
   }
 }
 
-/** With more members than this, each one acknowledges less often: a message to all would cause as many acks. */
+/**
+ * In a group with more members than this, acks and flush retries are slowed down in proportion to its size. Otherwise a
+ * sender would be flooded, because each multicast causes a response from every member.
+ */
 export const paceMembers = 16;
 
-/** How often a retry doubles `resendMs` at most. */
+/** The most times that exponential backoff doubles `resendMs`. */
 export const resendDoublingsMax = 4;
 
-/** An installed view at one member. A rank is the index of a member in the view. */
+/** A member's state for one installed view. */
 export class Epoch {
   readonly view: OrderingView;
-  /** The own rank. */
+  /** This member's rank. */
   readonly rank: number;
-  /** The other members. */
+  /** The entries of `receivers`, by address. */
   readonly peers: ReadonlyMap<Address, Receiver>;
-  /** Messages that the group had delivered before. */
+  /** How many messages the group had delivered before this view. */
   readonly position: number;
-  /** In total order: the first member numbers the messages of all. Otherwise, the members agree on numbers (ISIS). */
+  /** Whether this view has a sequencer. */
   readonly isSequenced: boolean;
   /**
-   * True for two members in total order. The receiver of a round knows both proposals, and so the agreed key. It delivers at
-   * once, without another message.
+   * True if the view uses ISIS and has exactly two members. The receiver of a round then knows both proposals, so it
+   * can work out the agreed key without waiting for another message.
    */
   readonly isPair: boolean;
-  /** The rounds of each sender, by rank, and those of this member. */
+  /** The rounds of each sender, by rank. */
   readonly logs: readonly SenderLog[];
+  /** This member's entry in `logs`. */
   readonly own: SenderLog;
+  /** Decides which round may be delivered next. */
   readonly rule: OrderRule;
-  /** The same as `rule` if the members agree on numbers (ISIS). */
+  /** The same object as `rule` if the view uses ISIS. Otherwise undefined. */
   readonly total: TotalOrder | undefined;
-  /** Rounds of all senders that are received but not delivered. */
+  /** How many rounds, of all senders, have been received but not yet delivered. */
   held = 0;
 
-  // Sending: rounds, and what the other members have of them.
+  // The sending side (sending.ts): the other members, and the state of this member's rounds.
   readonly others: readonly Address[];
   readonly receivers: readonly Receiver[];
-  /** The own rounds that have no agreed number yet. */
+  /** With ISIS, this member's rounds that have no agreed key yet, oldest first. */
   polls: Poll[] = [];
-  /** The agreed numbers of own rounds that are not stable. */
+  /** With ISIS, the agreed keys of this member's rounds from `stable + 1` on, kept for retransmission. */
   agreedKeys: Key[] = [];
-  /** Own rounds that all members have delivered. */
+  /** All members have delivered this member's rounds up to this one. */
   stable = 0;
+  /** The size of this member's rounds after `stable`, which the send window limits. */
   unstableBytes = 0;
-  /** Some links may not have accepted all own rounds yet. */
+  /** Set when a link may have refused or lost rounds, so that `catchUp` looks for rounds to send again. */
   isBehind = false;
-  /** With a sequencer: the rounds that may lack the acks of a majority, and when they were sent. */
+  /** At the sequencer, the rounds that a majority may not have received yet, and when they were sent. */
   readonly doubtful: { readonly round: number; readonly at: Millis }[] = [];
 
-  // Receiving: by rank, what this member owes to each sender, and expects from it.
+  // The receiving side (receiving.ts). `debts` has one entry for each sender, by rank.
   readonly debts: readonly Debt[];
-  /** Ranks of the senders for whose rounds this step has proposed numbers. */
+  /** The ranks of the senders for which the current step has queued proposals. */
   proposedTo: number[] = [];
-  /** How often in a row the timer `floor` has repeated acks. */
+  /** How many times in a row the `floor` timer has repeated acks. It determines the timer's backoff. */
   floorAttempts = 0;
-  /** Rounds that this member receives before it acknowledges them at once. */
+  /** After delivering this many rounds of a sender, this member acknowledges immediately. */
   readonly ackRounds: number;
-  /** The longest delay of an ack for fewer rounds than `ackRounds`. */
+  /** How long an ack is delayed if fewer than `ackRounds` rounds have been delivered. */
   readonly ackDelayMs: Millis;
 
-  /** Only in a view with a sequencer. */
+  /** Defined only if the view has a sequencer. */
   readonly submissions: Submissions | undefined;
-  /** Only if this member is the sequencer. */
+  /** Defined only if this member is the sequencer. */
   readonly sequencer: SequencerState | undefined;
 
   constructor(state: MemberState, view: OrderingView, { clock, isSequenced = false }: PrepareMessage) {
@@ -173,7 +202,7 @@ export class Epoch {
     this.logs = members.map(() => new SenderLog());
     this.own = this.logs[this.rank] as SenderLog;
     this.total = order === 'total' && !this.isSequenced ? new TotalOrder(this.logs, this.rank, clock) : undefined;
-    // With a sequencer, only one member sends rounds. So their FIFO order is total.
+    // With a sequencer, only one member sends rounds, so delivering them in FIFO order gives a total order.
     this.rule = this.total ?? (order === 'causal' ? new CausalOrder(this.logs) : fifoOrder(this.logs));
     this.isPair = this.total !== undefined && members.length === 2;
     this.receivers = members
@@ -182,10 +211,12 @@ export class Epoch {
     this.peers = new Map(this.receivers.map((receiver) => [receiver.address, receiver]));
     this.others = [...this.peers.keys()];
     this.debts = members.map(() => new Debt());
+    // Large groups acknowledge less often. Scaling stops at a quarter of the send window and a quarter of `resendMs`,
+    // so that it neither stalls the sender nor causes retransmissions.
     const pace = Math.max(1, members.length / paceMembers);
     this.ackRounds = Math.max(config.ackRounds, Math.min(config.ackRounds * pace, config.windowRoundsMax / 4));
     const delayMs = Math.max(config.ackDelayMs, Math.min(config.ackDelayMs * pace, config.resendMs / 4));
-    // Each rank has its own delay, because the sender would lose some of a hundred acks that arrive at the same time.
+    // In a large group, stagger the delay by rank. The sender would lose some of a hundred acks that arrive together.
     this.ackDelayMs = pace === 1 ? delayMs : delayMs * (0.5 + this.rank / members.length / 2);
     if (!this.isSequenced) return;
     this.submissions = new Submissions(state.lastSequence - state.outbox.length);
@@ -193,22 +224,27 @@ export class Epoch {
   }
 }
 
-/** What a member knows about one receiver of its rounds. */
+/** What this member, as a sender, knows about one of the other members. */
 export class Receiver {
   readonly address: Address;
   readonly rank: number;
-  /** The last round that its link has accepted. */
+  /** The last round that was handed to the link to this receiver. It is lowered if the link refuses or loses rounds. */
   handed = 0;
-  /** The queue of its link is full. */
+  /** The link to this receiver has refused a message, and has not yet reported that it has room again. */
   isFull = false;
+  /** How far the receiver has got with this member's rounds, according to its acks. */
   marks: Marks = { have: 0, decided: 0, delivered: 0, floor: 0 };
-  /** The last stable mark that was sent to it. */
+  /** The last value of `Epoch.stable` that was sent to this receiver. */
   sentStable = 0;
-  /** When it last received a missing round or proposal. A busy network moves this time forward. */
+  /**
+   * The start of the retransmission timeout. It is reset when the receiver makes progress and after a retransmission,
+   * and is moved forward while the missing round may still be in flight.
+   */
   progressAt: Millis = 0;
-  /** Resends since then. */
+  /** The number of retransmissions since the receiver last made progress, up to `resendDoublingsMax`. */
   attempts = 0;
   wait: Wait | undefined;
+  /** When this member last responded to the receiver's request for missing rounds. */
   respondedAt: Millis = -Infinity;
 
   constructor(address: Address, rank: number) {
@@ -217,127 +253,149 @@ export class Receiver {
   }
 }
 
-/** The proposals for an own round. */
+/** Collects the proposed keys for one of this member's rounds (ISIS). */
 export interface Poll {
   readonly round: number;
-  /** Ranks of the members that have proposed. */
+  /** The ranks of the members that have proposed a key. */
   readonly heard: Set<number>;
   greatest: Key;
 }
 
-/** What this member still has to send to one sender (acks, proposals), and what it is missing from it. */
+/** The responses (acks and proposals) that this member owes to one sender, and any gap in that sender's rounds. */
 export class Debt {
-  /** Rounds received since marks were last sent to the sender. Infinity: send them at once. */
+  /** How many rounds were delivered since the last ack to this sender. It is set to Infinity to force an ack. */
   unackedRounds = 0;
-  /** A round has arrived since then, and may wait for those of other senders. */
+  /** Without ISIS, a round has arrived since the last ack. It is acknowledged even if it cannot be delivered yet. */
   hasNews = false;
-  /** Rounds that have arrived during a flush, by number, and their bytes. They count only if the cut has them. */
+  /** Rounds that arrived during a flush, by round number. They are used only if the cut includes them. */
   readonly late = new Map<number, MessageOf<'data'>>();
   lateBytes = 0;
-  /** Proposals of this step, for consecutive rounds. */
+  /** The proposals that the current step has queued, for consecutive rounds starting at `round`. */
   proposed: { readonly round: number; readonly counters: number[] } | undefined;
-  /** Agreed numbers that arrived before those of earlier rounds. */
+  /** Agreed keys that cannot be applied yet, because their round or an earlier key is missing. By round number. */
   readonly early = new Map<number, Key>();
-  /** The last agreed number of this sender. These numbers only rise. */
+  /** The last agreed key of this sender's rounds. The next key must be higher. */
   lastKey = noKey;
+  /** When a gap in this sender's rounds appeared. Undefined if there is no gap. */
   gapSince: Millis | undefined;
+  /** How many times the missing rounds have been requested. It determines the backoff. */
   askedCount = 0;
+  /** Whether the gap has been reported to the application. */
   isReported = false;
 }
 
-/** Messages that a member sends together. */
+/** A batch of messages that is about to be sent as a round, or submitted to the sequencer. */
 export interface NewRound {
-  /** The sequence of the first payload. */
+  /** The sequence number of the first payload. */
   readonly firstSequence: number;
   readonly payloads: readonly Uint8Array[];
 }
 
-/** The own messages of a view with a sequencer. */
+/** Follows this member's messages from their submission to the sequencer until they are settled (sequencer.ts). */
 class Submissions {
-  /** The sequence of the first message that this member submits in this view. */
+  /** The sequence number of the first message that this member submits in this view. */
   readonly start: number;
-  /** Sent to the sequencer and not delivered here. */
+  /** The batches that have been submitted, but are not yet completely delivered here. */
   underWay: NewRound[] = [];
+  /** The sequence number of this member's last message that has been delivered here. */
   delivered: number;
+  /** The sequence number of this member's last message that is known to have been delivered everywhere. */
   settled: number;
-  /** Rounds with own messages that are delivered here but perhaps not everywhere. */
+  /**
+   * The sequencer's rounds that contain messages of this member, and are delivered here but perhaps not everywhere.
+   * `sequence` is the last message that is settled when the round becomes stable.
+   */
   unsettled: { readonly round: number; readonly sequence: number }[] = [];
-  /** The link to the sequencer takes nothing at the moment. */
+  /** The link to the sequencer has no room at the moment. */
   isFull = false;
-  /** The sequence of the first message that this link has not taken. */
+  /** The sequence number from which to submit again when that link has room. Infinity if it has refused nothing. */
   refusedFrom = Infinity;
-  /** The last round that all other members have delivered, as the sequencer has said in `stable`. */
+  /** The last of the sequencer's rounds that all other members are known to have delivered. */
   stable = 0;
-  /** By rank, the last round of each other member that has sent `delivered`. */
+  /**
+   * By rank, the last round that each member has confirmed in a DELIVERED message. Members send these directly to each
+   * other when one of them closes, because a closed sequencer cannot collect their acks.
+   */
   readonly deliveredBy = new Map<number, number>();
-  /** By rank, the last delivered round with a message of that member. */
+  /** By rank, the last round delivered here that contained a message of that member. */
   readonly lastRounds = new Map<number, number>();
-  /** After the sequencer has closed: the senders need no `delivered` for the rounds up to this one. */
+  /**
+   * The last round for which the senders need no further DELIVERED from this member. It is undefined until the
+   * sequencer or this member closes.
+   */
   told: number | undefined;
+  /**
+   * The number of retransmissions since one of this member's messages was last delivered, up to `resendDoublingsMax`.
+   */
   attempts = 0;
   wait: Wait | undefined;
 
-  /** @param before the sequence of the last message of earlier views */
+  /** @param before the sequence number of the last message that this member sent in earlier views */
   constructor(before: number) {
     this.start = before + 1;
     this.delivered = this.settled = before;
   }
 }
 
-/** The state of the sequencer. It orders the messages of all members as they arrive. */
+/** The state of the sequencer, which orders the messages of all members as they arrive. */
 class SequencerState {
-  /** The sequence of the next message of each member, by rank. */
+  /** The sequence number that the sequencer expects next from each member, by rank. */
   readonly next = new Map<number, number>();
+  /** The submitted messages that are not in a round yet. `bytes` is their total size. */
   waiting: { readonly sender: number; readonly sequence: number; readonly payload: Uint8Array }[] = [];
   bytes = 0;
   /** The number of messages in all rounds of this view. */
   count = 0;
 }
 
-/** A cut with all its rounds: what the last view still delivers, and which view follows. */
+/** A cut for which this member has all the rounds. It is everything that is needed to install the next view. */
 export interface StoredCut {
+  /** The next view. */
   readonly view: OrderingView;
   readonly prepare: PrepareMessage;
-  /** In order. Empty for a new member. */
+  /** The rounds that the old view still has to deliver, in delivery order. Empty if `isFresh`. */
   readonly plan: readonly HeldRound[];
-  /** The number of messages that the group has delivered after it; 0 for a new member. */
+  /** How many messages the group will have delivered after the cut, or 0 if `isFresh`. */
   readonly position: number;
+  /** This member is new, or was not in the view that the cut ends. */
   readonly isFresh: boolean;
 }
 
-/** The change to the next view. */
+/** The state of a view change (flush.ts). Only `stored` and `startedAt` carry over if the flush starts over. */
 export class FlushState {
-  /** The view to come; undefined: no flush. */
+  /** The view that is being installed. Undefined if no flush is in progress. */
   target: OrderingView | undefined;
+  /** The ranks of the members of `target`. */
   ranks: ReadonlyMap<Address, number> = new Map();
   startedAt: Millis = 0;
-  /** How often the timer `flush` has ended for this target. */
+  /** How many times `retryFlush` has run for this target. */
   retryCount = 0;
   /** The leader has asked for the state of this member. */
   isAsked = false;
-  /** The cut of the target, once it has arrived. */
+  /** The leader's cut for this target, once it has arrived. */
   prepare: PrepareMessage | undefined;
-  /** The last complete cut. */
+  /** The last cut for which this member had all the rounds. It may belong to an earlier, abandoned flush. */
   stored: StoredCut | undefined;
-  /** By sender, the last request for its rounds, and how often that has seemed lost. */
+  /** By sender rank, the pending request for missing rounds, and how many times it has seemed lost. */
   readonly fetches = new Map<number, { readonly wait: Wait; misses: number }>();
-  /** By peer, the last response to a `fetch` for which its link had no room. */
+  /** By peer, the last response to a FETCH that the link had no room for. */
   readonly refusedRefills = new Map<Address, Message>();
 
-  // What the leader, the first member of the target, has heard, by rank.
+  // Only the leader uses the remaining fields. The maps and the set are keyed by rank in `target`.
   readonly states = new Map<number, MessageOf<'state'>>();
-  /** Members that can work with a sequencer. */
+  /** The members that have offered to use a sequencer. */
   readonly able = new Set<number>();
-  /** Members that have all rounds of the cut, each with its position after the cut. */
+  /** The members that have stored the cut, each with the `position` that it has reported. */
   readonly ready = new Map<number, number>();
-  /** The cut that it has sent. */
+  /** The cut that the leader has sent. */
   cut: PrepareMessage | undefined;
-  /** The value of `retryCount` at that time. */
+  /** The value of `retryCount` when the cut was first sent. */
   cutAtRetry = 0;
+  /** The leader has told the members to install the view. */
   isInstalled = false;
 }
 
-/** The one timer of each kind. */
+/** A member has at most one timer of each kind. `onTimer` in machine.ts dispatches them. */
 export type TimerName = 'resend' | 'stable' | 'ack' | 'floor' | 'gap' | 'catch-up' | 'submit' | 'flush';
 
 /** Emits the effect that sends the message to each of these peers. */
@@ -345,12 +403,12 @@ export function transmit({ effects }: MemberState, to: readonly Address[], messa
   if (to.length > 0) effects.push({ type: 'transmit', to, message });
 }
 
-/** Counts a rejected message of a peer. */
+/** Counts a rejected message or input for the statistics. */
 export function refuse({ refused }: MemberState, reason: string): void {
   refused.set(reason, (refused.get(reason) ?? 0) + 1);
 }
 
-/** Sets a timer, unless it is set already. */
+/** Sets a timer, unless it is already running. A running timer keeps its deadline, even if `at` is earlier. */
 export function arm({ timers }: MemberState, timer: TimerName, at: Millis): void {
   if (timers.get(timer) === undefined) timers.set(timer, at);
 }
@@ -358,35 +416,44 @@ export function arm({ timers }: MemberState, timer: TimerName, at: Millis): void
 /** The inputs of the machine. */
 export type Input =
   /**
-   * The application sends a message. It is refused if the queue is full, except with `isAccepted`: the queue had room when
-   * the caller asked, and a view change may have put messages back into it since.
+   * The application sends a message. It is refused if the outbox is full, unless `isAccepted` says that the caller has
+   * already checked for room. A view change may have put messages back into the outbox since that check.
    */
   | { readonly type: 'send'; readonly payload: Uint8Array; readonly isAccepted?: boolean }
   | { readonly type: 'receive'; readonly from: Address; readonly message: Message | Malformed }
   /** The application has set a new view. */
   | { readonly type: 'view'; readonly view: OrderingView }
-  /** With a sequencer: it orders no messages while it is held. */
+  /** Pauses or resumes the ordering of messages whenever this member is the sequencer. */
   | { readonly type: 'hold'; readonly isHeld: boolean }
-  /** A link refused a message for this peer. `round` is set if it was a round. With `message`, less is sent again. */
+  /**
+   * The link to this peer had no room for a message. Set `round` if the message was of type `data`. Passing `message`
+   * lets the machine retransmit less.
+   */
   | { readonly type: 'full'; readonly peer: Address; readonly round: number | undefined; readonly message?: Message }
-  /** A link has room again, or it may have lost messages in both directions. */
+  /** The link has room again (`writable`), or may have lost messages in both directions (`reset`). */
   | { readonly type: 'writable' | 'reset'; readonly peer: Address };
 
 /** The effects that the machine asks for, in order. */
 export type Effect =
   /** Send the message to each of these peers. */
   | { readonly type: 'transmit'; readonly to: readonly Address[]; readonly message: Message }
-  /** `skipped` comes before the others and needs no action: this member delivered that message before it was away. */
+  /**
+   * Pass `deliveries` to the application. `skipped` needs no action: it is a message that precedes them in the order,
+   * and that this member had already delivered before it was separated from the sender.
+   */
   | { readonly type: 'deliver'; readonly deliveries: readonly Delivery[]; readonly skipped?: Delivery }
   | { readonly type: 'install'; readonly installed: InstalledView }
-  /** A flush has started. Until `install`, only messages of the last view are delivered. */
+  /** A view change has started. Until `install`, only messages of the old view are delivered. */
   | { readonly type: 'flush'; readonly number: number }
   /** This member is not in the new view. */
   | { readonly type: 'excluded'; readonly number: number }
   | { readonly type: 'gap'; readonly gap: Gap }
-  /** A peer has other members or settings for this view. `difference` is the rest of a sentence about the peer. */
+  /**
+   * A peer has different members or settings for this view. `difference` completes a sentence about the peer, such as
+   * "has order fifo (here: total)".
+   */
   | { readonly type: 'disagreement'; readonly number: number; readonly peer: Address; readonly difference: string }
-  /** The own messages with these sequences, both included, may be lost. They are not sent again. */
+  /** This member's messages with the sequence numbers `from` to `to`, inclusive, may be lost. They are not resent. */
   | { readonly type: 'unsettled'; readonly from: number; readonly to: number }
-  /** All own messages up to this one have been delivered by all members, or were reported as `unsettled`. */
+  /** All members have delivered this member's messages up to `sequence`, except those reported as `unsettled`. */
   | { readonly type: 'settled'; readonly sequence: number };

@@ -1,5 +1,8 @@
-// Members tell each other their list of members and their settings, so that each learns of a difference. Nothing is refused
-// because of it: some differences do no harm, and members of release 0.2.0 say nothing.
+// Detects members that are configured differently. During a view change (flush.ts), members send each other their
+// "terms": a summary of the member list and the settings that they use for the new view.
+//
+// A difference is reported to the application, but does not stop the view change. Some differences are harmless, and
+// members that run release 0.2.0 send no terms at all.
 import type { Address } from '@grp/core';
 import { crc32, utf8 } from '@grp/core/wire';
 import type { OrderingView } from './api.ts';
@@ -8,9 +11,13 @@ import { transmit, type MemberState } from './state.ts';
 
 type Terms = MessageOf<'terms'>;
 
+/** An order is transmitted as its index in this list. */
 const orders = ['fifo', 'causal', 'total'] as const;
 
-/** The settings by which a member refuses the messages of another. New ones go to the end. */
+/**
+ * The settings that can make a member refuse another member's messages. Their values are transmitted in this order, so
+ * add new settings at the end.
+ */
 const sharedSettings = [
   'payloadBytesMax',
   'windowRoundsMax',
@@ -20,15 +27,19 @@ const sharedSettings = [
   'clockLeapMax',
 ] as const;
 
-/** Tells these members what this one has for the view. */
+/** Sends this member's terms for the view to the given peers. */
 export function sendTerms(state: MemberState, view: OrderingView, to: readonly Address[]): void {
   if (to.length > 0) transmit(state, to, termsOf(state, view));
 }
 
-/** Reports the first difference in a view, and responds, so that the sender learns of it, too. */
+/**
+ * Compares a peer's terms with this member's. If they differ, replies so that the peer notices too, and reports the
+ * difference. Only one difference is reported per view.
+ */
 export function onTerms(state: MemberState, from: Address, theirs: Terms): void {
   const view = state.flush.target ?? state.epoch?.view;
-  if (view?.number !== theirs.view) return; // the sender repeats them while it waits
+  // Terms for a different view can be ignored, because the sender repeats them while it waits for this member.
+  if (view?.number !== theirs.view) return;
   const own = termsOf(state, view);
   const difference = differenceOf(own, theirs, view);
   if (difference === undefined) return;
@@ -52,11 +63,12 @@ function termsOf({ order, isAble, config }: MemberState, { number, members }: Or
   };
 }
 
-/** Tells lists of names apart. */
+/** Returns a checksum of a list of names, which depends on their order. */
 export function digestOf(names: readonly string[]): number {
   return crc32(utf8(names.join(' '))) >>> 0;
 }
 
+/** Describes the first difference as the rest of a sentence about the peer. Returns undefined if there is none. */
 function differenceOf(own: Terms, theirs: Terms, { members }: OrderingView): string | undefined {
   const here = `here: ${members.map(({ address }) => address).join(', ')}`;
   if (theirs.memberSet !== own.memberSet) return `has other members (${here})`;
@@ -66,6 +78,7 @@ function differenceOf(own: Terms, theirs: Terms, { members }: OrderingView): str
     ['sequencer', theirs.sequencer === 1, own.sequencer === 1],
     ...sharedSettings.map((name, index) => [name, theirs.settings[index], own.settings[index]]),
   ];
-  const [name, their, ours] = values.find(([, one, other]) => one !== undefined && one !== other) ?? [];
+  // Skip values that the peer has not sent or that are unknown here, since it may run a different release.
+  const [name, their, ours] = values.find(([, remote, local]) => remote !== undefined && remote !== local) ?? [];
   return name === undefined ? undefined : `has ${name} ${their} (here: ${ours})`;
 }

@@ -1,3 +1,13 @@
+// The life of a view (a numbered list of members) at one member. machine.ts and flush.ts call these functions:
+//
+// - `install` ends the old view and starts the next, once the view change, called the "flush", is complete.
+// - `receiveOrdered` passes the messages of the installed view on to sending.ts, receiving.ts and sequencer.ts.
+// - `settle` runs after each batch of inputs, and delivers and sends whatever has become possible.
+// - `reportSettled` and `loseOwn` tell the application what became of its messages. A message is "settled" when all
+//   members are known to have delivered it. If the group continues without this member first, it is "unsettled".
+//
+// An "epoch" is this member's state for one view (state.ts), and a "round" is a batch of messages from one sender. The
+// "cut" is the flush's decision on which rounds the old view delivers.
 import type { Address } from '@grp/core';
 import type { Delivery, OrderingMember } from './api.ts';
 import { forgetJoiners, isDuplicate, rememberUnstable } from './duplicates.ts';
@@ -19,12 +29,14 @@ import {
 } from './sequencer.ts';
 import { Epoch, refuse, type MemberState, type StoredCut } from './state.ts';
 
-// How views begin and end, and what happens in them.
-
-/** Ends the last view with this cut, and starts the next one. */
+/**
+ * Ends the old view with this cut, and starts the next view. If this member was not in the view that the cut ends
+ * (`isFresh`), it delivers nothing more, and gives up its unsettled messages instead.
+ * @param position how many messages the group has delivered before the new view
+ */
 export function install(state: MemberState, { view, prepare, plan, isFresh }: StoredCut, position: number): void {
   if (isFresh) loseOwn(state);
-  else if (state.epoch !== undefined) finish(state, state.epoch, plan, view.members);
+  else if (state.epoch !== undefined) finishView(state, state.epoch, plan, view.members);
   const { unknownCount } = state;
   const merged = state.hasMissedView && !isFresh ? { isMerged: true } : {};
   state.unknownCount = 0;
@@ -33,6 +45,7 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
   state.position = position;
   state.epoch = new Epoch(state, view, prepare);
   state.effects.push({ type: 'install', installed: { view, position, isFresh, unknownCount, ...merged } });
+  // A later flush may have installed this view only in order to end it. Its messages are not handled in that case.
   if (state.flush.target !== undefined) return;
   const { early } = state;
   dropEarly(state);
@@ -40,8 +53,10 @@ export function install(state: MemberState, { view, prepare, plan, isFresh }: St
 }
 
 /**
- * The sequence of the last own message that needs no further acknowledgement. The own delivery proves nothing: in FIFO
- * order, a member without a network still delivers to itself. Messages of earlier views were in a cut, or were reported.
+ * Returns the sequence number of this member's last message that needs no further acknowledgement. Messages from
+ * earlier views need none, because they were either part of a cut or reported as unsettled.
+ *
+ * It is not enough that a message was delivered here: in FIFO order, even a disconnected member delivers to itself.
  */
 export function lastSettled({ epoch, lastSequence, outbox }: MemberState): number {
   if (epoch?.submissions !== undefined) return epoch.submissions.settled;
@@ -49,7 +64,7 @@ export function lastSettled({ epoch, lastSequence, outbox }: MemberState): numbe
   return oldest === undefined ? lastSequence - outbox.length : oldest.firstSequence - 1;
 }
 
-/** The only source of the effect `settled`. While this member is excluded, nothing is settled. */
+/** Emits the `settled` effect if more messages have been settled. Does nothing while this member has no view. */
 export function reportSettled(state: MemberState): void {
   const sequence = lastSettled(state);
   if (state.epoch === undefined || sequence <= state.reportedSettled) return;
@@ -57,7 +72,10 @@ export function reportSettled(state: MemberState): void {
   state.effects.push({ type: 'settled', sequence });
 }
 
-/** The group continues without this member. Each own message is now either acknowledged by all members, or reported. */
+/**
+ * Gives up this member's pending messages, because the group has continued without it. Those that all members have
+ * acknowledged are reported as `settled`, and the rest, including the outbox, as `unsettled`.
+ */
 export function loseOwn(state: MemberState): void {
   const { epoch, lastSequence } = state;
   if (epoch === undefined) return;
@@ -71,13 +89,19 @@ export function loseOwn(state: MemberState): void {
   rememberUnstable(state, epoch, [state.self]);
 }
 
+/** Discards the messages that `keepEarly` has kept for the next view. */
 export function dropEarly(state: MemberState): void {
   state.early = [];
   state.earlyBytes = 0;
 }
 
-// Delivers the rest of the last view, and drops rounds that nobody can deliver.
-function finish(state: MemberState, epoch: Epoch, plan: readonly HeldRound[], next: readonly OrderingMember[]): void {
+/** Delivers the old view's remaining rounds as listed in `plan`. Any other undelivered rounds are dropped. */
+function finishView(
+  state: MemberState,
+  epoch: Epoch,
+  plan: readonly HeldRound[],
+  next: readonly OrderingMember[],
+): void {
   receiving.dropAhead(state, epoch);
   const held = epoch.logs.reduce((sum, log) => sum + log.heldBack().rounds, 0);
   state.counters.droppedRounds += held - plan.length;
@@ -88,13 +112,14 @@ function finish(state: MemberState, epoch: Epoch, plan: readonly HeldRound[], ne
   forgetJoiners(state, epoch, next);
 }
 
-/** Handles a message of this view, or keeps it for the next one. */
+/** Handles a message of the installed view, or keeps a message of the next view until that is installed. */
 export function receiveOrdered(state: MemberState, from: Address, message: OrderMessage): void {
   const { epoch, flush } = state;
   if (flush.stored?.view.number === message.view) return keepEarly(state, from, message);
   if (epoch?.view.number !== message.view) return refuse(state, message.view < state.lastView ? 'stale' : 'other-view');
   const peer = epoch.peers.get(from);
   if (flush.target !== undefined) {
+    // The view is suspended during a flush. Rounds are set aside, because the cut may turn out to include them.
     if (peer !== undefined && message.type === 'data') receiving.keepLate(state, epoch, peer.rank, message);
     return refuse(state, 'stale');
   }
@@ -120,6 +145,7 @@ export function receiveOrdered(state: MemberState, from: Address, message: Order
   }
 }
 
+/** Keeps a message from a member that has installed the next view before this member has. */
 function keepEarly(state: MemberState, from: Address, message: OrderMessage): void {
   const { earlyMessagesMax, holdBackBytesMax } = state.config;
   const bytes = 'payloads' in message ? roundBytes(message.payloads) : 0;
@@ -131,7 +157,10 @@ function keepEarly(state: MemberState, from: Address, message: OrderMessage): vo
   state.earlyBytes += bytes;
 }
 
-/** Delivers rounds, then sends own ones, which may be delivered at once, until there is nothing left to do. */
+/**
+ * Delivers and sends rounds until no more progress is possible. This takes a loop, because a delivery can make room in
+ * the send window, and a round that was just sent may be deliverable here immediately. Does nothing during a flush.
+ */
 export function settle(state: MemberState): void {
   const { epoch, counters } = state;
   if (epoch === undefined || state.flush.target !== undefined) return;
@@ -152,6 +181,7 @@ export function settle(state: MemberState): void {
   if (epoch.held > counters.heldRoundsMax) counters.heldRoundsMax = epoch.held;
 }
 
+/** Delivers a round. A sequencer's round mixes several senders, so it is split into "runs" from one sender each. */
 function deliver(state: MemberState, epoch: Epoch, held: HeldRound): void {
   const { round, sender, firstSequence, payloads } = held;
   if (!epoch.isSequenced) return deliverRun(state, epoch, { rank: sender, first: firstSequence, payloads });
@@ -162,13 +192,19 @@ function deliver(state: MemberState, epoch: Epoch, held: HeldRound): void {
   }
 }
 
-/** Neighbouring deliveries become one effect. */
+/**
+ * Delivers consecutive messages from one sender. They are appended to the last effect if that is also a `deliver`. A
+ * message that this member has delivered before (see duplicates.ts) is skipped, but still takes up a position.
+ */
 function deliverRun(state: MemberState, { view }: Epoch, { rank, first, payloads }: Run): void {
   const { effects, counters } = state;
   const { id: sender } = view.members[rank] as OrderingMember;
   const mayRepeat = state.deliveredApart.has(sender);
   let last = effects.at(-1);
-  if (last?.type !== 'deliver') effects.push((last = { type: 'deliver', deliveries: [] }));
+  if (last?.type !== 'deliver') {
+    last = { type: 'deliver', deliveries: [] };
+    effects.push(last);
+  }
   let deliveries = last.deliveries as Delivery[];
 
   let sequence = first;

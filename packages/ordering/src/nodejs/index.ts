@@ -59,23 +59,23 @@ import {
 } from '../create-ordering.ts';
 import { commonEvents, Listeners } from '../listeners.ts';
 
-/** A member of a view: its `host:port`, or an object with that address and the `id` that it was opened with. */
+/** A member of a view: its `host:port`, or an object with that address and the `id` that the member was opened with. */
 export type OpenedOrderingMember = string | OrderingMemberInput;
 
 /** The options of `openOrdering`. Only `bind` is required. */
 export interface OpenOrderingOptions
   extends Omit<OpenLinksOptions, 'config' | 'streams'>, Pick<OrderingOptions, 'sequencer' | 'config'> {
-  /** Default `total`. All members need the same. */
+  /** The order of delivery (default `total`). All members must use the same order. */
   readonly order?: Order | undefined;
-  /** The members of view 1, including this one. Without them, messages wait for `setView`. */
+  /** The members of view 1, including this member. If you omit them, messages wait until you call `setView`. */
   readonly members?: readonly OpenedOrderingMember[] | undefined;
-  /** Default: the address. A member that can restart at the same address needs a new id for each start. */
+  /** This member's id (default: its address). A member that restarts at the same address needs a new id each time. */
   readonly id?: string | undefined;
   /** Converts messages to bytes and back (default: JSON). */
   readonly codec?: Codec | undefined;
 }
 
-/** The events of `Ordering`, with one decoded `message` in place of each delivery. */
+/** The events of `Ordering`, except that each delivered message is decoded and emitted as a `message` event. */
 export interface OpenedOrderingEvents<Message> extends Omit<OrderingEvents, 'deliver' | 'unsettled'> {
   readonly message: Omit<Delivery, 'payload'> & { readonly payload: Message };
   readonly unsettled: { readonly messages: readonly UnsettledMessage<Message>[] };
@@ -84,29 +84,36 @@ export interface OpenedOrderingEvents<Message> extends Omit<OrderingEvents, 'del
 /** An event as `events()` gives it, with its name in `type`. */
 export type OpenedOrderingEvent<Message = unknown> = Typed<OpenedOrderingEvents<Message>>;
 
-/** A member with its own socket, whose messages are values. */
+/** A member that owns its socket, and sends and receives values instead of bytes. Its codec converts them. */
 export interface OpenedOrdering<Message = unknown>
   extends
     Omit<Ordering, 'send' | 'setView' | 'unsettled' | 'on' | 'events' | keyof Closable>,
     Closable,
     AsyncDisposable {
-  /** As `Ordering.send`. Also throws the errors of the codec. */
+  /**
+   * Encodes a message and sends it to all members, including this one. Returns false, and sends nothing, if the queue
+   * is full. Throws the same errors as `Ordering.send`, and also throws if the codec fails.
+   */
   send(message: Message): boolean;
   /**
-   * As `Ordering.setView`. Resolves when the host names have been looked up and the change has begun.
+   * Starts the change to a new view, like `Ordering.setView`, but also accepts host names. Resolves when they have been
+   * looked up and the change has begun. The event `view` follows when the view is installed.
    * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, ORDERING_VIEW_INVALID, ORDERING_CLOSED, ORDERING_TIMEOUT
    */
   setView(
     view: { readonly number: number; readonly members: readonly OpenedOrderingMember[] },
     options?: WaitOptions,
   ): Promise<void>;
-  /** As `Ordering.unsettled`. A message that the codec cannot read goes to `onError` instead. */
+  /**
+   * Returns this member's messages that not all members have acknowledged, oldest first. A message that the codec
+   * cannot decode is left out, and reported to `onError`.
+   */
   unsettled(): readonly UnsettledMessage<Message>[];
   on<Name extends keyof OpenedOrderingEvents<Message>>(
     event: Name,
     listener: (value: OpenedOrderingEvents<Message>[Name]) => void,
   ): Cancel;
-  /** The events from now on. The iteration ends when the member is closed. */
+  /** Iterates over all future events. The iteration ends when the member is closed. */
   events(options?: IterateOptions): AsyncIterableIterator<OpenedOrderingEvent<Message>>;
 }
 
@@ -128,7 +135,7 @@ const checks = {
 
 /**
  * Opens a UDP socket and creates a member of an ordered group on it.
- * @throws GrpError as `openLinks`, `createOrdering` and `setView`
+ * @throws GrpError with the same codes as `openLinks`, `createOrdering` and `setView`
  * @example
  * const group = await openOrdering<string>({ bind: '10.0.0.1:7100', members: ['10.0.0.1:7100', '10.0.0.2:7100'] });
  * group.on('message', ({ sender, payload }) => console.log(sender, payload));
@@ -141,10 +148,15 @@ export async function openOrdering<Message = unknown>(options: OpenOrderingOptio
   return opening(signal, () => open<Message>(given));
 }
 
+/**
+ * Builds the three layers of a member: reliable links on a UDP socket, an `OrderingNode` that orders bytes on those
+ * links, and the wrapper that converts between bytes and values. Closes the socket again if a later step fails.
+ */
 async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrdering<Message>> {
   const { order = 'total', sequencer, config, id, codec = jsonCodec, onError, members: wanted, ...given } = options;
   const { clock = systemClock() } = given;
   const logger = guardedLogger(given.logger);
+  // Copy the list before the first `await`, in case the caller modifies it.
   const members = wanted?.map((member) => (typeof member === 'string' ? member : { ...member }));
   const links = await openLinks({ ...given, config: { announcesAddress: true }, logger, onError });
   let group: OrderingNode | undefined;
@@ -154,7 +166,7 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
   };
   try {
     const self = { id: id ?? links.self, address: links.self };
-    const own = {
+    const nodeOptions = {
       order,
       sequencer,
       config,
@@ -165,7 +177,8 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
       clock,
       ...(given.logger && { logger }),
     };
-    group = new OrderingNode(own, codec === jsonCodec ? 'shared' : 'copied');
+    // The JSON codec returns new bytes for each message. Another codec might reuse its buffer, so its bytes are copied.
+    group = new OrderingNode(nodeOptions, codec === jsonCodec ? 'shared' : 'copied');
     if (members !== undefined) {
       const first = await resolveMembers(members, links.self);
       if (!first.some((member) => member.id === self.id && member.address === self.address)) {
@@ -182,6 +195,7 @@ async function open<Message>(options: OpenOrderingOptions): Promise<OpenedOrderi
   }
 }
 
+/** Resolves host names to addresses of the same IP family as `self`. A member's id defaults to its resolved address. */
 function resolveMembers(members: readonly OpenedOrderingMember[], self: Address): Promise<OrderingMemberInput[]> {
   const family = isIP(parseAddress(self).host) === 6 ? 6 : 4;
   return Promise.all(
@@ -197,9 +211,14 @@ interface ValueOptions extends Pick<OpenOptions, 'onError'> {
   readonly codec: Codec;
   readonly logger: Logger;
   readonly clock: Clock;
+  /**
+   * Closes the member and its links. `unseen` lists deliveries that never reached the application, and therefore must
+   * not be acknowledged.
+   */
   readonly release: (unseen: readonly Delivery[]) => Promise<void>;
 }
 
+/** Wraps a member that handles bytes in one that encodes and decodes messages with the codec. */
 function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrdering<Message> {
   const { codec, logger, onError, clock, release } = options;
   const report = reporterOf({ onError, logger }, 'ordering.listener');
@@ -211,9 +230,11 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
   const end = (error?: Error): Promise<void> =>
     ending.end(() => {
       listeners.close();
+      // A listener may close the member in the middle of a batch of deliveries. The rest of that batch is unseen.
       return release(decoding.batch.slice(decoding.begun));
     }, error);
-  group.closed.then(end).catch(() => {}); // `closed` has the error
+  // Close the socket if the member fails. An error while closing can be ignored here, because `closed` reports it.
+  group.closed.then(end).catch(() => {});
   for (const name of commonEvents) group.on(name, (value) => listeners.emit(name, value));
   const decoded = (messages: readonly UnsettledMessage[]) => decodeOwn<Message>(messages, codec, report);
   group.on('unsettled', ({ messages }) => listeners.emit('unsettled', { messages: decoded(messages) }));
@@ -251,7 +272,8 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
     settled: (given) => group.settled(given),
     unsettled: () => decoded(group.unsettled()),
     statistics() {
-      const [statistics, undecoded] = [group.statistics(), decoding.undecoded];
+      const statistics = group.statistics();
+      const { undecoded } = decoding;
       return undecoded === 0 ? statistics : { ...statistics, refused: { ...statistics.refused, undecoded } };
     },
     close: () => end(),
@@ -260,6 +282,7 @@ function withValues<Message>(group: Ordering, options: ValueOptions): OpenedOrde
   };
 }
 
+/** Decodes this member's unsettled messages. A message that cannot be decoded is reported and left out. */
 function decodeOwn<Message>(
   messages: readonly UnsettledMessage[],
   codec: Codec,
@@ -275,15 +298,17 @@ function decodeOwn<Message>(
   });
 }
 
+/** The progress of `decodeEach`. */
 interface Decoding {
-  /** The messages that are being passed on, and how many of them have begun. */
+  /** The deliveries that are being passed to the application right now. Empty between two `deliver` events. */
   batch: readonly Delivery[];
+  /** How many deliveries of `batch` have been handled, including the current one. */
   begun: number;
   /** The number of messages that the codec could not read. */
   undecoded: number;
 }
 
-/** Decodes each delivered message and passes it to `take`. */
+/** Decodes each delivered message and passes it to `take`. Skips and counts the messages that cannot be decoded. */
 function decodeEach<Message>(
   group: Ordering,
   { codec, logger, onError }: ValueOptions,
@@ -301,7 +326,8 @@ function decodeEach<Message>(
       } catch (cause) {
         const { sender } = delivery;
         if (decoding.undecoded++ === 0) logger.log('warn', 'ordering.undecoded', { sender, cause: causeText(cause) });
-        // Another member must not be able to flood the process with warnings.
+        // Without `onError`, each report becomes a process warning. Report only the first failure in that case, so that
+        // another member cannot flood this process with warnings.
         if (decoding.undecoded === 1 || onError !== undefined) {
           reporterOf({ onError })(callbackError(`codec.decode of a message from ${sender}`, cause));
         }
