@@ -37,8 +37,8 @@ const [wallMsMin, wallMsMax] = [1e12, 3.6e12];
  *
  * Continuing right after `last` would reuse indexes that clients may already hold as session ids or file versions,
  * either from the lost group or from an earlier restore of the same backup. So the index is derived from the wall
- * clock, which advances faster than any log and is therefore above all of those. If the clock is implausible, the index
- * jumps ahead by at least a billion, plus an amount that still differs from one attempt to the next.
+ * clock. It grows faster than any log, and is therefore above all of those indexes. If the clock is implausible, the
+ * index jumps ahead of `last` by a billion, plus an amount that differs from one attempt to the next.
  */
 export function indexAfterLoss(last: LogIndex, wallMs: number): LogIndex {
   const byClock = Math.floor(Math.abs(wallMs)) * indexesPerMs;
@@ -122,8 +122,8 @@ export interface Survivor {
   /** The snapshot and all usable entries are replayed into this state machine. If it throws, the recovery fails. */
   readonly stateMachine: StateMachine;
   /**
-   * Set this if the state machine keeps its state on disk. The replay may give that state entries that were never
-   * committed, and then marks it as untrusted. Call `onDisk.trust()` after the recovery has succeeded.
+   * Set this if the state machine keeps its state on disk. The recovery marks that state as untrusted before it applies
+   * any command that may not have been committed. Call `onDisk.trust()` after the recovery has succeeded.
    */
   readonly onDisk?: DiskState | undefined;
   /**
@@ -217,7 +217,7 @@ interface Replayed {
   readonly survival: Survival;
   /** The entries to append: a configuration with the survivor as the only voter, and the commands from `prepare`. */
   readonly entries: readonly Entry[];
-  /** The position for a snapshot. It leaves room for `entries`, and for all lost entries that the log knows of. */
+  /** The position at which to store `snapshot`: after all old entries, including known lost ones, and `entries`. */
   readonly position: LogPosition;
   /** Applies `entries`, calls `rewrite`, and returns a snapshot of the resulting state. Call it at most once. */
   readonly snapshot: () => SnapshotPieces;

@@ -189,7 +189,10 @@ export class Replica {
     this.#push({ type: 'space', isLow });
   }
 
-  /** Starts or ends a quarantine. A quarantined server does not lead, but it still stores entries and votes. */
+  /**
+   * Starts or ends the quarantine of a server whose state differs from the majority's. A quarantined server does not
+   * lead, but it still votes and stores entries.
+   */
   standAside(isAside: boolean): void {
     this.#push({ type: 'aside', isAside });
   }

@@ -6,8 +6,8 @@
 // - Once an hour, it slowly reads the snapshot and the log, which makes the storage verify their checksums.
 // - Every ten seconds, it checks that none of the log's files has been removed or replaced.
 //
-// node.ts also calls `repair` when an ordinary read runs into corruption. Each finding is logged, and appears in the
-// server's status for a day.
+// node.ts also calls `repair` when an ordinary read runs into corruption. Findings are logged, and the latest one
+// appears in the server's status for a day.
 import { GrpError, sleep, type Clock, type Logger, type Millis } from '@grp/core';
 import { isUnreadable, type Log } from '@grp/storage';
 import type { RaftStatus } from '../protocol/machine.ts';
@@ -49,7 +49,7 @@ export class Scrubber {
     return found !== undefined && this.#parts.clock.now() < found.at + suspectMs ? found.problem : undefined;
   }
 
-  /** Runs until `stop` is called or the log is closed. Rejects on any other failure of the checks. */
+  /** Runs until `stop` is called or the log is closed. Rejects if the check for missing files fails. */
   async run(): Promise<void> {
     await Promise.all([this.#watchFiles(), this.#scrub()]).catch((cause: unknown) => {
       const isClosed = cause instanceof GrpError && cause.code === 'STORAGE_CLOSED';

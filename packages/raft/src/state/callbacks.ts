@@ -198,7 +198,7 @@ export function decoded(bytes: Uint8Array, codec: Codec): unknown {
   return decodeCopy(bytes, codec);
 }
 
-/** Copies bytes, so that a `Buffer` stays a `Buffer`. Calling `bytes.slice()` on a `Buffer` would not copy it. */
+/** Returns a copy of the same class as `bytes`. For a `Buffer`, `bytes.slice()` would only return a view. */
 export function copyOfBytes(bytes: Uint8Array): Uint8Array {
   return Uint8Array.prototype.slice.call(bytes);
 }

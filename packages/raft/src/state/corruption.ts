@@ -1,8 +1,8 @@
-// Detects that a state machine's database is corrupt, by passing the errors of all its functions to the application's
-// `isCorruption`. value-machine.ts wraps each function with the guard in this file.
+// Detects that a state machine's database is corrupt, by passing the errors of its functions to the application's
+// `isCorruption`. value-machine.ts wraps each function that accesses the state with the guard in this file.
 //
-// After the first such error, none of the machine's functions is called again, and a snapshot that is in progress fails
-// at its next part. Otherwise, a snapshot could carry the corrupt data to other servers under a valid checksum.
+// After the first such error, none of these functions is called again, and a snapshot that is in progress fails at its
+// next part. Otherwise, a snapshot could carry the corrupt data to other servers under a valid checksum.
 import { causeText, type GrpError } from '@grp/core';
 import { isThenable } from '@grp/core/edge';
 import { raftError } from '../errors.ts';

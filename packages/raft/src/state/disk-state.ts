@@ -5,8 +5,8 @@
 // At startup, `DiskState.resume` chooses one of three outcomes:
 // - Keep the state, if it fits the snapshot and the log.
 // - Restore it from the snapshot, if it is too old, comes from a different history, or is marked as untrusted.
-// - Refuse to start, if it is ahead of the log, or is untrusted and there is no snapshot. The state may be the newest
-//   copy of the data, so the server does not overwrite it.
+// - Refuse to start, if it has entries that the log lacks and cannot fetch again, or if it is untrusted, not empty, and
+//   there is no snapshot. The state may be the newest copy of the data, so the server does not overwrite it.
 //
 // The log is replayed even if the state is kept, because the client sessions and the state machine's version (ADR 26)
 // are held in memory. During this replay, `skips` prevents commands and migrations from being applied twice.
@@ -254,9 +254,9 @@ export class DiskState {
  * Returns the last index up to `through` at which the version may have changed. If `tail` has no such entry, that is
  * the index before the tail, because older entries are not inspected.
  *
- * Reads wait for the replay to reach this index rather than `through`. The replay needs a majority only for the newest
- * entries, which the server does not know to be committed. If those are plain commands, the server can thus serve stale
- * reads without a majority.
+ * Reads wait for the replay to reach this index rather than `through`. After a restart, the server may not know that
+ * its newest entries are committed, so it cannot replay them until a majority is available. If those entries are plain
+ * commands, it can still serve stale reads in the meantime.
  * @param tail the newest entries of the log
  */
 function lastVersionChange(tail: readonly Entry[], through: LogIndex): LogIndex {

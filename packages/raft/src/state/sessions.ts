@@ -95,8 +95,8 @@ export const sessionRules: SessionRules = {
  *
  * A state on disk (disk-state.ts) needs special care. After a restart, the server skips the commands that the state
  * already has, and stores a short placeholder instead of their responses. The same response may thus take 1 MiB on one
- * server and a few bytes on another, so real sizes cannot decide which sessions to close. Each response is then treated
- * as having `nominalBytes`. If the real total exceeds the limit, the server replaces long responses with the
+ * server and a few bytes on another, so real sizes cannot decide which sessions to close. Instead, every response is
+ * assumed to take `nominalBytes`. If the real total exceeds the limit, the server replaces long responses with the
  * placeholder, which still prevents their commands from being applied again.
  */
 export class SessionTable {

@@ -17,7 +17,10 @@ export interface StateFunctions<State, Command, Answer> {
   versionOf?(command: Command): number | undefined;
   /** Upgrades the state from `version - 1` to `version`, either in place or by returning a new state. */
   migrate?(state: State, version: number): State | void;
-  /** Applies a command and returns the response. `version` is the group's version, if this machine declares one. */
+  /**
+   * Applies a command by changing `state` in place, and returns the response. `version` is the group's version, if this
+   * machine declares one.
+   */
   apply(state: State, command: Command, version: number): Answer;
   /**
    * Yields a large state in parts, and requires `restore`. The parts are read while later commands are being applied,
@@ -34,7 +37,7 @@ export function machineOfState<State, Command, Answer>(
 ): VersionedStateMachine<Command, Answer, never> & { readonly state: () => State } {
   // Pass the initial state through the snapshot encoding, so that it looks the same before and after the first restore.
   // This uses the older encoding, in which a typed array becomes a plain object, because every release must apply the
-  // log to the same initial state, even in a group that is still at format level 1 (ADR 20).
+  // log to the same initial state, and because a new group starts at format level 1 (ADR 20).
   const { bytes } = encodeOlderState(functions.initial);
   const initial = (): State => decodeState(bytes).state as State;
   let state = initial();

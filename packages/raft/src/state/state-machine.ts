@@ -221,7 +221,10 @@ export interface TypedStateMachine<Command = unknown, Answer = unknown, Query = 
   apply(command: Command, index: LogIndex): Answer;
   /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query): Result;
-  /** Returns the whole state as a value for `restore`. If it throws, the log is kept, and `onError` gets the error. */
+  /**
+   * Returns the whole state as a value for `restore`. If it fails, the log is not compacted, and `onError` gets the
+   * error.
+   */
   snapshot(): unknown;
   /** Replaces the state with one that `snapshot` returned. If it returns a promise, the server waits for it. */
   restore(state: unknown): void;
@@ -249,8 +252,8 @@ export interface VersionedStateMachine<Command = unknown, Answer = unknown, Quer
   /** Responds to `RaftClient.read` without changing the state. */
   query?(query: Query, version: number): Result;
   /**
-   * Returns the whole state as a value for `restore`. If it throws, the log is kept, and `onError` gets the error. A
-   * generator can yield a large state in parts, which are read while later commands are being applied.
+   * Returns the whole state as a value for `restore`. If it fails, the log is not compacted, and `onError` gets the
+   * error. A generator can yield a large state in parts, which are read while later commands are being applied.
    */
   snapshot(version: number): unknown;
   /**

@@ -3,7 +3,7 @@
 //
 // The adapter does the following:
 // - It decodes each command and encodes the response. If `apply` throws, the command is refused, and the error becomes
-//   the response. Only errors that are specific to this server, such as a lack of memory, stop the server.
+//   the response. An error that is specific to this server, such as a lack of memory, stops the server instead.
 // - It runs the application's migrations when a log entry raises the state machine's "version" (ADR 26). This number
 //   belongs to the application, whereas the "format level" (ADR 20) says which of grp's formats the group may use.
 // - It computes digests of each command's outcome and of the whole state, which servers compare to detect replicas that
@@ -84,7 +84,8 @@ const decoder = new TextDecoder();
 
 /**
  * Turns a state machine for values into the state machine for bytes that a server needs. With `jsonCodec`, a snapshot
- * fails if the state contains a `Map`, a `Set`, a `bigint` or a typed array. Use `openRaft` or a role to store those.
+ * fails if the state contains a `Map`, a `Set` or a `bigint`, and a typed array comes back as a plain object, with a
+ * warning. Use `openRaft` or a role to store such values.
  * @throws GrpError ARGUMENT_INVALID
  */
 export function typedStateMachine<Command, Answer, Query = Command, Result = Answer>(

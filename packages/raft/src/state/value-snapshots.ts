@@ -79,8 +79,8 @@ export class ValueSnapshots {
   }
 
   /**
-   * Undefined if the state is complete and may be read. During an asynchronous restore, and after a failed one, this is
-   * a promise that resolves when a restore succeeds.
+   * Undefined if the state is complete and may be read. During an asynchronous restore, and after any restore has
+   * failed, this is a promise that resolves when a restore succeeds.
    */
   get restoring(): Promise<void> | undefined {
     return this.#restoring?.promise;
@@ -107,6 +107,7 @@ export class ValueSnapshots {
     if (parts !== undefined || version > 1 || onDisk !== undefined) return this.#writeParts(state, parts);
     if (codec !== jsonCodec) return encoded(state, codec);
 
+    // Passing `level` prevents a return to an older format, even if the state would now fit into it.
     const snapshot = encodeState(state, level, levels().required);
     return snapshot.level === 1 ? snapshot.bytes : this.#atLevel(snapshot.bytes, snapshot.level);
   }
