@@ -66,8 +66,8 @@ export const linkConfig = defineConfig(
      */
     rtoMinMs: setting(50, 'ms', [2, 10_000]),
     /**
-     * The longest retransmission timeout. A silent peer is retried at this interval, so a link recovers within this
-     * time after a network partition heals.
+     * The longest retransmission timeout. Retries to a silent peer back off until they reach this interval, so a link
+     * recovers within this time after a network partition heals.
      */
     rtoMaxMs: setting(2_000, 'ms', [10, 60_000]),
     /**

@@ -68,7 +68,10 @@ interface Pending {
   readonly at: Millis;
 }
 
-/** The state and counters of the link to one peer. They cover datagrams, but not traffic over TCP streams. */
+/**
+ * The state and counters of the link to one peer. The counters start when the peer becomes known to this node. They
+ * cover datagrams, but not traffic over TCP streams.
+ */
 export interface PeerStats {
   readonly peer: Address;
   /** `idle` means that there is no session, `greeting` that a handshake is in progress, and `open` that it is done. */
@@ -103,8 +106,8 @@ export interface LinkStats {
 
 /**
  * The links of one node. The caller passes in datagrams and messages, and calls `wake` at `nextDeadline`. Afterwards,
- * it drains `events`, and calls `flush` to send the queued data and acks. Handshake packets and resets may be
- * transmitted without waiting for a flush.
+ * it drains `events`, and calls `flush` to send the queued data and acks. Handshake packets, resets and keepalives
+ * are transmitted without waiting for a flush.
  */
 export class Engine {
   readonly events = new EventQueue();
@@ -287,7 +290,7 @@ export class Engine {
    * Handles a packet of the session that has come from an address other than the peer's path. If only the port differs,
    * a NAT may have changed it. But the source could also be forged, so the new path is validated first, as in QUIC (RFC
    * 9000 §8.2). The challenge is an ack with a random key, which the peer answers with a reset that repeats the key
-   * (see `#onReset`). It is never longer than the packet that has caused it.
+   * (see `#onReset`). A challenge is never longer than the packet that caused it.
    */
   #challenge(peer: Peer, path: Address): void {
     if (!peer.isHeardOnPath || hostOf(path) !== hostOf(peer.path)) return;
@@ -400,8 +403,9 @@ export class Engine {
   #onWelcome(known: Peer | undefined, { source, destination, windowPackets }: Greeting, now: Millis): void {
     const isGreeter = ({ state, local }: Peer): boolean => state === 'greeting' && sameId(destination, local);
     // A welcome may come from a different address than the one that was dialled, so the peer is found by its id.
-    // Without announced addresses, however, a welcome from a known address must be for that peer. A node that is
-    // dialled at two addresses sees the same source both times, and would replace one session with the other.
+    // Without announced addresses, however, a welcome from a known address is accepted only for that peer. Otherwise,
+    // this node could open two sessions with a peer that it has dialled at two addresses. That peer sees the same
+    // source for both, and would replace one session with the other.
     const peer = known === undefined || this.#self !== undefined ? this.#find(isGreeter) : known;
     if (peer === undefined || !isGreeter(peer)) return this.#drop(known, 'receive.stale');
     this.#open(peer, sessionOf(peer.local, source), windowPackets);
@@ -510,7 +514,7 @@ export class Engine {
   }
 }
 
-/** The factor for the ack delay: 1 for up to 16 peers, 4 for 32 peers, and so on up to `paceMax`. */
+/** The factor for the ack delay: 1 for up to 16 peers, 4 for 32 peers, 16 for 64 peers, and at most `paceMax`. */
 function paceOf(peerCount: number): number {
   return Math.min(paceMax, Math.max(1, (peerCount / pacePeers) ** 2));
 }

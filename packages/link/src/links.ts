@@ -456,7 +456,10 @@ export class LinkDriver implements OpenedLinks {
     this.flush();
   };
 
-  /** Sets the timer for the engine's next deadline. An earlier timer is left alone, and sets the next when it fires. */
+  /**
+   * Sets the timer for the engine's next deadline. If it is already set for an earlier time, it is left alone, because
+   * this method runs again when the timer fires.
+   */
   #arm(): void {
     const at = this.#engine.nextDeadline() ?? Infinity;
     if (at >= this.#armedAt || this.#state === 'closed') return;
@@ -483,8 +486,7 @@ function routeThroughStreams(streams: PeerStreams, user: LinkListeners): LinkLis
       if (!streams.noteReceived(from, message)) user.deliver(from, message);
     },
     reset: (peer) => {
-      // If the stream had refused a message, the user is still waiting for `writable`, which a closed stream won't
-      // emit.
+      // If the stream has refused a message, the user is waiting for `writable`. A closed stream cannot emit that.
       const isWaiting = streams.drop(peer);
       user.reset(peer);
       if (isWaiting) user.writable(peer);

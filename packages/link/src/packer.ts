@@ -80,7 +80,7 @@ export class Packer {
     return this.#start < 0 ? 0 : this.#at - this.#start;
   }
 
-  /** Copies a message into the open datagram or a new one. It is split only if it would not fit into an empty one. */
+  /** Copies a message into the open datagram or a new one. Splits the message only if it is too long for a datagram. */
   add(message: Uint8Array): void {
     const needed = frameHeaderBytes + message.length;
     if (dataHeaderBytes + needed > this.#datagramBytes) return this.#split(message);
@@ -105,9 +105,7 @@ export class Packer {
     this.#onFormed(chunk, bytes);
   }
 
-  /**
-   * Releases one datagram of this chunk. Returns the chunk to the pool if it has no other datagram, even an open one.
-   */
+  /** Releases one datagram of this chunk. The chunk goes back to the pool once it has no completed or open datagram. */
   release(chunk: Chunk): void {
     if (--chunk.live > 0) return;
     if (chunk !== this.#chunk) return this.#pool.giveBack(chunk);
@@ -144,7 +142,7 @@ export class Packer {
   #split(message: Uint8Array): void {
     let offset = 0;
     while (offset < message.length) {
-      // Use the rest of the open datagram only if a quarter of it is free. A smaller fragment isn't worth its header.
+      // Fill up the open datagram only if at least a quarter of it is free. A smaller fragment isn't worth its header.
       const room = this.#start < 0 ? 0 : this.#start + this.#datagramBytes - this.#at;
       if (room < this.#datagramBytes / 4) {
         this.close();

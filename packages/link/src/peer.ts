@@ -188,8 +188,8 @@ export class Peer {
   }
 
   /**
-   * Makes sure that the peer's timer fires no later than its next deadline. If the deadline has moved back, the timer
-   * is left to fire early, which saves updating it for every packet.
+   * Makes sure that the peer's timer fires no later than its next deadline. If the deadline has been postponed, the
+   * timer is left to fire early, which saves updating it for every packet.
    */
   arm(): void {
     const at = this.nextDeadline();
@@ -391,7 +391,7 @@ export class Peer {
   }
 }
 
-/** Duplicates never shorten the ack delay below this, because senders do not retransmit this soon by default. */
+/** Duplicates never shorten the ack delay below this. With default settings, no release retransmits this soon. */
 const quickAckMs = 5;
 
 /** The initial capacity of the buffer for packets that arrive after a gap. */
@@ -501,8 +501,8 @@ export class ReceiveWindow {
   }
 
   /**
-   * Writes the selective acks into an ack packet, and returns the packet's length. Bit i says that packet `next + 1 +
-   * i` has arrived.
+   * Writes the selective acks into an ack packet, and returns the packet's length. Bit i says that the packet with
+   * the number `next + 1 + i` has arrived.
    */
   writeSack(ack: Uint8Array): number {
     if (this.#earlyCount === 0) return ackBytes;
@@ -577,8 +577,7 @@ export class ReceiveWindow {
       this.#early[row] = undefined;
       this.#earlyCount--;
       this.#earlyBytes -= packet.length;
-      // There is no room to reassemble this packet's message. Treat the packet as lost, so that the peer retransmits
-      // it.
+      // If there is no room to reassemble its message, the packet is dropped. The peer will eventually retransmit it.
       if (receipt !== 'taken') break;
       this.#advance();
     }

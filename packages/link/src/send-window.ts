@@ -20,7 +20,7 @@ import { Packer, type Chunk, type ChunkPool } from './packer.ts';
 import { dataHeaderBytes, epochOf, offsets, packetFlags, sackBitsMax, writeI32, writeU16, type Id } from './wire.ts';
 
 // The states of a packet in the queue.
-const waiting = 0;
+const waiting = 0; // not sent yet
 const inFlight = 1;
 const received = 2; // acknowledged selectively, and kept until a cumulative ack covers it
 const lost = 3; // waiting to be retransmitted
@@ -32,7 +32,10 @@ const reorderingMax = 64;
  * The initial capacity of the queue, in packets. It is small because most peers of a large group get little traffic.
  */
 const rowsMin = 8;
-/** After this many timeouts without progress, delayed or reordered acks no longer explain the lack of it. */
+/**
+ * After this many timeouts without progress, late acks can no longer be the cause. `timeout` then stops trusting
+ * selective acks, or ends the session if the peer's cumulative ack is out of range.
+ */
 const fruitlessMax = 4;
 /** The shortest wait before a probe. With less, a busy event loop would look like a loss. */
 const probeMinMs = 10;
@@ -100,7 +103,8 @@ export class SendWindow {
   /** The highest packet number that has been acknowledged selectively. */
   #highestReceived = 0;
   /**
-   * The value of `#next` when the congestion window was last reduced. Losing an older packet doesn't reduce it again.
+   * The value of `#next` when the congestion window was last reduced. Earlier packets belong to the same episode of
+   * congestion, so `#findLost` does not reduce the window again for them.
    */
   #recoverUntil: number;
   /** How many later transmissions must overtake a packet before it is considered lost. */
@@ -183,7 +187,7 @@ export class SendWindow {
   acknowledge(cumulative: number, now: Millis): boolean {
     const distance = (cumulative - this.#first) | 0;
     const isBeyond = ((cumulative - this.#next) | 0) > 0;
-    // A single stray ack is usually just an old one that was overtaken. `timeout` ends the session if they persist.
+    // An out-of-range ack is usually just an old one that was overtaken. `timeout` ends the session if this persists.
     this.#isAstray = distance < 0 || isBeyond;
     if (distance <= 0) return true;
     if (isBeyond) return false;
@@ -274,8 +278,8 @@ export class SendWindow {
   /**
    * Returns a lower limit for the timeout while a burst is in flight, because round trips that were measured with short
    * packets do not reveal a slow network. At 64 kbit/s, a ping takes 25 ms, but a full datagram takes 150 ms, so a
-   * timeout of 50 ms would retransmit the burst before its first ack could arrive. There is no limit once selective
-   * acks show a gap, since that indicates a real loss.
+   * timeout of 50 ms would retransmit the burst before its first ack could arrive. Returns 0 once selective acks show
+   * a gap, since that indicates a real loss.
    */
   #burstWaitMs(): Millis {
     if (this.#receivedCount > 0 || this.inFlightBytes <= burstDatagrams * this.#datagramBytes) return 0;
@@ -350,7 +354,7 @@ export class SendWindow {
     this.inFlightBytes += length;
     this.#unaskedBytes += length;
     // Ask for an immediate ack four times per window (or per queue, if that is smaller), which is enough to keep
-    // sending. Also ask when the window is about to be full, and while recovering from a missing ack.
+    // sending. Also ask when the window is about to be full, and while a probe is unanswered.
     const windowBytes = this.congestion.bytes;
     const asksForAck =
       this.#unaskedBytes * 4 >= Math.min(windowBytes, this.#settings.queueBytesMax) ||

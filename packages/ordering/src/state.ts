@@ -87,8 +87,8 @@ export class MemberState {
    */
   readonly sharedViews = new Map<string, readonly [before: number, last: number]>();
   /**
-   * Set when a cut names a view that this member was not part of. The next installed view reports this as `isMerged`,
-   * even if the flush starts over with a different cut.
+   * Set when a cut names a view that this member was not part of. The next installed view reports this as `isMerged`
+   * (unless it reports `isFresh`), even if the flush starts over with a different cut.
    */
   hasMissedView = false;
   /** The number of the last view for which a `disagreement` was reported, so that each view gets only one. */
@@ -97,7 +97,7 @@ export class MemberState {
   unknownCount = 0;
   /** The application has asked this member not to order any messages while it is the sequencer. */
   isHeld = false;
-  /** Messages of the next view, from members that have already installed it. They wait until this member has too. */
+  /** Messages that belong to the next view, and have arrived before this member has installed it. */
   early: { readonly from: Address; readonly message: OrderMessage }[] = [];
   earlyBytes = 0;
   flush = new FlushState();
@@ -265,7 +265,10 @@ export interface Poll {
 export class Debt {
   /** How many rounds were delivered since the last ack to this sender. It is set to Infinity to force an ack. */
   unackedRounds = 0;
-  /** Without ISIS, a round has arrived since the last ack. It is acknowledged even if it cannot be delivered yet. */
+  /**
+   * Whether a round has arrived since the last ack. It needs an ack even if it cannot be delivered yet. This is not
+   * used with ISIS, where the proposal serves as that ack.
+   */
   hasNews = false;
   /** Rounds that arrived during a flush, by round number. They are used only if the cut includes them. */
   readonly late = new Map<number, MessageOf<'data'>>();

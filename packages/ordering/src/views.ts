@@ -4,7 +4,8 @@
 // - `receiveOrdered` passes the messages of the installed view on to sending.ts, receiving.ts and sequencer.ts.
 // - `settle` runs after each batch of inputs, and delivers and sends whatever has become possible.
 // - `reportSettled` and `loseOwn` tell the application what became of its messages. A message is "settled" when all
-//   members are known to have delivered it. If the group continues without this member first, it is "unsettled".
+//   members are known to have delivered it. It is reported as "unsettled" if the group continues without this member
+//   before then.
 //
 // An "epoch" is this member's state for one view (state.ts), and a "round" is a batch of messages from one sender. The
 // "cut" is the flush's decision on which rounds the old view delivers.
@@ -64,7 +65,10 @@ export function lastSettled({ epoch, lastSequence, outbox }: MemberState): numbe
   return oldest === undefined ? lastSequence - outbox.length : oldest.firstSequence - 1;
 }
 
-/** Emits the `settled` effect if more messages have been settled. Does nothing while this member has no view. */
+/**
+ * Emits the `settled` effect, which has no other source, if more messages have been settled. Does nothing while this
+ * member has no view.
+ */
 export function reportSettled(state: MemberState): void {
   const sequence = lastSettled(state);
   if (state.epoch === undefined || sequence <= state.reportedSettled) return;
