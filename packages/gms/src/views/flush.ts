@@ -1,3 +1,24 @@
+// The view change, called a "flush". The members of the current view agree on the next view and on its "cut": the last
+// message that they deliver before that view. So all members that are in both views deliver the same messages in
+// between (virtual synchrony). membership.ts says who should be in the next view, and lifecycle.ts installs it.
+//
+// The agreement is single-decree Paxos (Lamport 1998, ADR 8), extended so that members also exchange missing messages:
+//
+//   proposer → all      propose    starts a ballot; the members stop delivering
+//   member → proposer   promise    the member's last message, and any proposal that it has already accepted
+//   proposer → member   sync       the proposed view and cut, sent after the messages that the member lacks
+//   member → proposer   accepted   a vote for the proposal
+//   proposer → all      install    the view is decided
+//
+// The proposer is normally the coordinator, which is the first member of the view that is not "out" (suspected, marked
+// as failed or declared dead). Any member can take over with a higher ballot. It must then adopt the accepted proposal
+// with the highest ballot, because that proposal may already have been decided.
+//
+// A member's "rank" is its index in the view. An "applicant" is a node that has asked to join, and a "leaver" is a
+// member that has asked to leave. A member is "settled" once it has received the application's state.
+//
+// machine.ts calls the `on…` handlers for messages and deadlines. They mostly record responses, and `continueFlush`
+// acts on those at the end of the step.
 import { below, invariant, type Address, type NodeId } from '@grp/core';
 import { announceDead } from './founding.ts';
 import type { Stamp } from '../protocol/frames.ts';
@@ -31,29 +52,31 @@ import {
 
 type Message<Kind extends ControlBody['kind']> = Extract<ControlBody, { kind: Kind }> & Stamp;
 
-/** The longest time that a flush waits for applicants to confirm. It must exceed a round trip, also between regions. */
+/** How long a flush waits for applicants to confirm their requests. Must exceed a round trip, even between regions. */
 const applicantsMs = 250;
-/** A join within this time after another one is gathered for `gatherBusyMs`. */
+/** For this long after a view has added members, more joins are likely, so `gatherBusyMs` replaces `gatherMs`. */
 const joinBurstMs = 1_000;
-/** The pause between two attempts to take a flush over. */
+/** How long to wait before trying again if the rate limiter has refused a takeover. */
 const takeOverMs = 50;
-/** The largest factor by which later rounds extend the flush timeout. */
+/** The flush timeout doubles with each round, up to this factor. */
 const backoffMax = 8;
-/** Each rank waits this much longer for the proposer, so that usually only one member takes over. */
+/** Each rank adds this much to the flush timeout, so that usually only one member takes over. */
 const rankStaggerMs = 100;
-/** A rejected proposer tries again after this time, plus a random part of the jitter. */
+/** A rejected proposer tries again after this delay, plus a random delay of up to `rejectedJitterMs`. */
 const rejectedRetryMs = 5;
 const rejectedJitterMs = 50;
-/** With a short log, each member fills the proposer unasked, which saves a round trip. Otherwise, the proposer asks one. */
+/**
+ * If a member's log is at most this large, the member sends the proposer its missing messages without being asked,
+ * which saves a round trip. With a larger log, the copies from all members would cost too much, so the proposer asks
+ * one member.
+ */
 const unaskedBytesMax = 65_536;
 
-// The change from one view to the next, which gives all its members the same messages. The members of the last view
-// decide it with single-decree Paxos (Lamport 1998). `propose` and `promise` collect which messages each member has and
-// what it has accepted. `sync` and `accepted` give the same messages to all members of the next view. `install`
-// announces the decision. A proposer with a higher ballot can take over at any time. It adopts what may have been
-// decided already.
-
-/** Called after all inputs of a step. Starts a flush if the view must change and this member leads. */
+/**
+ * Called after all inputs of a step. If this member is the coordinator, starts a flush when the view has to change, or
+ * takes over a flush whose proposer is out. Failures start a flush immediately. Joins and leaves are first gathered for
+ * a moment, so that they share one view.
+ */
 export function proposeIfDue(group: GroupState): void {
   const { table, now, deadlines, blockedAt, flush } = group;
   if (table === undefined || flush.proposing !== undefined || !isCoordinator(group, table)) return;
@@ -61,7 +84,7 @@ export function proposeIfDue(group: GroupState): void {
     const proposer = table.view.members[flush.promised?.rank ?? -1];
     // If the proposer crashes, the next member continues the flush. Otherwise the group would stay blocked.
     if (proposer === undefined || !isOut(group, proposer.id)) return;
-    // Members that suspect each other must not respond to each proposal with another one at once.
+    // The rate limit prevents two members that suspect each other from outbidding each other in a tight loop.
     if (tryRepeat(group, 'take over')) propose(group, `${proposer.name} is gone`);
     else deadlines.set('retry', Math.min(deadlines.get('retry') ?? Infinity, now + takeOverMs));
     return;
@@ -76,6 +99,7 @@ export function proposeIfDue(group: GroupState): void {
   if (deadlines.get('gather') === undefined) deadlines.set('gather', now + gatherMs(group));
 }
 
+/** The time for gathering joins and leaves is over. Starts a flush if any of them are still pending. */
 export function onGathered(group: GroupState): void {
   const { table, blockedAt, flush } = group;
   if (table === undefined || blockedAt !== undefined || flush.proposing !== undefined || !isCoordinator(group, table)) {
@@ -91,7 +115,10 @@ function gatherMs(group: GroupState): number {
   return now - group.membership.lastJoinAt < joinBurstMs ? config.gatherBusyMs : config.gatherMs;
 }
 
-/** The program has declared members dead. The other survivors may not know it, so this member leads the flush. */
+/**
+ * Handles the application's call of `down()`, which declares members dead so that they no longer count towards the
+ * quorum. The other survivors may not know of the call, so this member proposes even if it is not the coordinator.
+ */
 export function onDown(group: GroupState, members: readonly NodeId[]): void {
   const { downed } = group.membership;
   const counted = new Set(countedMembers(group).map(({ id }) => id));
@@ -101,7 +128,7 @@ export function onDown(group: GroupState, members: readonly NodeId[]): void {
   if (added.length > 0) propose(group, `declared dead: ${added.join()}`);
 }
 
-/** Starts a flush with a higher ballot than all known ones. */
+/** Starts a flush with a ballot that is higher than any this member has seen. `why` is only logged. */
 export function propose(group: GroupState, why: string): void {
   const { table, flush } = group;
   if (table === undefined) return;
@@ -120,9 +147,10 @@ export function propose(group: GroupState, why: string): void {
     advancedAt: -Infinity,
   };
   group.deadlines.delete('flush');
-  askAgain(group, table, flush.proposing, false);
+  askAgain(group, table, flush.proposing, { isRetry: false });
 }
 
+/** Phase 1 at a member: promises to accept no lower ballot, and tells the proposer which messages it has. */
 export function onPropose(
   group: GroupState,
   rank: number,
@@ -130,16 +158,19 @@ export function onPropose(
   { ballot, epoch, received }: Message<'propose'>,
 ): void {
   const { flush } = group;
+  // `askIfOutside` in membership.ts sends such a ballot on purpose, and relies on members dropping it.
   if (ballot.rank !== rank) return drop(group, 'ballot of another');
   if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0) {
     return send(group, from, { kind: 'reject', promised: flush.promised });
   }
   const proposer = group.table?.view.members[rank];
-  if (proposer !== undefined) unmarkFailed(group, proposer.id); // it has responded, so it is no longer too silent
+  // The proposer may have been marked as failed for its silence, but it is evidently running.
+  if (proposer !== undefined) unmarkFailed(group, proposer.id);
   follow(group, ballot);
   if (group.log.bytes <= unaskedBytesMax) sendMissing(group, from, { epoch, received });
   const promise = ownPromise(group);
-  // The proposer would send the dropped backlog again, ahead of `sync`. A leaver votes without these messages.
+  // A leaver that has dropped its backlog (see `dropBacklog` in lifecycle.ts) claims to have all of the proposer's
+  // messages. Otherwise the proposer would retransmit them ahead of `sync`, and delay the leaver's vote again.
   const claimed = group.leave.stage === 'backlog-dropped' ? Math.max(received, promise.received) : promise.received;
   send(group, from, { kind: 'promise', ballot, ...promise, received: claimed });
 }
@@ -154,6 +185,7 @@ function ownPromise({ log, flush, isSettled, options, incoming }: GroupState): F
   };
 }
 
+/** Records a promise. If it arrives after the proposal was chosen, the member gets its `sync` now. */
 export function onPromise(group: GroupState, rank: number, from: Address, message: Message<'promise'>): void {
   const own = ownProposal(group, message.ballot);
   if (own === undefined) return;
@@ -163,7 +195,7 @@ export function onPromise(group: GroupState, rank: number, from: Address, messag
   }
 }
 
-/** The first running member that has promised more messages than the proposer has. */
+/** Returns the address of a member, not out, from which the proposer can fetch messages that it still lacks. */
 function sourceOf(group: GroupState, table: ViewTable, own: Proposing): Address | undefined {
   for (const [rank, { received }] of own.promises) {
     const { id, address } = table.memberAt(rank);
@@ -172,6 +204,10 @@ function sourceOf(group: GroupState, table: ViewTable, own: Proposing): Address 
   return undefined;
 }
 
+/**
+ * A member has promised a higher ballot, so this proposer abandons its own. It yields if the rival has a lower rank and
+ * is not out. Otherwise it proposes again.
+ */
 export function onReject(group: GroupState, { promised }: Message<'reject'>): void {
   const { table, deadlines, now, options, flush } = group;
   const own = flush.proposing;
@@ -180,11 +216,12 @@ export function onReject(group: GroupState, { promised }: Message<'reject'>): vo
   flush.promised = promised;
   const rival = table.view.members[promised.rank];
   const yields = promised.rank < table.selfRank && rival !== undefined && !isOut(group, rival.id);
-  // A proposer that does not yield waits a random time, so that two of them do not keep interrupting each other.
+  // The random delay prevents two proposers from interrupting each other for ever.
   if (yields) armTimeout(group);
   else deadlines.set('retry', now + rejectedRetryMs + below(options.random, rejectedJitterMs));
 }
 
+/** Phase 2 at a member: accepts the proposal, unless the member has promised a higher ballot or lacks messages. */
 export function onSync(group: GroupState, from: Address, { ballot, proposal }: Message<'sync'>): void {
   const { flush } = group;
   if (flush.promised !== undefined && compareBallots(ballot, flush.promised) < 0) {
@@ -204,7 +241,10 @@ export function onAccepted(group: GroupState, rank: number, { ballot }: Message<
   ownProposal(group, ballot)?.accepts.add(rank);
 }
 
-/** The next view is decided. */
+/**
+ * The next view is decided. If this member stays but lacks messages before the cut, it asks `from` for them, and
+ * `continueFlush` installs the view when they have arrived.
+ */
 export function onInstall(group: GroupState, from: Address, proposal: Proposal): void {
   const { log, table, self } = group;
   if (table === undefined || proposal.epoch !== table.view.id + 1) return;
@@ -216,11 +256,12 @@ export function onInstall(group: GroupState, from: Address, proposal: Proposal):
   armTimeout(group);
 }
 
-/** Sends a member its missing messages, and the view if it has not installed it. */
+/** Sends a member the messages after `received`. If it is still in an earlier view, also sends it the current view. */
 export function onNeed(group: GroupState, from: Address, epoch: number, received: number): void {
   const { table } = group;
   if (table === undefined) return;
-  // A leaver that has dropped its backlog sends only what the next view needs.
+  // A leaver that has dropped its backlog must not build up a new one. Unless the proposer asks, it sends only the
+  // messages before the cut that it has accepted.
   const upTo = group.leave.stage === 'backlog-dropped' ? (group.flush.accepted?.proposal.cut ?? 0) : Infinity;
   const isProposer = table.rankAt(from) === group.flush.promised?.rank;
   if (epoch === table.view.id) return sendMissing(group, from, { epoch, received }, isProposer ? Infinity : upTo);
@@ -228,7 +269,11 @@ export function onNeed(group: GroupState, from: Address, epoch: number, received
   send(group, from, { kind: 'install', proposal: table.proposal });
 }
 
-/** Data to or from this peer advances, and the messages of the flush wait behind it. A takeover would not be faster. */
+/**
+ * Data is moving on the link to `peer`. If the flush is waiting for that peer, its messages are queued behind this
+ * data, and a takeover would not be any faster (ADR 38). So a member restarts its flush timeout, and a proposer notes
+ * the progress, which makes `askAgain` restart the timeouts of the others.
+ */
 export function onFlushAdvance(group: GroupState, peer: Address): void {
   const { table, flush, deadlines, now } = group;
   const own = flush.proposing;
@@ -242,13 +287,16 @@ export function onFlushAdvance(group: GroupState, peer: Address): void {
   if (isMissing || peer === sourceOf(group, table, own)) own.advancedAt = now;
 }
 
-/** The log has grown during a flush. The responses of the others wait behind such messages, so they are not late. */
+/**
+ * A missing message has arrived during a flush. Responses may be queued behind such messages, so the time after which
+ * silent members are excluded starts again.
+ */
 export function onFilled(group: GroupState, from: Address): void {
   group.flush.silentSince = group.now;
   onFlushAdvance(group, from);
 }
 
-/** Called after all inputs of a step: continues the flush if enough responses are there. */
+/** Called after all inputs of a step. Takes the flush as far as the responses and messages received so far allow. */
 export function continueFlush(group: GroupState): void {
   const { table, log, flush } = group;
   if (table === undefined) return;
@@ -262,6 +310,10 @@ export function continueFlush(group: GroupState): void {
   noteFlushMinority(group, table);
 }
 
+/**
+ * The `retry` deadline. A proposer asks the missing members again, and eventually gives up on them. A member that was
+ * rejected, or whose takeover was rate-limited, starts a new ballot.
+ */
 export function onRetry(group: GroupState): void {
   const { table, now, config, flush } = group;
   if (table === undefined) return;
@@ -270,14 +322,15 @@ export function onRetry(group: GroupState): void {
     if (group.blockedAt !== undefined) propose(group, 'again');
     return;
   }
+  // In phase 2, giving up on a member helps only once a quorum has accepted. Until then, its vote may be needed.
   const mayGiveUp = own.proposal === undefined || isQuorum(group, table, own.accepts.size);
   if (mayGiveUp && now - flush.silentSince >= config.silentExcludeMs) {
     for (const { id } of missing(group, table, own)) markFailed(group, id);
   }
-  askAgain(group, table, own, true);
+  askAgain(group, table, own, { isRetry: true });
 }
 
-/** The proposer has not finished the flush in time. */
+/** The proposer has not finished in time. Asks the failure detector to check it, and takes the flush over. */
 export function onFlushTimeout(group: GroupState): void {
   const { table, flush } = group;
   if (table === undefined || flush.proposing !== undefined) return;
@@ -286,11 +339,13 @@ export function onFlushTimeout(group: GroupState): void {
   propose(group, 'no progress');
 }
 
+/** Returns the flush that this member is leading, if it has this ballot. */
 function ownProposal(group: GroupState, ballot: Ballot): Proposing | undefined {
   const own = group.flush.proposing;
   return own !== undefined && compareBallots(own.ballot, ballot) === 0 ? own : undefined;
 }
 
+/** Promises `ballot`, abandons any other ballot that this member was proposing, and waits for the proposer. */
 function follow(group: GroupState, ballot: Ballot): void {
   const { flush } = group;
   flush.promised = ballot;
@@ -302,7 +357,10 @@ function follow(group: GroupState, ballot: Ballot): void {
   armTimeout(group);
 }
 
-// From here on, this view delivers only messages that all members of the next view deliver.
+/**
+ * Stops delivery at the last message received so far. Later messages may fall after the cut, so they are not delivered
+ * until the next view is decided.
+ */
 function block(group: GroupState): void {
   if (group.blockedAt !== undefined) return;
   group.blockedAt = group.log.received;
@@ -310,15 +368,20 @@ function block(group: GroupState): void {
   if (group.isSettled) emit(group, { type: 'blocked', reason: 'flush' });
 }
 
-// Each takeover starts the flush again. If all members are slow, no proposer would ever finish, so further rounds back off.
-// A crashed proposer is replaced as soon as it is suspected.
+/**
+ * Sets the deadline at which this member takes the flush over. Each takeover starts the flush from the beginning, so in
+ * a slow group no proposer would ever finish unless later rounds backed off. The backoff does not delay recovery from a
+ * crash, because `proposeIfDue` replaces a proposer as soon as it is suspected.
+ */
 function armTimeout(group: GroupState): void {
   const { deadlines, now, config, table, flush } = group;
   const backoff = Math.min(2 ** ((flush.promised?.round ?? 1) - 1), backoffMax);
-  const turn = group.membership.downed.size > 0 ? -1 : (table?.selfRank ?? 0); // the others may see no majority
+  // A member that has declared others dead goes first. The rest may not know of that, and so may see no quorum.
+  const turn = group.membership.downed.size > 0 ? -1 : (table?.selfRank ?? 0);
   deadlines.set('flush', now + backoff * Math.max(config.flushRetryMs, config.flushTimeoutMs + rankStaggerMs * turn));
 }
 
+/** Returns the members that have not responded in the current phase and are not out. */
 function missing(
   group: GroupState,
   table: ViewTable,
@@ -329,7 +392,11 @@ function missing(
   return table.view.members.filter(({ id }, rank) => !hasResponded(rank) && !isOut(group, id));
 }
 
-function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: boolean): void {
+/**
+ * Sends `propose` or `sync` to each member that needs it, and schedules the next retry. Members that are out are asked
+ * too: after a partition in which no side had a majority, their responses are what lets the flush finish.
+ */
+function askAgain(group: GroupState, table: ViewTable, own: Proposing, { isRetry }: { isRetry: boolean }): void {
   const { deadlines, now, config, log } = group;
   const { ballot, proposal } = own;
   const isAdvancing = now - own.advancedAt < config.flushTimeoutMs;
@@ -337,12 +404,12 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
   for (const [rank, { address }] of table.view.members.entries()) {
     if (rank === table.selfRank) continue;
     const response = own.promises.get(rank);
-    // Suspected members are asked, too. After a partition without a majority, their responses end the wait.
-    // A member that is asked again says whether it has the state by now, and does not take the flush over.
     if (response !== undefined && proposal !== undefined && !own.accepts.has(rank)) {
+      // If the member still lacks messages, it responds with `need`.
       send(group, address, { kind: 'sync', ballot, proposal }, isRetry);
-    } // it asks for messages that it still lacks
-    else if (response === undefined || own.awaitsTransfer || isAdvancing) {
+    } else if (response === undefined || own.awaitsTransfer || isAdvancing) {
+      // While the flush waits for a state transfer or a slow link, even members that have promised are asked again.
+      // That restarts their flush timeouts, and their new promises say whether they have the state by now.
       const body = { kind: 'propose', ballot, received: log.received, current: table.proposal } as const;
       send(group, address, body, isRetry);
     }
@@ -351,7 +418,10 @@ function askAgain(group: GroupState, table: ViewTable, own: Proposing, isRetry: 
   deadlines.set('retry', now + config.flushRetryMs);
 }
 
-/** An applicant responds with a confirmation. One that has cancelled its join waits for the view while it is asked. */
+/**
+ * Sends `propose` to the applicants, which respond by confirming their requests. Each `propose` also keeps an applicant
+ * waiting for the view, even if it has cancelled its join since it confirmed.
+ */
 function askApplicants(group: GroupState, table: ViewTable, { ballot, proposal }: Proposing): void {
   if (proposal === undefined) expireApplicants(group);
   const joiners = proposal?.members.filter(({ isJoiner }) => isJoiner) ?? admissible(group).map(({ member }) => member);
@@ -359,6 +429,10 @@ function askApplicants(group: GroupState, table: ViewTable, { ballot, proposal }
   for (const { address } of joiners) send(group, address, body);
 }
 
+/**
+ * Phase 1 at the proposer. Once it has the promises of a quorum and of every member that is not out, and all of their
+ * messages, it chooses the proposal and starts phase 2. Until then, it is called again in each step.
+ */
 function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): void {
   const { log } = group;
   const source = sourceOf(group, table, own);
@@ -366,18 +440,20 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   if (missing(group, table, own).length > 0) return;
   let survivors = continuingRanks(group, table, own);
   if (!isQuorum(group, table, survivors.length)) {
-    // There is no quorum without the members that were marked as slow or silent. Those that have promised count again.
+    // There is no quorum without the members that were marked as slow or silent, so take back those that have promised.
     for (const rank of own.promises.keys()) unmarkFailed(group, table.memberAt(rank).id);
     survivors = continuingRanks(group, table, own);
     if (!isQuorum(group, table, survivors.length) || sourceOf(group, table, own) !== undefined) return;
   }
 
-  // A member that has failed before its messages arrived counts as if it had never responded.
+  // A member that is still ahead of the proposer has failed before its messages could be fetched. Treat it as if it had
+  // never responded.
   for (const [rank, { received }] of own.promises) if (received > log.received) own.promises.delete(rank);
   own.promises.set(table.selfRank, ownPromise(group));
   const responses = [...own.promises.values()];
+  // If none of the survivors has the state, wait until a transfer has finished.
   own.awaitsTransfer = !survivors.some((rank) => own.promises.get(rank)?.isSettled);
-  if (own.awaitsTransfer) return; // no member here has the state
+  if (own.awaitsTransfer) return;
   const { deadlines, now } = group;
   expireApplicants(group);
   if (now < own.since + applicantsMs && silentApplicants(group).length > 0) {
@@ -385,7 +461,9 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   }
   const continuing = survivors.map((rank) => table.proposal.members[rank] as ProposedMember);
   const adopted = highestAccepted(responses)?.proposal;
-  if (adopted !== undefined && adopted.cut > log.received) return; // only a leaver has accepted it
+  // A leaver accepts a proposal without having the messages before its cut. If that is how the proposer learned of it,
+  // the proposer may lack those messages too. It could not deliver them, so it must not adopt the proposal yet.
+  if (adopted !== undefined && adopted.cut > log.received) return;
   own.proposal = adopted ?? proposalWithState(group, table, continuing, own);
   own.awaitsTransfer = own.proposal === undefined;
   if (own.proposal === undefined) return;
@@ -399,17 +477,19 @@ function gatherPromises(group: GroupState, table: ViewTable, own: Proposing): vo
   for (const { id } of silentApplicants(group)) noteUnreached(group, id);
 }
 
+/** Returns the ranks of the members that have promised and are not out, in ascending order. */
 function continuingRanks(group: GroupState, table: ViewTable, own: Proposing): number[] {
   const isIn = (rank: number): boolean => !isOut(group, table.memberAt(rank).id);
   return [...own.promises.keys()].filter(isIn).toSorted((a, b) => a - b);
 }
 
 /**
- * Invariant: the last member with the state does not leave while another one waits for it. Undefined: the flush waits.
+ * Builds the next proposal in such a way that the last member with the application's state does not leave while another
+ * member is waiting for that state. Returns undefined if the flush has to wait for the transfer.
  *
- * Example: ann has the state, bob is receiving it, and ann leaves. Transfers continue during a flush, so ann asks bob again
- * until his promise says that he is settled. Only then she proposes the view of bob alone. If her time is over, it is
- * enough that the whole state has arrived at bob.
+ * Example: ann has the state, bob is receiving it, and ann leaves. Transfers continue during a flush, so ann repeats
+ * `propose` until bob's promise says that he is settled. Only then does she propose a view of bob alone. If her leave
+ * times out, it is enough that bob has received the whole state, even though he is still restoring it.
  */
 function proposalWithState(
   group: GroupState,
@@ -426,21 +506,24 @@ function proposalWithState(
     return proposal;
   }
 
+  // Every holder of the state would leave with this proposal. The successors are the members that stay and need it.
   const successors = stateful.filter(({ id }) => !group.membership.leavers.has(id));
   if (successors.length > 0) {
     group.leave.isHandingOver = holders.some(({ id }) => id === group.self.id);
-    const isLastChance = isLeaveOverdue(group) || !group.isSettled; // a successor does not know the leaver's timeout
+    // An unsettled proposer cannot know when the holder's leave times out, so it assumes that there is no time left.
+    const isLastChance = isLeaveOverdue(group) || !group.isSettled;
     if (isLastChance && successors.some((member) => promiseOf(member)?.isRestoring)) return proposal;
 
-    // Leavers without the state go first, so that they do not all end at the same time.
+    // Meanwhile, let the leavers without the state go. If they waited too, they would all end at the same time.
     const interim = nextProposal(group, table, continuing, promises, holders);
     return interim.members.filter(({ isJoiner }) => !isJoiner).length < continuing.length ? interim : undefined;
   }
-  // New members can ask for the state only in the next view, so the leavers stay for that one.
+  // Joiners can ask for the state only once they are in a view, so the leavers stay for one more view.
   const hasJoiners = proposal.members.some(({ isJoiner }) => isJoiner);
   return hasJoiners ? nextProposal(group, table, continuing, promises, continuing) : proposal;
 }
 
+/** Builds a proposal from the continuing members and the applicants. Leavers in `mustStay` remain in the view. */
 function nextProposal(
   group: GroupState,
   table: ViewTable,
@@ -450,12 +533,14 @@ function nextProposal(
 ): Proposal {
   const { log, isSettled } = group;
   const staying = continuing.map((member) => ({ ...member, isJoiner: false }));
-  // A member without the state does not know the requests of former members, so it adds no members.
+  // A proposer without the state adds no members. It does not know which messages of a returning member the group has
+  // already delivered.
   const members = nextMembers(group, staying, isSettled, mustStay);
   const cut = cutFor(group, table, members, promises);
   const counts = log.countsAt(cut);
-  // A member that returns from the other side of a partition no longer has the requests that were delivered there. If this
-  // side waited for them, it would never order a message of that member again.
+  // `nextRequest` is the number of the member's own message that the leader expects next. A member that returns from
+  // the other side of a partition has discarded the messages that were delivered there. If this side used its lower
+  // count, it would wait for them for ever and never order another message from that member.
   const known = members.map((member) => ({
     ...member,
     nextRequest: Math.max(counts.next(member.id) ?? 0, member.nextRequest),
@@ -471,7 +556,11 @@ function nextProposal(
   };
 }
 
-/** The last message that any member has. Those that only a leaver has, and has given up, are lost as in a crash. */
+/**
+ * Returns the cut, which is normally the proposer's last message, because it has fetched all that the others have. A
+ * leaving proposer that has dropped its backlog uses the last message of the others instead. Messages that only the
+ * proposer has are then lost, as they would be in a crash.
+ */
 function cutFor(
   { log, self, leave }: GroupState,
   table: ViewTable,
@@ -488,24 +577,29 @@ function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Add
   send(group, to, { kind: 'sync', ballot, proposal });
 }
 
+/** Phase 2 at the proposer. Announces and installs the view once a quorum has accepted it. */
 function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: Proposal): void {
   if (!isQuorum(group, table, own.accepts.size)) return;
-  // All members of the next view need the messages before the cut. With `safe`, the first one that delivers may crash.
-  const waited = proposal.members.some(({ id, isJoiner }) => {
+  // A quorum is not enough: every member that stays must also have accepted, which proves that it has the messages
+  // before the cut. Members deliver these on `install`, and `safe` delivery promises that the others have a message
+  // even if the first member to deliver it crashes.
+  const isAwaitingMember = proposal.members.some(({ id, isJoiner }) => {
     const rank = isJoiner ? undefined : table.rankOf(id);
     return rank !== undefined && !own.accepts.has(rank) && !isOut(group, id);
   });
-  if (waited) return;
+  if (isAwaitingMember) return;
   const continuing = proposal.members.filter(({ id }) => id !== group.self.id);
   for (const { address } of continuing) send(group, address, { kind: 'install', proposal });
+  // Also tell the members that have promised but are not in the next view, because they leave or are excluded.
   for (const rank of own.promises.keys()) {
     const { id, address } = table.memberAt(rank);
     if (rank === table.selfRank || proposal.members.some((member) => member.id === id)) continue;
-    send(group, address, { kind: 'install', proposal }); // it leaves, or is left out
+    send(group, address, { kind: 'install', proposal });
   }
   install(group, proposal, undefined);
 }
 
+/** Updates `flush.isMinority`, which is true while a flush is stuck because too many members are out. */
 function noteFlushMinority(group: GroupState, table: ViewTable): void {
   const { flush } = group;
   const live = table.view.members.filter(({ id }) => !isOut(group, id)).length;
@@ -527,41 +621,44 @@ function highestAccepted(responses: readonly FlushResponse[]): AcceptedProposal 
   return highest;
 }
 
-/** Below zero: the first ballot is lower. Compares rounds, then ranks, so two proposers never have equal ballots. */
+/** Negative if `first` is the lower ballot. The rank breaks ties, so two proposers never have equal ballots. */
 function compareBallots(first: Ballot, second: Ballot): number {
   return first.round - second.round || first.rank - second.rank;
 }
 
 /**
- * Whether this many members of a view can decide the next one. Two majorities of a view have a member in
- * common, so only one next view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1). Only the
- * program can lower the quorum, with `down`. No message does.
+ * Whether `count` members are enough to decide the next view. Any two majorities of a view overlap, so only one next
+ * view can be decided (primary partition; Birman and Joseph 1987, Lamport 1998 §2.1). Only the local application can
+ * lower the quorum, by calling `down()`. No message from another member does.
  */
 function isQuorum({ options, membership }: GroupState, table: ViewTable, count: number): boolean {
   const size = table.view.members.filter(({ id }) => !membership.downed.has(id)).length;
   return options.quorum === 'none' ? count > 0 : count * 2 > size;
 }
 
-// A fill gives a member the ordered messages that it lacks.
+// A "fill" retransmits the ordered messages that a member lacks.
 //
-// Invariant: no fill begins while the last one to that member is under way. It is repeated at once after a reset, and
-// otherwise with back-off, after it has left the queue.
+// A fill is not repeated while its first copy is still in flight, because the copies would overload a slow link (ADR
+// 38). Once it has left the send queue, it may be repeated with exponential backoff. After a link reset, it may be
+// repeated immediately.
 //
-// Example: eve has message 100 of 600, and a slow link. Bob sends her 101 to 600, which takes 20 s. Each request that she
-// sends meanwhile says that she lacks messages, but has not travelled behind them. So bob ignores it.
+// Example: eve has message 100 of 600, and a slow link. Bob sends her 101 to 600, which takes 20 s. Meanwhile, each of
+// her requests still says that she lacks messages, but only because they have not arrived yet. So bob ignores them.
 
 const fillBackoffMaxMs = 30_000;
 
-/** Where a member is: its view, and its last message. */
+/** How far a member has come: the id of its view, and the sequence number of its last message. */
 interface Position {
   readonly epoch: number;
   readonly received: number;
 }
 
+/** Sends a fill with the messages after `received`, up to `upTo`, unless an earlier fill may still be in flight. */
 function sendMissing(group: GroupState, to: Address, { epoch, received }: Position, upTo = Infinity): void {
   const { log, fills, now, config } = group;
   const earlier = fills.get(to);
   const isRepeat = earlier?.epoch === epoch && received < earlier.last;
+  // The receiver is making progress, so the earlier fill is still arriving. Restart the backoff.
   if (isRepeat && received > earlier.received) {
     earlier.received = received;
     earlier.idleSince = Math.max(earlier.idleSince, now);
@@ -579,7 +676,7 @@ function sendMissing(group: GroupState, to: Address, { epoch, received }: Positi
   fills.set(to, { epoch, received, last, backoffMs, idleSince: Infinity });
 }
 
-/** The fill to this peer has left the queue, or the links cannot tell. */
+/** The fill to `peer` has left the send queue, or the links cannot report when it does. Starts its backoff. */
 export function onDrained({ fills, now }: GroupState, peer: Address): void {
   const fill = fills.get(peer);
   if (fill !== undefined) fill.idleSince = now;

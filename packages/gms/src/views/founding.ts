@@ -1,3 +1,14 @@
+// How a node finds its group or creates ("founds") one, and when a group accepts messages. The file has four parts:
+//
+// 1. The search. A joining node sends `join` to the addresses that it knows, in turn, until a view adds it. Repeated
+//    requests do no harm. A node that joins with the option `expect` (`group.founding` is set) is a "candidate": if it
+//    finds no group, it may create one. Candidates learn of each other from their requests, and the same rule tells
+//    each of them which one creates the group.
+// 2. The addresses that a member remembers, so that meeting.ts can look for other groups of the same name.
+// 3. Limits on the messages that pile up for peers that never respond.
+// 4. Opening. With `expect`, a group accepts messages ("is open") only while it has enough members.
+//
+// machine.ts and lifecycle.ts call these functions. See "Joining" and "Creating a group" in PROTOCOL.md.
 import { decideFounding, defined, invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import { chooseFounder } from './history.ts';
 import type { ControlBody, JoinRefusal, StatePosition } from '../protocol/messages.ts';
@@ -8,42 +19,48 @@ import { drop, emit, tryRepeat, send, type GroupState } from '../protocol/state.
 
 type JoinMessage = Extract<ControlBody, { kind: 'join' }>;
 
+/** The delay before asking the next address, if the last one has responded that it is not in the group. */
 const hurryMs = 20;
 /** How many addresses a candidate asks at a time. */
 const asksMax = 16;
 /**
- * While a group responds, a candidate asks its coordinator and only so many others. Each member forwards a request, so many
- * candidates would otherwise leave the coordinator no time for the view that adds them.
+ * Once a group has responded, a candidate asks its coordinator and only this many other addresses. Members forward
+ * every request, so a crowd of candidates could otherwise leave the coordinator no time for the view that adds them.
  */
 const furtherAsksMax = 2;
-/** A group that is silent for this long no longer counts as responding. */
+/** After this much silence from the group, a candidate goes back to asking `asksMax` addresses. */
 const respondingMs = 1_000;
 const candidatesMax = 1_024;
-/** Hashes in `listedBy` of a request. */
+/** The most hashes in the `listedBy` field of a request. See `listersOf`. */
 const listedByMax = 64;
-/** A candidate counts as gone after it has been silent for this many join retries. */
+/** A candidate is forgotten after it has been silent for this many join retries. */
 const silentRetriesMax = 5;
-/** A group counts as gone after it has been silent for this long. */
+/** After hearing from a group, a candidate does not create one for this long. */
 const groupSilenceMs = 3_000;
-/** A member that was in the group until now waits longer, because the group probably still exists. */
+/** An excluded member waits this much longer before it creates a group, because its group probably still exists. */
 const returnTimeoutMs = 10_000;
-/** How long the multicasts of a new group wait for the nodes that were counted at its creation. */
+/** How long the multicasts of a new group wait for the other candidates to join it. See `awaitFounders`. */
 const foundersMs = 10_000;
 
 const contactsMax = 1_024;
-/** Former members that may have crashed or be cut off. One that runs is enough to find the other side of a partition. */
+/**
+ * How many addresses of former members, which may have crashed or be cut off, a member keeps contacting. A single one
+ * that is still running is enough to find the other side of a partition.
+ */
 const lostMax = 32;
-/** Members that have left or were declared dead. A member that returns after an exclusion learns these from its donor. */
+/**
+ * How many members that have left or were declared dead are remembered. A member that returns after an exclusion
+ * receives this list with the application's state.
+ */
 const departedMax = 64;
-/** The link to a node outside the view ends after this time without a message to it. */
+/** The link to a node outside the view is dropped when nothing has been sent on it for this long. */
 const unusedMs = 15_000;
+/** After this many messages without a response, the queue to a peer is dropped. */
 const sendsMax = 32;
+/** The most peers for which unanswered messages are counted. */
 const peersMax = 1_024;
 
-// Looks for the group. Asks the known addresses in turn until one responds; repeated requests do no harm. A member that may
-// found the group asks several addresses at a time, and remembers other nodes that look for it.
-
-/** What it waits for, in words. */
+/** Describes what a joining node is waiting for, for status and error messages. */
 export function whyJoining(group: GroupState): string {
   const decision = group.search.decision;
   if (group.search.isNameTaken) return `a running member already has the name ${group.self.name}`;
@@ -59,18 +76,17 @@ export function beginSearch(group: GroupState, seeds: readonly Address[]): void 
   startSearch(group, group.now);
 }
 
-/** Replaces the addresses. */
 export function learnSeeds(group: GroupState, seeds: readonly Address[]): void {
   group.search.seeds = seeds.filter((seed) => seed !== group.self.address);
 }
 
-/** After an exclusion: asks the members of the last view first, then the seeds. */
+/** Restarts the search after this node has lost its view. Asks `first`, the former members, and then the seeds. */
 export function searchAgain(group: GroupState, former: readonly Address[], first?: Address): void {
   group.search.former = first === undefined ? former : [first, ...former.filter((address) => address !== first)];
   startSearch(group, group.now + returnTimeoutMs);
 }
 
-/** Asks for the group. Returns whether this member should create it. */
+/** Sends one round of join requests, and schedules the next. Returns whether this node should create the group now. */
 export function askForGroup(group: GroupState): boolean {
   const { deadlines, now, config, founding } = group;
   forgetSilentCandidates(group);
@@ -80,6 +96,10 @@ export function askForGroup(group: GroupState): boolean {
   return founding !== undefined && !isJoinOnly(group) && mayFound(group, all, founding.expect);
 }
 
+/**
+ * Returns the addresses for this round: the coordinator, if the group has named one recently, and the next known
+ * addresses in round-robin order. A node that is not a candidate takes only one of those per round.
+ */
 function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Address[]): ReadonlySet<Address> {
   const coordinator = now - search.groupHeardAt < respondingMs ? search.coordinator : undefined;
   const candidateCount = coordinator === undefined ? asksMax : furtherAsksMax;
@@ -88,7 +108,11 @@ function nextToAsk({ search, now, founding, self }: GroupState, all: readonly Ad
   return new Set(coordinator === undefined || coordinator === self.address ? inTurn : [coordinator, ...inTurn]);
 }
 
-/** Asks to join. `view`: confirms the request to the members of this view. */
+/**
+ * Sends a join request. `view` is given if the request responds to that view's `propose`. The request then names the
+ * view, which confirms that this node will wait `flushTimeoutMs` to be added (see `isConfirmation` in membership.ts). A
+ * node that has cancelled its join sends nothing, but still extends its wait, because of its earlier confirmation.
+ */
 export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
   const { self, options, own, founding, search, now, config } = group;
   if (view !== undefined) search.confirmedUntil = now + config.flushTimeoutMs;
@@ -120,12 +144,12 @@ export function askToJoin(group: GroupState, to: Address, view?: Stamp): void {
   emit(group, { type: 'send', to, message, isRetry: view === undefined });
 }
 
-/** Set if the application has the state of an earlier view. */
+/** Returns the last view and message in the application's state, if this node has kept it from an earlier view. */
 export function keptPosition({ kept, options }: GroupState): StatePosition | undefined {
   return kept === undefined || options.isStateless ? undefined : { view: kept.view, sequence: kept.log.delivered };
 }
 
-/** Another node looks for the group, too. */
+/** Handles a join request while this node is searching too. Remembers the sender if it is a candidate. */
 export function onCandidate(group: GroupState, from: Address, message: JoinMessage): void {
   const { options, now, search } = group;
   const { member, delivery, isCandidate, isForwarded } = message;
@@ -135,7 +159,8 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
   if (known === undefined && search.candidates.size >= candidatesMax) return drop(group, 'too many candidates');
   const listedBy = message.listedBy?.hashes.slice(0, listedByMax) ?? known?.listedBy ?? [];
   const waits = message.isJoinOnly === true;
-  // While candidates still learn who lists whom, they could choose different nodes.
+  // A change resets `since`, which postpones the founding. While candidates are still learning who lists whom, they
+  // could otherwise choose different founders.
   const isSame = known?.name === member.name && known.isJoinOnly === waits && known.listedBy.length === listedBy.length;
   search.candidates.set(member.address, {
     name: member.name,
@@ -147,10 +172,10 @@ export function onCandidate(group: GroupState, from: Address, message: JoinMessa
   });
 }
 
-/** A member has told this one that the group exists. */
+/** Handles a `presence` message, by which a member tells this searching node that the group exists. */
 export function onGroupFound(group: GroupState, from: Address, coordinator: Address): void {
   const { search, now } = group;
-  // Each request gets a `presence`, so a request for each `presence` would never end.
+  // Members respond to each request with `presence`, so responding to each `presence` with a request would never end.
   const isNews = now - search.groupHeardAt >= respondingMs || coordinator !== search.coordinator;
   noteHeard(group, from);
   search.groupHeardAt = now;
@@ -158,28 +183,30 @@ export function onGroupFound(group: GroupState, from: Address, coordinator: Addr
   if (isNews && tryRepeat(group, 'join')) askToJoin(group, from);
 }
 
-/** Handles the response of a seed. Returns a reason if further requests are useless. */
+/** Handles a refused join request. Returns the reason if the refusal is final, or undefined to keep searching. */
 export function onRefusal(group: GroupState, from: Address, reason: JoinRefusal): JoinRefusal | undefined {
   if (reason !== 'not-a-member' && reason !== 'other-group') return reason;
   const { deadlines, now, founding, search } = group;
   noteHeard(group, from);
   if (search.responded.size < candidatesMax) search.responded.add(from);
 
-  // Another group may have got the address of an outdated seed.
+  // A stale seed address may now belong to another group, so give up only if that is true of every known address.
   if (reason === 'other-group' && search.responded.has(from)) search.foreign.add(from);
   else search.foreign.delete(from);
   if (reason === 'other-group' && knownAddresses(group).every((address) => search.foreign.has(address))) return reason;
 
   if (founding !== undefined) return undefined;
-  // That node may be joining, too. Asks the next address soon, but each address only once in this way.
+  // The sender may still be joining itself, so try the next address early. After each full pass over the addresses,
+  // keep the normal retry interval.
   const all = new Set([...search.former, ...search.seeds]).size;
   if (++search.notMembers % Math.max(1, all) !== 0) deadlines.set('join', now + hurryMs);
   return undefined;
 }
 
 /**
- * A member that was in the group may create it again, because it has the state. So may nodes that list each other,
- * because each of them would wait for the next one for ever.
+ * Whether this node must leave it to others to create the group. The option `joinOnly` has two exceptions. A former
+ * member may create the group again, because it has the state. So may nodes that list each other in a cycle (see
+ * `listersOf`), because each of them would otherwise wait for the next for ever.
  */
 function isJoinOnly({ founding, lastEpoch, search, self }: GroupState): boolean {
   if (founding?.joinOnly !== true || lastEpoch > 0) return false;
@@ -187,7 +214,11 @@ function isJoinOnly({ founding, lastEpoch, search, self }: GroupState): boolean 
   return ![...search.candidates.values()].some(({ listedBy }) => listedBy.includes(own));
 }
 
-/** This node, then the candidates that list it, then those that list them. A node that gets its own hash back is in a circle. */
+/**
+ * Builds the `listedBy` field, which detects cycles. A node "lists" the addresses in its option `foundWith`, and sends
+ * them the hashes of its own id, of the candidates that list it, of those that list them, and so on. A node that
+ * receives its own hash is therefore part of a cycle.
+ */
 function listersOf({ self, search }: GroupState): number[] {
   const lists = [...search.candidates.values()].map(({ listedBy }) => listedBy);
   const direct = lists.flatMap((list) => list.slice(0, 1));
@@ -200,6 +231,7 @@ function forgetSilentCandidates({ now, config, search }: GroupState): void {
   }
 }
 
+/** Resets the search. The waiting times before a founding are measured from `since`. */
 function startSearch(group: GroupState, since: Millis): void {
   const { search } = group;
   search.turn = 0;
@@ -223,6 +255,10 @@ export function knownAddresses(group: GroupState): Address[] {
   return [...all].filter((address) => address !== group.self.address);
 }
 
+/**
+ * Returns whether this node should create the group now, and records the decision for `whyJoining`. `decideFounding`
+ * says whether the time has come, and `chooseFounder` says which candidate does it.
+ */
 function mayFound(group: GroupState, known: readonly Address[], expect: number): boolean {
   const { now, self, search } = group;
   search.decision = undefined;
@@ -231,7 +267,7 @@ function mayFound(group: GroupState, known: readonly Address[], expect: number):
   const candidates = [...search.candidates.values()];
   search.decision = decideFounding({
     self: self.name,
-    // One that only joins counts for `expect`, even if it has the name of this node.
+    // `decideFounding` skips candidates with this node's name, but a join-only one must still count towards `expect`.
     candidates: candidates.map((one) => (one.isJoinOnly ? { ...one, name: '' } : one)),
     expect,
     unanswered: known.filter(isSilent).length,
@@ -246,12 +282,15 @@ function mayFound(group: GroupState, known: readonly Address[], expect: number):
   return name === self.name;
 }
 
-/** Addresses of nodes that may be in another group of this name. */
+/** Sets the addresses at which meeting.ts looks for other groups of the same name. */
 export function learnContacts(group: GroupState, contacts: readonly Address[]): void {
   group.meeting.contacts = contacts.slice(0, contactsMax);
 }
 
-/** The address of this former member is not called again, because another deployment may get it. Seeds are still called. */
+/**
+ * Stops contacting a former member, because an unrelated deployment may reuse its address, and the two groups would
+ * then merge. An address that is also a seed is still contacted. Does nothing if the member is in the view.
+ */
 export function forgetMember(
   { table, meeting: { met, departed } }: GroupState,
   id: NodeId,
@@ -263,14 +302,17 @@ export function forgetMember(
   if (departed.size > departedMax) departed.delete(departed.keys().next().value as NodeId);
 }
 
-/** All members forget one that was declared dead, if the view no longer has it. */
+/** Makes all members forget a member that was declared dead, unless it is still in the view. */
 export function announceDead(group: GroupState, id: NodeId): void {
   if (group.table?.rankOf(id) !== undefined) return;
   forgetMember(group, id, 'dead');
   for (const to of group.table?.others ?? []) send(group, to, { kind: 'dead', id });
 }
 
-/** A view is installed. */
+/**
+ * Called for each new view. Forgets the members that have left, records the addresses of the current ones, and resets
+ * any negotiation with another group.
+ */
 export function rememberMembers(group: GroupState, table: ViewTable, before: ViewTable | undefined): void {
   const { founding, deadlines, now, meeting } = group;
   for (const [rank, { id }] of before?.view.members.entries() ?? []) {
@@ -279,6 +321,7 @@ export function rememberMembers(group: GroupState, table: ViewTable, before: Vie
   for (const member of table.view.members) {
     if (member.id === group.self.id) continue;
     meeting.departed.delete(member.id);
+    // Insert the member anew, so that the former members collect at the front of the map and are evicted first.
     meeting.met.delete(member.address);
     meeting.met.set(member.address, member);
     noteHeard(group, member.address);
@@ -292,9 +335,12 @@ export function rememberMembers(group: GroupState, table: ViewTable, before: Vie
   if (founding !== undefined && deadlines.get('meet') === undefined) deadlines.set('meet', now);
 }
 
-// Drops messages to a peer that never responds. They repeat each other and would fill its queue.
+// Peers that never respond. Links retransmit a message until it arrives, so their queues have to be dropped explicitly.
 
-/** Call it before each message. */
+/**
+ * Call this before sending a periodic message to a peer that may be gone. Such messages only repeat each other, so the
+ * peer's queue is dropped after `sendsMax` of them without a response.
+ */
 export function noteSending(group: GroupState, to: Address): void {
   const count = (group.sentSinceHeard.get(to) ?? 0) + 1;
   group.sentSinceHeard.delete(to);
@@ -309,7 +355,11 @@ export function noteHeard(group: GroupState, from: Address): void {
   group.sentSinceHeard.delete(from);
 }
 
-/** Called at the end of each step. Links keep a message to a node that has ended for ever, and have room for few such nodes. */
+/**
+ * Called at the end of each step. For each node outside the view that was sent a message, restarts the deadline at
+ * which its link is dropped. The links would otherwise keep messages to dead nodes for ever, and they have room for
+ * only a few such nodes.
+ */
 export function watchOutsiders({ effects, table, deadlines, now }: GroupState): void {
   for (const effect of effects) {
     if (effect.type === 'send' && table?.rankAt(effect.to) === undefined) {
@@ -318,16 +368,16 @@ export function watchOutsiders({ effects, table, deadlines, now }: GroupState): 
   }
 }
 
-// Whether the group accepts messages. With `expect`, it accepts none until it has that many members. It stops again
-// when so few are left that the other nodes could create a second group.
+// Opening. With `expect`, a group accepts no messages until it has that many members. It closes again when so few
+// members are left that the nodes outside it could create a second group.
 
-/** How many members are missing. */
+/** Returns how many more members the group needs before it can accept messages. */
 export function missingMembers(group: GroupState): number {
   const { table } = group;
   return table === undefined ? 0 : Math.max(0, neededMembers(group) - table.size);
 }
 
-/** This member has created or joined a group. */
+/** Called when this member creates or joins a group, which it treats as closed at first. */
 export function resetOpening(group: GroupState): void {
   const { opening } = group;
   opening.isOpen = false;
@@ -337,10 +387,11 @@ export function resetOpening(group: GroupState): void {
 }
 
 /**
- * Call it before the first view of a group that is created now. Its nodes have counted each other, so the missing ones
- * are about to join, and messages wait for them instead of being refused.
+ * Called before the first view of a group that has just been created. Its candidates have seen each other, so the
+ * missing members are about to join. For `foundersMs`, messages are therefore queued instead of refused.
  *
- * Invariant: while the deadline is set, this member has never sent a message, so it can still discard any of them.
+ * This applies only to a node that has never been in a view. While the deadline is set, it has not sent any message, so
+ * `onFoundersDeadline` can safely discard queued ones.
  */
 export function awaitFounders(group: GroupState): void {
   if (group.lastEpoch === 0) group.deadlines.set('founders', group.now + foundersMs);
@@ -351,8 +402,8 @@ export function isAwaitingFounders({ deadlines }: GroupState): boolean {
 }
 
 /**
- * The counted nodes have not come, so the waiting multicasts fail. Posted messages stay in the queue until the group
- * opens, because `post` has already told its caller that they were accepted.
+ * The other candidates have not joined in time, so the waiting multicasts fail. Posted messages stay in the queue until
+ * the group opens, because `post` has already told its caller that they were accepted.
  */
 export function onFoundersDeadline(group: GroupState): void {
   const { own, table, opening } = group;
@@ -365,7 +416,7 @@ export function onFoundersDeadline(group: GroupState): void {
   if (!own.isFull) group.multicast.isFlowBlocked = false;
 }
 
-/** The donor of the state says whether the group accepts messages. */
+/** Called when a new member has received the state, whose sender also says whether the group is open. */
 export function learnOpening(group: GroupState, isOpen: boolean): void {
   if (isOpen && group.table !== undefined) {
     group.opening.hasOpened = true;
@@ -374,6 +425,7 @@ export function learnOpening(group: GroupState, isOpen: boolean): void {
   reportOpening(group);
 }
 
+/** Called when the view or the join options change. Closes the group if it is too small, or arranges its opening. */
 export function updateOpening(group: GroupState, table: ViewTable, joinedCount: number): void {
   const { deadlines, now, config, founding, opening } = group;
   opening.largest = Math.max(opening.largest, table.size);
@@ -383,7 +435,8 @@ export function updateOpening(group: GroupState, table: ViewTable, joinedCount: 
     deadlines.delete('open');
     opening.isOpen = false;
   } else if (!opening.isOpen && (joinedCount > 0 || deadlines.get('open') === undefined)) {
-    // A member that crashed in another group and restarted here counts there until its crash is noticed.
+    // A new member may have crashed in another group and restarted here. That group still counts it until the crash is
+    // detected, so wait before opening. Otherwise, both groups could be open at the same time.
     deadlines.set('open', now + config.openDelayMs);
   }
   reportOpening(group);
@@ -404,6 +457,7 @@ function openGroup(group: GroupState): void {
   reportOpening(group);
 }
 
+/** Emits `blocked` or `unblocked` if the group has closed or opened since the application was last told. */
 function reportOpening(group: GroupState): void {
   const { opening } = group;
   if (!group.isSettled || opening.isOpen !== opening.hasReportedBlocked) return;
@@ -411,6 +465,7 @@ function reportOpening(group: GroupState): void {
   emit(group, opening.isOpen ? { type: 'unblocked' } : { type: 'blocked', reason: 'too-few' });
 }
 
+/** Returns how many members the group needs to be open: `expect` at first, and possibly fewer once it has opened. */
 export function neededMembers(group: GroupState): number {
   const { founding, opening } = group;
   if (founding === undefined) return 1;
@@ -419,8 +474,9 @@ export function neededMembers(group: GroupState): number {
 }
 
 /**
- * How many members a group with `expect` needs to continue, if `nodes` nodes exist. With fewer members, `expect` nodes
- * could be outside the group and create a second one. Never more than `expect`, because `nodes` may count a node twice.
+ * Returns how many members a group needs to stay open, if there are `nodes` nodes in total. With fewer members,
+ * `expect` nodes could be outside the group and create a second one. For example, with `expect` 3 and 4 nodes, the
+ * group needs 2 members. The result is capped at `expect`, because `nodes` may count a node twice.
  */
 export function membersNeeded(expect: number, nodes: number): number {
   return Math.min(expect, Math.max(1, nodes - expect + 1));

@@ -1,22 +1,27 @@
-// Which history continues. These functions decide it, and nothing else does.
+// The rules for which history of messages continues when nodes with different histories meet, for example after a
+// partition or a restart. The losers discard their state, so all of these decisions are kept here, as pure functions.
 //
 //   who meets                          rule                applied in
-//   two groups of one name             `compareGroups`     `meeting.ts`
-//   two views of one group             `judgeView`         `sides.ts`
-//   an excluded member and a group     `hasPriorMessages`  `meeting.ts`
-//   nodes that find no group           `chooseFounder`     `founding.ts`
+//   two groups of the same name        `compareGroups`     meeting.ts
+//   two views of the same group        `judgeView`         sides.ts
+//   an excluded member and a group     `hasPriorMessages`  meeting.ts
+//   nodes that find no group           `chooseFounder`     founding.ts
+//
+// A group's "lineage" is a hash that it gets when it is created, and that tells it apart from others of the same name.
 import type { NodeId } from '@grp/core';
 import type { PresenceBody, PresenceState, StatePosition } from '../protocol/messages.ts';
 
-/** Within this time, a new group hears of an older one that it can reach. */
+/** A group is "young" for this long, which is enough time to hear of any older group that it can reach. */
 const youthMs = 10_000;
+/** Ages that differ by less than this may differ only because of the network delay. */
 const delayMaxMs = 1_000;
 
 interface Past {
   /** How long ago the group was created. */
   readonly ageMs: number;
-  /** Set if it was created with the state of an earlier group: how long ago that one was created. */
+  /** Set if the group was created with the state of an earlier group: how long ago that earlier group was created. */
   readonly stateAgeMs?: number | undefined;
+  /** Whether the group has ever ordered a message. Members of release 0.1.0 do not report this. */
   readonly history?: PresenceBody['history'];
 }
 
@@ -27,11 +32,16 @@ export interface GroupStrength extends Past {
   readonly lineage: number;
 }
 
+/**
+ * An `open` group accepts messages, a `waiting` one has too few members, and a `minority` is stuck in a view change.
+ */
 const stateRank: Readonly<Record<PresenceState, number>> = { open: 2, waiting: 1, minority: 0 };
 
 /**
- * Above zero: the first group continues, and the second is fenced. Acknowledged messages win over none. Next, a group
- * that accepts messages wins over one that does not. After that, the number of members, the age, and the lower id decide.
+ * Positive if the first group continues and the second has to end. The first rule that tells them apart decides:
+ * 1. A group whose messages take precedence wins (`hasPriorMessages`).
+ * 2. The group with the higher `stateRank` wins.
+ * 3. The larger group wins, then the older one, then the one with the lower lineage.
  */
 export function compareGroups(first: GroupStrength, second: GroupStrength): number {
   return (
@@ -44,8 +54,10 @@ export function compareGroups(first: GroupStrength, second: GroupStrength): numb
 }
 
 /**
- * The age in a message is too low by its delay. So each of two groups that were created together can take itself for the
- * older one. True: only such an age speaks for the first group.
+ * Whether the two groups are about equally old, and the first would lose if they were exactly equally old.
+ *
+ * The age in a message is too low by the time that the message took to arrive. So two groups that were created at the
+ * same moment can each believe that they are the older one, and neither would give way.
  */
 export function losesTie(first: GroupStrength, second: GroupStrength): boolean {
   const { ageMs, stateAgeMs } = second;
@@ -55,8 +67,9 @@ export function losesTie(first: GroupStrength, second: GroupStrength): boolean {
 }
 
 /**
- * The first group has messages, and the second has none or has only just begun. A first node that restarts creates such a
- * group, and its program may send at once.
+ * Whether the first group has messages that take precedence over the second group. That is so if the second has no
+ * messages, or if it is young and its history began later. The latter protects a surviving group from a restarted node
+ * that creates a new group and sends a message immediately.
  */
 export function hasPriorMessages(first: Past, second: Past): boolean {
   if (first.history !== 'messages' || second.history === undefined) return false;
@@ -64,29 +77,34 @@ export function hasPriorMessages(first: Past, second: Past): boolean {
   return second.history === 'empty' || (second.ageMs < youthMs && isNewer);
 }
 
-/** One of two views of the same lineage. */
+/** One of two competing views of the same lineage. `epoch` is the view's id. */
 export interface Side {
   readonly epoch: number;
   readonly size: number;
   readonly leader: NodeId;
-  /** Only without a majority rule. Members up to 0.4.0 do not say it. */
+  /** Only set with `quorum: 'none'`. Members up to release 0.4.0 do not report it. */
   readonly strength?: Pick<GroupStrength, 'state' | 'history'> | undefined;
 }
 
 /**
- * What a member does about a view without it. `overtake`: its side changes the view until it has the newer one.
+ * Decides what a member does when it hears of another view of its group that does not contain it:
+ * - `stay`: its own view is the newer one, so it is up to the other side to act.
+ * - `yield`: it gives up its view and joins the other side.
+ * - `overtake`: its side has the older view but is stronger, so it changes views until its view is the newer one.
  *
- * Invariant: a member yields only to a newer view, as those of all releases do. So the newest view never yields, whichever
- * releases meet, and however late a message is.
+ * A member yields only to a newer view, and that is true in every release. So the newest view never yields, whichever
+ * releases meet and however late a message arrives.
  *
- * Example: view 5 of three members meets view 6 of one. The single member stays, because its view is newer. The three are
- * stronger, so they install the views 6 and 7. Then the single member yields.
+ * Example: view 5 with three members meets view 6 with one. The single member stays, because its view is newer. The
+ * three are stronger, so they install views 6 and 7. Then the single member yields.
  */
 export function judgeView(own: Side, other: Side): 'stay' | 'yield' | 'overtake' {
+  // Positive if the other view is newer. Equal ids are decided by the larger size, and then by the lower leader id.
   const newer = other.epoch - own.epoch || other.size - own.size || (other.leader < own.leader ? 1 : -1);
   if (newer < 0) return 'stay';
   if (own.strength === undefined || other.strength === undefined) return 'yield';
 
+  // Both sides belong to the same group, so age and lineage must not affect the comparison.
   const shared = { ageMs: youthMs, lineage: 0 };
   const lead = compareGroups(
     { ...shared, ...own.strength, size: own.size },
@@ -97,15 +115,16 @@ export function judgeView(own: Side, other: Side): 'stay' | 'yield' | 'overtake'
 
 interface Founder {
   readonly name: string;
-  /** Set if it has the state of an earlier group. */
+  /** Set if the node has kept the state of an earlier group. */
   readonly position: StatePosition | undefined;
 }
 
-/** The name of the node that creates the group: the one with the newest state, and among equals the lowest name. */
+/** Returns the name of the node that creates the group: the one with the newest state, or else the lowest name. */
 export function chooseFounder(self: Founder, others: readonly Founder[]): string {
   return others.reduce((best, other) => (compareFounders(other, best) > 0 ? other : best), self).name;
 }
 
+/** Positive if `first` is the better founder. A state with messages beats one without, whatever their views. */
 function compareFounders(first: Founder, second: Founder): number {
   const none = { view: 0, sequence: 0 };
   const [one, other] = [first.position ?? none, second.position ?? none];

@@ -1,6 +1,7 @@
-// The lifecycle of a member: it joins, goes from view to view, is excluded and joins again, or leaves.
+// The life cycle of a member: it joins, moves from view to view, may be excluded and join again, and finally leaves.
+// machine.ts calls these functions for inputs and deadlines, and flush.ts calls `install` when a view is decided.
 //
-// States
+// A member is "settled" once it has the application's state, which a new member receives from another (its "donor").
 //
 //   phase              the member                                        next
 //   idle               has not been asked to join, or has given up       `joinGroup` → joining, or `foundGroup`
@@ -13,43 +14,30 @@
 //   departing          waits until the others have the view without it   `endDeparture` → left
 //   left               has ended
 //
-// A view change (a flush, see `flush.ts`) is no phase: the member stays in its view, and `blockedAt` stops its deliveries.
-// `statusOf` turns all this into the public status.
+// A view change (a "flush") is not a phase. The member stays in its view, and `blockedAt` stops its deliveries. The
+// stages of a graceful leave are also separate from the phases, and are described above `leaveGroup`.
 //
-// A graceful leave runs beside the phases, and its stage only rises. It ends with a view without this member, or at once
-// if there is nobody to notify.
+// Invariants:
 //
-//   leave.stage      the member                                             next
-//   none             stays                                                  `leaveGroup` → requested
-//   requested        sends its messages, then asks for a view without it    `onLeaveOverdue` → overdue
-//   overdue          no longer waits for its messages, but still votes      `dropBacklog` → backlog-dropped
-//   backlog-dropped  has given up its messages, so that its vote arrives
-//
-// An overdue leave that gets no such view within `lastVoteMs` ends with `endUnconfirmed`.
-//
-// Invariants
-//
-// 1. A member has a view (`table`) exactly in the phase `member`, and that view contains it.
-// 2. Virtual synchrony: a settled member delivers all messages up to the cut, which is the last message of its view, before
-//    the application sees the next view.
-// 3. Only a settled member delivers, and its first message is the one after its state. So its deliveries have a gap only
-//    after an exclusion, and the application gets the event `excluded` first.
+// 1. A member has a view (`table`) if and only if its phase is `member`, and that view contains it.
+// 2. Virtual synchrony: before the application sees the next view, a settled member delivers all messages up to the
+//    "cut", which is the agreed last message of the old view.
+// 3. Only a settled member delivers, starting with the first message that its state does not contain. So deliveries
+//    have a gap only after an exclusion, and the application gets the event `excluded` first.
 // 4. A view that has ended for this member is never installed again, however late its message arrives (`over`).
-// 5. Own messages stay in `own` until they are stable, also during an exclusion. The state transfer says which of them the
-//    group has, and the member sends only the others again.
+// 5. A member keeps its own messages in `own` until all members have them, even across an exclusion. The state transfer
+//    says which of them the group has delivered, and the member retransmits only the rest.
 //
-// Example
+// Example: view 4 is [ann, bob, eve], and all have delivered message 10. Eve sends x, which ann orders as message 11.
+// Eve's application posts y, and then her process is paused.
 //
-// View 4 is [ann, bob, eve], and all have delivered message 10. Eve sends x, which ann orders as message 11. Eve's program
-// posts y, and then her process is paused.
-//
-// 1. Ann and bob suspect eve. They are a quorum, so they install view 5 = [ann, bob] with the cut 11, and deliver 12 and 13.
-// 2. Eve continues, and sends y in view 4. Ann responds with `excluded`. `acceptExclusion` tells eve's application and
-//    forgets the view, but keeps x and y. Eve is `joining`.
-// 3. View 6 = [ann, bob, eve] has the cut 13. In `becomeMember`, eve begins an empty log there, and asks for the state.
-//    Message 14 arrives meanwhile: she stores and acknowledges it.
-// 4. The state after message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains x, so
-//    eve sends only y again, which becomes message 15. Her listeners never get 12 and 13: these are part of the state.
+// 1. Ann and bob suspect eve. As a quorum, they install view 5 = [ann, bob] with cut 11, and deliver 12 and 13.
+// 2. Eve resumes, and sends y in view 4. Ann responds with `excluded`. `acceptExclusion` tells eve's application and
+//    forgets the view, but keeps x and y. Eve is now `joining`.
+// 3. View 6 = [ann, bob, eve] has cut 13. In `becomeMember`, eve starts an empty log there, and asks for the state.
+//    Message 14 arrives meanwhile, and she stores and acknowledges it.
+// 4. The state as of message 13 arrives. `settle` shows view 6 to the application, and delivers 14. The state contains
+//    x, so eve retransmits only y, which becomes message 15. Her listeners never get 12 and 13, which are in the state.
 import { invariant, type Address, type Millis, type NodeId } from '@grp/core';
 import {
   awaitFounders,
@@ -100,19 +88,19 @@ import {
   type GroupState,
 } from '../protocol/state.ts';
 
-/** How many former groups a member remembers. */
+/** How many former groups a member remembers in `over`. A "lineage" is the hash that identifies a group. */
 const lineagesMax = 64;
 /** How long an overdue leave waits for the view without this member. It usually takes three round trips. */
 export const lastVoteMs = 1_000;
-/** How much of that time the vote may wait behind other messages. */
+/** How long the vote of an overdue leaver may be queued behind other messages before `dropBacklog` runs. */
 const backlogMs = 300;
-/** Fewer bytes do not delay a vote as long as a new session of the links would. */
+/** A smaller backlog is not worth dropping, because resetting the links would delay the vote more than it does. */
 const backlogBytesMin = 16_384;
 const nobodyLeft = 'nobody is left who has the state';
 
 type StateHead = Extract<ControlBody, { kind: 'state-head' }>;
 
-// Only a member that is looking for the group accepts a view that adds it.
+/** Enters a decided view that adds this node, and asks for the state. Ignores the view unless the node is joining. */
 export function becomeMember(group: GroupState, lineage: number, proposal: Proposal): void {
   const member = proposal.members.find(({ id }) => id === group.self.id);
   if (group.phase !== 'joining' || member?.isJoiner !== true) return;
@@ -123,32 +111,42 @@ export function becomeMember(group: GroupState, lineage: number, proposal: Propo
   group.log = new Log(proposal.cut, new RequestCounts(new Map(known)));
   group.foundedAt = group.now;
   group.stateSince = undefined;
+  // The join was cancelled too late. The group counts this node now, so it has to leave properly.
   if (group.search.isCancelled) leaveGroup(group);
   group.phase = 'member';
   resetOpening(group);
   group.deadlines.delete('join');
   const table = new ViewTable(proposal, lineage, group.self);
+  // If the leader was looking for the group a moment ago, the group is new and more members are about to join.
   if (group.search.candidates.has(table.leader.address)) awaitFounders(group);
   enterView(group, table, undefined);
   beginTransfer(group);
 }
 
-/** Remembers the first view that expects a request which this node no longer has, because it was in another group. */
+/**
+ * A view says which of each member's own messages ("requests") the leader expects next. That number is outdated if this
+ * node has already discarded the message, because it was delivered in another group. Remembers the first view with that
+ * number, for `mustDecline`.
+ */
 function noteOutdatedRequest({ own, search }: GroupState, epoch: number, nextRequest: number): void {
   if (nextRequest >= own.firstKept) return;
   if (search.outdated?.nextRequest !== nextRequest) search.outdated = { epoch, nextRequest };
 }
 
 /**
- * The leader would wait for an outdated request for ever. Only the first such view is declined: a leader of 0.3.0 repeats
- * the number in each view, so the view changes would never end.
+ * Whether to decline a view with an outdated request number, because the leader would wait for that message for ever.
+ * Only the first such view is declined. A leader of release 0.3.0 repeats the number in every view, so declining them
+ * all would cause endless view changes.
  */
 function mustDecline({ own, search }: GroupState, epoch: number, nextRequest: number): boolean {
   if (nextRequest >= own.firstKept || search.outdated === undefined) return false;
   return epoch <= search.outdated.epoch;
 }
 
-/** Without `founding`, a member with seeds never creates a group. */
+/**
+ * Starts a join. A node that knows no other address creates the group immediately, unless its options make it wait for
+ * others. `founding` is set if the join has the option `expect`. Without it, a node with seeds never creates a group.
+ */
 export function joinGroup(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
   if (group.phase === 'joining' && group.search.isCancelled) endSearch(group);
   if (group.phase !== 'idle') return;
@@ -159,7 +157,7 @@ export function joinGroup(group: GroupState, seeds: readonly Address[], founding
   beginSearch(group, seeds);
 }
 
-/** A lookup has found further seeds, or has ended. The member may be in the group by now. */
+/** Replaces the arguments of `joinGroup` as the lookup of the seeds proceeds. The node may be a member by now. */
 export function updateSeeds(group: GroupState, seeds: readonly Address[], founding: Founding | undefined): void {
   const { table, search, now } = group;
   group.founding = founding;
@@ -169,11 +167,15 @@ export function updateSeeds(group: GroupState, seeds: readonly Address[], foundi
   if (table !== undefined) updateOpening(group, table, 0);
 }
 
-/** Whether a view has this node, or may soon have it. If the node just ended, it would count as crashed there. */
+/**
+ * Whether a view contains this node, or may soon do so because the node has confirmed its join request. Such a node
+ * must not simply stop, because the group would treat that as a crash.
+ */
 export function mayBeCounted({ phase, search }: GroupState, now: Millis): boolean {
   return phase === 'member' || (phase === 'joining' && now < search.confirmedUntil);
 }
 
+/** Gives up a join. If a view may still add this node, it first waits for that view, in order to leave it again. */
 export function cancelJoin(group: GroupState): void {
   const { phase, search, deadlines, now } = group;
   if (phase === 'member') return leaveGroup(group);
@@ -190,7 +192,7 @@ export function endSearch(group: GroupState): void {
   emit(group, { type: 'join-cancelled' });
 }
 
-/** Creates a group, with the state that this member has from a former one, or without a state. */
+/** Creates a group with this node as its only member. If the node has kept a state, the group continues from it. */
 export function foundGroup(group: GroupState): void {
   invariant(group.table === undefined, 'a node in a group creates none');
   const { kept, own, self } = group;
@@ -214,7 +216,10 @@ export function foundGroup(group: GroupState): void {
   group.wasBlocked = false;
 }
 
-/** The majority of the view is lost permanently. Continues the group with the state of this member. */
+/**
+ * Recovers from the permanent loss of the majority. This member continues with its state and its log as a new group,
+ * and tells the other members to join that group.
+ */
 export function continueAlone(group: GroupState): void {
   const { table, self } = group;
   if (table === undefined) return;
@@ -224,13 +229,13 @@ export function continueAlone(group: GroupState): void {
   enterView(group, ownTable(group, table.view.id + 1), undefined);
 }
 
-/** Ends this group. All its members join the other group with the same name. */
+/** Ends this group, which has lost against another one of the same name. All its members join that group. */
 export function dissolveGroup(group: GroupState, table: ViewTable, { leader, member }: PresenceBody): void {
   redirectMembers(group, table, member.id, leader);
   switchGroup(group, table, leader);
 }
 
-// A view of this member alone, as the first one of a group.
+/** Builds the first view of a new group, with only this member and a new lineage. */
 function ownTable(group: GroupState, epoch: number): ViewTable {
   const { self, own, log } = group;
   const nextRequest = Math.max(log.countsAt(log.received).next(self.id) ?? 1, own.firstKept);
@@ -241,8 +246,8 @@ function ownTable(group: GroupState, epoch: number): ViewTable {
 }
 
 /**
- * Tells the other members to join the group at `survivor`. Members before 0.1.0 may ignore the address. They ask this
- * member, which forwards them.
+ * Tells the other members to join the group at `survivor`. Members before release 0.1.0 may ignore the address. They
+ * then ask this member, which forwards their requests.
  */
 function redirectMembers(group: GroupState, table: ViewTable, leader: NodeId, survivor: Address): void {
   const { lineage } = table.stamp;
@@ -262,13 +267,16 @@ export function switchGroup(group: GroupState, table: ViewTable, survivor: Addre
   if (group.isSettled) emit(group, { type: 'yielded', view: table.view.id, to: survivor });
   acceptExclusion(group, epoch, survivor);
 
-  // This group was fenced. Its state gets view 0, so that any state of the winning group ranks higher, even if that
-  // group ends before this member has joined it.
+  // If `survivor` is outside this view, this group has lost against another one. Its state is demoted to view 0, so
+  // that any state of the winner ranks higher, even if the winner ends before this member has joined it.
   const hasLost = table.rankAt(survivor) === undefined;
   if (hasLost && group.kept?.lineage === table.stamp.lineage) group.kept = { ...group.kept, view: 0 };
 }
 
-/** A view was decided. Members that are not in it have left or were excluded. */
+/**
+ * Installs a decided view, or ends the membership if this member does not continue in it. `broughtBy` is the member
+ * that sent the view, or undefined if this member was the proposer.
+ */
 export function install(group: GroupState, proposal: Proposal, broughtBy: Address | undefined): void {
   const { table, log, self } = group;
   if (table === undefined) return;
@@ -279,6 +287,7 @@ export function install(group: GroupState, proposal: Proposal, broughtBy: Addres
   enterView(group, new ViewTable(proposal, table.stamp.lineage, self), broughtBy);
 }
 
+/** Makes `table` the current view, and updates every other part of the protocol for it. */
 function enterView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
   invariant(table.selfRank >= 0, 'a member is in its own view');
   const before = group.table;
@@ -298,10 +307,12 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   deliver(group);
   if (group.isSettled) {
     group.shown = table.view;
+    // Retransmit this member's messages that were not delivered before the cut.
     group.own.rewind(group.log.counts.next(group.self.id) ?? 1);
     if (wasFlushing && group.opening.isOpen) emit(group, { type: 'unblocked' });
   }
   confirmView(group, table, broughtBy);
+  // Keep the links to former members for a while, so that they can still find out that they were excluded.
   for (const { address } of change.gone) {
     if (table.rankAt(address) === undefined) {
       group.deadlines.set(`forget ${address}`, group.now + group.config.forgetMs);
@@ -318,23 +329,29 @@ function enterView(group: GroupState, table: ViewTable, broughtBy: Address | und
   }
 }
 
-/** Called after all inputs of a step: a new member begins when the log has reached the received state. */
+/**
+ * Called after all inputs of a step. Settles a new member once its application has restored the state and its log has
+ * caught up with that state. Starts the join again if the transfer cannot succeed.
+ */
 export function continueTransfer(group: GroupState): void {
   const { table, log, isSettled, config, blockedAt } = group;
   if (table === undefined || isSettled) return;
   if (log.bytes > config.joinerBytesMax) return startOver(group, 'too many messages while the state was coming');
   const { isRestored, head } = group.incoming;
   if (isRestored && head !== undefined) {
-    // During a flush, messages that arrived after its begin can still be dropped.
+    // Messages that arrived after the start of a flush do not count, because the cut may still drop them.
     if ((blockedAt ?? log.received) >= head.sequence) settle(group, table, head);
   } else if (!replaceLostDonor(group, table)) startOver(group, nobodyLeft);
 }
 
-/** Another member has the state, which replaces an outdated one. To the program, this is an exclusion and a return. */
+/**
+ * Fetches the state again without leaving the view, because another member has a state that supersedes this member's
+ * blank one (see kept-state.ts). To the application, this looks like an exclusion followed by a rejoin.
+ */
 export function replaceOutdatedState(group: GroupState): void {
   const { table, log, own, multicast, self } = group;
   if (table === undefined || group.outdated === undefined || !group.isSettled) return;
-  // `settle` would send a message again that is still on its way.
+  // Wait while any of this member's messages are in flight, because `settle` would send them a second time.
   if (own.firstUnsent > (log.counts.next(self.id) ?? 1)) return;
 
   group.blankAt = log.delivered;
@@ -353,7 +370,7 @@ export function onDonorDeadline(group: GroupState): void {
   if (!checkDonor(group)) startOver(group, nobodyLeft);
 }
 
-// The state is complete, and the log has reached it. Deliveries start after it.
+/** Completes a join: shows the view to the application, and starts delivering after the state's last message. */
 function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   const { log, self } = group;
   const { sequence, hash, isOpen = false, ageMs = 0 } = head;
@@ -376,20 +393,20 @@ function settle(group: GroupState, table: ViewTable, head: StateHead): void {
   group.wasBlocked = false;
 }
 
-/** The state contains the own messages before `next`. */
+/** Discards this member's messages with numbers below `next`, because the state already contains them. */
 function forgetCovered(group: GroupState, next: number): void {
   group.own.forget(next);
   emit(group, { type: 'covered', next });
 }
 
-/** For a leaver, this view confirms the leave. For any other member, it is an exclusion. */
+/** Handles a decided view without this member. For a leaver, it confirms the leave. Otherwise, it is an exclusion. */
 function onRemoved(group: GroupState, table: ViewTable, proposal: Proposal, broughtBy: Address | undefined): void {
   if (!isLeaving(group)) return acceptExclusion(group, proposal.epoch);
   const { log } = group;
   if (group.leave.stage === 'backlog-dropped') group.own.release(proposal.cut);
   if (log.received >= proposal.cut && log.delivered <= proposal.cut && group.isSettled) {
     log.truncate(proposal.cut);
-    // All members have the messages up to the cut, so they are delivered with `safe`, too.
+    // All remaining members have the messages up to the cut, so even `safe` delivery may deliver them.
     group.blockedAt = proposal.cut;
     log.stable = proposal.cut;
     deliver(group);
@@ -398,7 +415,7 @@ function onRemoved(group: GroupState, table: ViewTable, proposal: Proposal, brou
   forgetView(group);
 }
 
-/** The others continue without this member. It joins again, unless it wanted to leave anyway. */
+/** The others have continued without this member. It joins again, asking `by` first, unless it was leaving anyway. */
 export function acceptExclusion(group: GroupState, epoch: number, by?: Address): void {
   const former = group.table?.others ?? [];
   if (group.isSettled) {
@@ -422,6 +439,7 @@ function startOver(group: GroupState, why: string): void {
   searchAgain(group, former);
 }
 
+/** Records that this group's views up to `epoch` have ended for this member (invariant 4). */
 function markOver(group: GroupState, epoch: number): void {
   const { table } = group;
   if (table === undefined) return;
@@ -430,11 +448,13 @@ function markOver(group: GroupState, epoch: number): void {
   if (group.over.size > lineagesMax) group.over.delete(group.over.keys().next().value as number);
 }
 
+/** Remembers the position of the application's state, so that it can continue if no other copy survives. */
 function keepOwnState(group: GroupState): void {
   const { log, stateSince, foundedAt } = group;
   keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);
 }
 
+/** Drops the view and everything that depends on it. The application's state and the send queue are kept. */
 function forgetView(group: GroupState): void {
   if (group.isSettled) keepOwnState(group);
 
@@ -450,7 +470,8 @@ function forgetView(group: GroupState): void {
   group.deadlines.delete('open');
   group.table = undefined;
   group.isSettled = false;
-  group.own.rewind(0); // the others may not know the numbers of these messages
+  // Treat all of this member's remaining messages as unsent, because the others may never have received them.
+  group.own.rewind(0);
   keepDonations(group, undefined);
 }
 
@@ -467,8 +488,8 @@ function forgetFlush(group: GroupState): void {
 }
 
 /**
- * Tells the sender that this node is not a member, although the sender's view lists it. Otherwise that group would wait
- * for this node.
+ * Responds to a flush message from a view that lists this node, although the node is not in that view. The `leave`
+ * tells the sender's group not to wait for it.
  */
 export function declineMembership(group: GroupState, from: Address, message: GroupMessage): void {
   const { self } = group;
@@ -481,15 +502,27 @@ export function declineMembership(group: GroupState, from: Address, message: Gro
   emit(group, { type: 'send', to: from, message: gone });
 }
 
-// A graceful leave. This member repeats its request until a view without it is decided. Then it waits until the others
-// have installed that view, because otherwise they would have to detect its end as a crash.
+// A graceful leave. The member repeats its request until a view without it is decided. It counts towards the majority
+// until then, so it has to vote for that view. If it was the proposer, it also waits until the others have installed
+// the view, because they would otherwise have to detect its exit as a crash.
+//
+//   leave.stage      the member                                             next
+//   none             is not leaving                                         `leaveGroup` → requested
+//   requested        sends its messages, then asks for a view without it    `onLeaveOverdue` → overdue
+//   overdue          no longer waits for its messages, but still votes      `dropBacklog` → backlog-dropped
+//   backlog-dropped  has given up its messages, so that its vote arrives
+//
+// The stage never goes back. An overdue leave that gets no view within `lastVoteMs` ends with `endUnconfirmed`.
 
-/** Leaves as soon as the leader has ordered all messages that were sent before. */
+/** Starts a graceful leave, which `leaveWhenSent` then carries out. */
 export function leaveGroup(group: GroupState): void {
   if (group.phase !== 'departing' && group.leave.stage === 'none') group.leave.stage = 'requested';
 }
 
-/** Called after all inputs of a step. */
+/**
+ * Called after all inputs of a step. Asks to leave once the leader has ordered all of this member's messages, or the
+ * leave is overdue. Ends immediately if there is nobody to notify.
+ */
 export function leaveWhenSent(group: GroupState): void {
   const { table, phase, self, own, isSettled } = group;
   if (group.leave.stage === 'none' || phase === 'departing' || phase === 'left' || isLeaving(group)) return;
@@ -502,9 +535,8 @@ export function leaveWhenSent(group: GroupState): void {
 }
 
 /**
- * The time for a leave is over. A member that just ends counts as crashed, which blocks a group of two.
- *
- * Invariant: a leaver votes for the view without itself, or reports that it could not.
+ * The leave has timed out. Simply stopping would look like a crash, which blocks a group of two. So the member takes up
+ * to `lastVoteMs` more to vote for the view without itself, and reports it if that fails.
  */
 export function onLeaveOverdue(group: GroupState): void {
   const { phase, flush, deadlines, now } = group;
@@ -517,15 +549,18 @@ export function onLeaveOverdue(group: GroupState): void {
 }
 
 /**
- * Links keep the order of messages, so a vote can pass a backlog only in a new session.
+ * Drops the messages that are holding up an overdue leaver's vote. Links deliver in order, so the vote can get past
+ * them only if the links are reset.
  *
- * Example: bob has 256 KB on his way to ann, which takes 2 s. He ends the session, which drops the queues of both sides, and
- * asks again to leave. From then on, he neither sends messages nor asks for any. His program gets GMS_UNSENT.
+ * Example: bob has 256 KB queued for ann, which would take 2 s. He resets the link, which drops the queues on both
+ * sides, and asks to leave again. From then on, he neither sends messages nor asks for any. His application gets
+ * GMS_UNSENT.
  */
 export function dropBacklog(group: GroupState): void {
   const { table, log, own, flush, deadlines, now } = group;
   if (table === undefined || flush.accepted !== undefined) return;
-  if (isGivingState(group)) return; // it may be the only copy
+  // A reset would abort the transfer of the state, and this member may have the only copy.
+  if (isGivingState(group)) return;
   const isAdvancing = now - group.advancedAt < backlogMs;
   if (!isAdvancing && log.bytes + own.waitingBytes < backlogBytesMin) return;
 
@@ -564,11 +599,13 @@ function announceLeave(group: GroupState, table: ViewTable): void {
   }
 }
 
-/** A view without this member was decided. */
+/**
+ * A view without this leaver was decided. `isOwn` says that this member proposed it, and must therefore retransmit
+ * `install` until the others have it. Any other leaver ends immediately.
+ */
 function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal, isOwn: boolean): void {
   const { deadlines, now, config } = group;
   group.phase = 'departing';
-  // Only the proposer of the view waits for the others.
   const others = isOwn ? proposal.members.filter(({ isJoiner, id }) => !isJoiner && !isOut(group, id)) : [];
   const waiting = new Map(others.map(({ address, id }) => [address, id]));
   group.leave.departure = { waiting, proposal, lineage: table.stamp.lineage };
@@ -576,7 +613,7 @@ function beginDeparture(group: GroupState, table: ViewTable, proposal: Proposal,
   if (waiting.size === 0) endDeparture(group);
 }
 
-/** Handles messages from members that have the new view. */
+/** While departing, takes any message from the new view or a later one as proof that its sender has installed it. */
 export function onDepartureMessage(group: GroupState, from: Address, message: GroupMessage): void {
   const { phase } = group;
   const { departure } = group.leave;
@@ -586,6 +623,7 @@ export function onDepartureMessage(group: GroupState, from: Address, message: Gr
   if (departure.waiting.size === 0) endDeparture(group);
 }
 
+/** Retransmits the request to leave or, while departing, the view that the others have not confirmed yet. */
 export function onLeaveDeadline(group: GroupState): void {
   const { phase, table, deadlines, now, config } = group;
   const { departure } = group.leave;
@@ -599,7 +637,7 @@ export function onLeaveDeadline(group: GroupState): void {
   deadlines.set('leave', now + config.joinRetryMs);
 }
 
-/** Called after all inputs of a step: does not wait for members that are gone. */
+/** Called after all inputs of a step. A departing member stops waiting for members that are now suspected. */
 export function checkDeparture(group: GroupState): void {
   const { phase } = group;
   const { departure } = group.leave;
@@ -608,6 +646,7 @@ export function checkDeparture(group: GroupState): void {
   if (departure.waiting.size === 0) endDeparture(group);
 }
 
+/** Enters the final phase, and reports which of this member's messages the others may not have received. */
 function endDeparture(group: GroupState): void {
   if (group.phase === 'left') return;
   group.phase = 'left';

@@ -1,3 +1,16 @@
+// Merges groups of the same name, and continues a group that has lost its majority (the second part of the file).
+//
+// With the join option `expect`, nodes that cannot reach each other may each create a group. When two such groups meet,
+// only the stronger one (`compareGroups` in history.ts) continues. The weaker one ends, and its members join the other
+// and take its state. Each group is represented by its coordinator, which is its first member that is not suspected.
+// They negotiate with `presence` messages, which have one of three purposes:
+//
+//   tell     any member → nodes outside its view   this group exists; sent every `meetMs`
+//   offer    weaker coordinator → stronger         this group is ready to end
+//   accept   stronger coordinator → weaker         agreed; the weaker group then ends (`dissolveGroup`)
+//
+// The handshake prevents two groups from each ending in favour of the other: a coordinator with an open offer accepts
+// none, and one that has just accepted makes none. See "Two groups of one name" in PROTOCOL.md.
 import { defined, type Address, type Millis } from '@grp/core';
 import { keptPosition, noteHeard, noteSending, onGroupFound } from './founding.ts';
 import { compareGroups, hasPriorMessages, losesTie, type GroupStrength } from './history.ts';
@@ -15,18 +28,12 @@ type Presence = PresenceBody & Stamp;
 const noticesMax = 16;
 /** An offer that was not accepted expires after this time. */
 const offerMs = 1_500;
-/**
- * A group that has accepted an offer does not end for this long. Otherwise, two groups could end in favour of each
- * other.
- */
+/** After accepting an offer, a group makes no offer of its own for this long. */
 const commitmentMs = 2 * offerMs;
-/** A group without a majority waits this long for its members before it is fenced. */
+/** A group without a majority waits this long for its members to return before it offers to end. */
 const minorityTimeoutMs = 5_000;
 
-// Finds other groups of the same name, for example after a partition, so that only one of them continues. Members tell
-// nodes outside their view about the group. The leader of the weaker group (`compareGroups`) offers to be fenced. The
-// weaker group ends when the leader of the stronger one has accepted the offer.
-
+/** Runs every `meetMs`. Announces this group to the next few outsiders, in round-robin order. */
 export function onMeetDeadline(group: GroupState): void {
   const { table, deadlines, now, config } = group;
   if (table === undefined) return;
@@ -38,7 +45,10 @@ export function onMeetDeadline(group: GroupState): void {
   }
 }
 
-// Includes addresses of lost members, because their nodes may have restarted.
+/**
+ * Returns the addresses at which another group may be: the seeds and former members, and also the suspected members of
+ * this view, because their nodes may have restarted.
+ */
 function outsiders(group: GroupState, table: ViewTable): Address[] {
   const { meeting } = group;
   const inside = new Set<Address>([group.self.address]);
@@ -46,7 +56,7 @@ function outsiders(group: GroupState, table: ViewTable): Address[] {
   return [...new Set([...meeting.contacts, ...meeting.met.keys()])].filter((address) => !inside.has(address));
 }
 
-/** Tells a node that looks for the group that it exists, even if the node cannot join yet. */
+/** Tells a node outside the view that this group exists. Rate-limited for each address. */
 export function notifyOutsider(group: GroupState, to: Address): void {
   const { table, founding } = group;
   if (table !== undefined && founding !== undefined && tryRepeat(group, `presence ${to}`)) {
@@ -55,8 +65,11 @@ export function notifyOutsider(group: GroupState, to: Address): void {
 }
 
 /**
- * A node that looks for the group has heard of one. If restarted nodes have created that one, a join would wipe the state
- * of this node. So it creates a group with its state, which then wins the meeting.
+ * Handles `presence` while this node is looking for its group. Normally, the node asks to join the sender's group.
+ *
+ * The exception is an excluded member that has kept its state, and hears of a group that restarted nodes have created
+ * from scratch. Joining would wipe that state, which may be the last copy. So the node creates a group of its own with
+ * the state, and that group wins when the two meet.
  */
 export function onPresenceOutside(group: GroupState, from: Address, message: Presence): void {
   const { kept, founding, options, search, now } = group;
@@ -66,13 +79,14 @@ export function onPresenceOutside(group: GroupState, from: Address, message: Pre
   const history = (keptPosition(group)?.sequence ?? 0) > 0 ? 'messages' : 'empty';
   const hasOtherState = message.lineage !== kept.lineage && message.stateAgeMs === undefined;
   const isRival = hasOtherState && message.delivery === options.delivery;
-  // A new member does not know the age of its group. The coordinator responds to each request, before it adds the node.
+  // Rely only on the coordinator's message, because a new member does not know the age of its group yet. The
+  // coordinator sends one in response to each join request, before it adds the node.
   const isRivalCoordinator = isRival && message.member.address === message.leader;
   if (isRivalCoordinator && hasPriorMessages({ history, ageMs: now - kept.since }, message)) foundGroup(group);
   else onGroupFound(group, from, message.leader);
 }
 
-/** From a member of another view. */
+/** Handles `presence` from another group while this node is a member. */
 export function onPresence(group: GroupState, from: Address, message: Presence): void {
   const { table, options, founding } = group;
   noteHeard(group, from);
@@ -80,17 +94,24 @@ export function onPresence(group: GroupState, from: Address, message: Presence):
   if (message.group !== options.group || message.delivery !== options.delivery) return;
   detectRestart(group, table, message.member);
   askIfGone(group, table, message.member);
-  if (!isCoordinator(group, table)) return notifyOutsider(group, message.leader); // it then contacts our leader
+  // Only coordinators negotiate. This response tells the other coordinator the address of ours.
+  if (!isCoordinator(group, table)) return notifyOutsider(group, message.leader);
   if (message.purpose === 'offer') takeOffer(group, table, from, message);
   else if (message.purpose === 'accept') acceptEnd(group, table, message);
   else compareWith(group, table, from, message);
 }
 
+/**
+ * Responds to `tell`. If this group is the stronger one, it announces itself in return. Otherwise, it offers to end.
+ */
 function compareWith(group: GroupState, table: ViewTable, from: Address, message: Presence): void {
   const { now, meeting } = group;
   const own = strengthOf(group, table);
-  // If the other group took itself for the weaker one, its offer would have arrived by now.
-  const isTieLost = losesTie(own, message) && now - (meeting.tiedSince ??= now) >= commitmentMs;
+  // Two groups of about the same age can each believe that they are the stronger one. If the other group thought itself
+  // weaker, its offer would arrive within `commitmentMs`. After that, the group that loses the tie gives way.
+  const wouldLoseTie = losesTie(own, message);
+  if (wouldLoseTie) meeting.tiedSince ??= now;
+  const isTieLost = wouldLoseTie && now - (meeting.tiedSince ?? now) >= commitmentMs;
   if (compareGroups(own, message) > 0 && !isTieLost) {
     notifyOutsider(group, from);
     if (message.leader !== from) notifyOutsider(group, message.leader);
@@ -100,24 +121,30 @@ function compareWith(group: GroupState, table: ViewTable, from: Address, message
   const isBusy = now < meeting.committedUntil || (meeting.offer !== undefined && now - meeting.offer.at < offerMs);
   if (isInGracePeriod || isBusy || !mayTakeOver(message, own)) return;
   meeting.offer = { lineage: message.lineage, at: now };
-  // The other group may offer as well. Without a pause after this offer, each would refuse the other's for ever.
+  // The other group may be offering too, and a coordinator with an open offer accepts none. Pause after this offer
+  // expires, or the two could ignore each other's offers for ever.
   if (isTieLost) meeting.tiedSince = now + offerMs;
   sendPresence(group, table, message.leader, 'offer');
 }
 
+/** Accepts the other group's offer to end, if possible. An offer that is ignored is repeated later. */
 function takeOffer(group: GroupState, table: ViewTable, from: Address, message: Presence): void {
   const { now, meeting } = group;
   const hasOffered = meeting.offer !== undefined && now - meeting.offer.at < offerMs;
-  if (hasOffered || !mayTakeOver(strengthOf(group, table), message)) return; // the other leader asks again
+  if (hasOffered || !mayTakeOver(strengthOf(group, table), message)) return;
   meeting.committedUntil = now + commitmentMs;
   sendPresence(group, table, from, 'accept');
 }
 
-// A blocked group can add no members. It is waited for only if the other group would wipe its state.
+/**
+ * Whether the weaker group may end in favour of the stronger one. A group that is blocked in a view change cannot add
+ * members, so waiting to join it is worthwhile only if it has messages that would otherwise be lost.
+ */
 function mayTakeOver(stronger: GroupStrength, weaker: GroupStrength): boolean {
   return stronger.state !== 'minority' || hasPriorMessages(stronger, weaker);
 }
 
+/** Handles `accept`: ends this group, provided that its offer to the sender's group has not expired. */
 function acceptEnd(group: GroupState, table: ViewTable, message: Presence): void {
   const { meeting } = group;
   const offer = meeting.offer;
@@ -126,12 +153,16 @@ function acceptEnd(group: GroupState, table: ViewTable, message: Presence): void
   dissolveGroup(group, table, message);
 }
 
-// If a change of the view takes long, the majority is lost, even if the failure detector has not noticed it.
+/**
+ * Any group that is in a view change reports itself as a `minority`. If the change takes long, the majority is lost
+ * even though the failure detector may not have noticed. `minorityTimeoutMs` keeps a short one from ending the group.
+ */
 function presenceState(group: GroupState): PresenceState {
   if (group.blockedAt !== undefined) return 'minority';
   return group.opening.isOpen ? 'open' : 'waiting';
 }
 
+/** Updates and returns the time since which this group has been a `minority`. Returns undefined if it is not one. */
 function noteMinority(group: GroupState): Millis | undefined {
   const { meeting } = group;
   if (presenceState(group) !== 'minority') meeting.minoritySince = undefined;
@@ -153,13 +184,23 @@ function sendPresence(group: GroupState, table: ViewTable, to: Address, purpose:
   const leader = (coordinatorOf(group, table) ?? self).address;
   noteSending(group, to);
   const about = { group: options.group, delivery: options.delivery, leader, size, ageMs, state, purpose, history };
-  send(group, to, { kind: 'presence', member: self, ...about, ...defined({ label: options.label, stateAgeMs }) }, true);
+  send(
+    group,
+    to,
+    { kind: 'presence', member: self, ...about, ...defined({ label: options.label, stateAgeMs }) },
+    /* isRetry */ true,
+  );
 }
 
-// Continues a group after a majority has crashed. Restarted nodes have no state, so there is no majority for the next view.
-// If all lost members were restarted, or so many that the others are no majority, a survivor continues with its state as a
-// new group. The restarted nodes join it.
+// Recovery after a majority has crashed. A restarted node is a new member without the state, so the old view will never
+// have a majority again. Once enough of the lost members are known to have restarted, one survivor continues with its
+// state as a new group, and all other nodes join it.
 
+/**
+ * Called after all inputs of a step. The coordinator of a minority recovers the group immediately if all lost members
+ * are known to have restarted. If some are unaccounted for, it waits for `recoverMs`, and recovers only if they are
+ * fewer than half of the view, because otherwise they could still be running the group.
+ */
 export function continueAfterLoss(group: GroupState): void {
   const { table, isSettled, now, config, deadlines, meeting } = group;
   if (table === undefined || !mayRecover(group) || !isSettled || !group.flush.isMinority) {
@@ -175,15 +216,16 @@ export function continueAfterLoss(group: GroupState): void {
   const dueAt = unknown === 0 ? now : meeting.lostSince + config.recoverMs;
   if (now < dueAt) return deadlines.set('recover', dueAt);
   if (meeting.passedAt === undefined && passRecovery(group, table)) meeting.passedAt = now;
-  // Members up to 0.6.0 drop that request.
+  // Members up to release 0.6.0 ignore `recover`, so continue without the state if nobody else has done so in time.
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
 }
 
 /**
- * A survivor without a state asks the next one to continue the group, and the last one asks the first. Otherwise, restarted
- * nodes could join it, and apply messages to their empty states, before the survivor with the state has returned.
+ * If this survivor has no state, asks the next survivor (in a ring) to continue the group. Returns whether it did. If
+ * it continued the group itself, restarted nodes could join and apply messages to their empty states before the
+ * survivor with the state had joined.
  */
 function passRecovery(group: GroupState, table: ViewTable): boolean {
   if (hasState(group)) return false;
@@ -194,7 +236,10 @@ function passRecovery(group: GroupState, table: ViewTable): boolean {
   return next !== undefined;
 }
 
-/** The first survivor has decided that the group continues, but has no state. */
+/**
+ * Handles `recover` from a survivor without the state. This member continues the group if it has the state, or if its
+ * own request has gone round the ring because nobody has. Otherwise, it passes the request on.
+ */
 export function onRecover(group: GroupState): void {
   const { table, flush, meeting } = group;
   if (table === undefined || !flush.isMinority || !mayRecover(group)) return;
@@ -204,8 +249,9 @@ export function onRecover(group: GroupState): void {
 }
 
 /**
- * The lost members may have decided a view without this one, and that group may still run. With `expect`, the two groups
- * meet. Without it, only a pair is safe: the other member has decided no view unless this one has accepted it.
+ * Whether recovery is safe. The lost members may have decided a view without this member, and that view may still be
+ * running. With `expect`, the two groups would meet and merge. Without it they would not, so only a view of two may
+ * recover: the other member cannot have decided a view unless this member has accepted it.
  */
 export function mayRecover({ founding, table, flush }: GroupState): boolean {
   return founding !== undefined || (table?.size === 2 && flush.accepted === undefined);

@@ -1,14 +1,19 @@
-// Admission control and failure bookkeeping: collects joins, leaves and suspicions, and says who should be in the next
-// view. `flush.ts` then agrees on that view.
+// Decides who should be in the next view. It collects join requests, leave requests and suspicions, and flush.ts then
+// gets the members to agree on that view, in a view change (a "flush").
 //
-// The coordinator is the first member of the view that is not suspected: the leader, or its successor until the view has
-// changed. Other members forward requests to it. A node that asks to join is an applicant:
+// Requests are handled by the "coordinator", which is the first member of the view that is not out (see `isOut`). That
+// is the leader, or its successor until the view has changed. Other members forward requests to it.
 //
-//   applicant  meaning                                                 next
-//   waiting    its request is fresh, so it causes a flush              it responds to `propose` → confirmed
-//   confirmed  it waits for the view, so `nextMembers` adds it         `updateMembership` → member
-//   stale      it has missed a retry, so it is not admissible          a request → waiting; `expireApplicants` forgets it
-//   unreached  it has not responded to a flush, so it causes no more   a direct response → waiting or confirmed
+// A node that asks to join is an "applicant". A new member counts towards the majority, so adding a node that has ended
+// could block the group. An applicant therefore has to confirm its request during the flush. Its states are:
+//
+//   state      meaning                                                  next
+//   waiting    its request is recent, and triggers a flush              it responds to `propose` → confirmed
+//   confirmed  it is waiting for the view, so `nextMembers` adds it     the view is installed → member
+//   stale      it has missed a retry, and is ignored for now            a new request → waiting; silence → forgotten
+//   unreached  it missed a flush, so it triggers no further flushes     a direct response → waiting or confirmed
+//
+// Join requests also reveal that a member has restarted: see `detectRestart`.
 import type { Address, NodeId } from '@grp/core';
 import type { GroupMember, QuorumRule } from '../api.ts';
 import { noteHeard, noteSending } from './founding.ts';
@@ -26,15 +31,25 @@ const silentRetriesMax = 8;
 /** An applicant that has been silent for this many join retries is not added until it asks again. */
 const freshRetriesMax = 1.2;
 /**
- * Members of 0.1.0 without `expect` do not name the view in their response. After this time, a direct request counts.
+ * Nodes of release 0.1.0 without `expect` cannot name the view in their response to `propose`. So an unreached
+ * applicant that is not a candidate gets another chance after this long, if it sends a request directly.
  */
 const unreachedMs = 10_000;
-/** A confirmation counts until the next one can arrive. Its sender waits `flushTimeoutMs`, even if it cancels its join. */
+/**
+ * A confirmation stays valid for at least this long, so that the next one can arrive before it expires. Its sender
+ * waits `flushTimeoutMs` for the view, even if it cancels its join.
+ */
 const confirmationMsMin = 500;
-/** A member that responds this long after a namesake has appeared is running. Earlier messages may have been on their way. */
+/**
+ * A member is proven to be running if it still responds this long after another node has claimed its name. An earlier
+ * response could have been in flight when the member crashed.
+ */
 const namesakeProofMs = 1_000;
 
-/** The member is suspected or gone: nobody waits for it, and it is not in the next view. */
+/**
+ * Whether a member is "out": suspected by the failure detector, marked as failed, or declared dead with `down()`. A
+ * flush does not wait for such a member, and leaves it out of the next view. A member never regards itself as out.
+ */
 export function isOut(group: GroupState, id: NodeId): boolean {
   const { membership } = group;
   return (
@@ -64,19 +79,18 @@ export function markFailed(group: GroupState, id: NodeId): void {
   if (group.table?.rankOf(id) !== undefined) group.membership.failed.add(id);
 }
 
-/** The members of the view, and the new ones of the next view if that may be decided already. */
+/** Returns the members of the view, plus the joiners of an accepted proposal, which may already have been decided. */
 export function countedMembers({ table, flush }: GroupState): GroupMember[] {
   const coming = flush.accepted?.proposal.members.filter(({ id }) => table?.rankOf(id) === undefined) ?? [];
   return [...(table?.view.members ?? []), ...coming.map(({ id, name, address }) => ({ id, name, address }))];
 }
 
-/** The members that have one of these ids, or are the only one with one of these names. */
+/** Returns the members that `wanted` identifies, by id or by an unambiguous name. */
 export function findMembers(members: readonly GroupMember[], wanted: readonly string[]): GroupMember[] {
   const isUnique = (name: string): boolean => members.filter((member) => member.name === name).length === 1;
   return members.filter(({ id, name }) => wanted.includes(id) || (wanted.includes(name) && isUnique(name)));
 }
 
-/** The member that acts for the view. */
 export function coordinatorOf(group: GroupState, table: ViewTable): GroupMember | undefined {
   return table.view.members.find(({ id }) => !isOut(group, id));
 }
@@ -94,6 +108,7 @@ export function markFailedAt(group: GroupState, rank: number): void {
   if (member !== undefined) group.membership.failed.add(member.id);
 }
 
+/** Records that a member wants to leave, or forwards its request if another member is the coordinator. */
 export function askToLeave(group: GroupState, id: NodeId): void {
   const { table, self } = group;
   if (table?.rankOf(id) === undefined) return;
@@ -101,7 +116,7 @@ export function askToLeave(group: GroupState, id: NodeId): void {
   else if (table.leader.id !== self.id) forwardToCoordinator(group, table, { kind: 'leave', id, isGone: false });
 }
 
-/** A node wants to join. It may ask any member, and repeat its request. */
+/** Handles a join request. The node may send it to any member, and any number of times. */
 export function onApplication(group: GroupState, from: Address, message: JoinMessage): void {
   const { table, options, self } = group;
   if (message.member.id === self.id) return;
@@ -114,7 +129,8 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
   }
 
   detectRestart(group, table, message.member);
-  // A member that responds to a proposal of this view with a request is in no group, like one that has restarted.
+  // Only a node without a view responds to `propose` with a join request. If this view still lists the sender, it has
+  // dropped out, and is treated like a member that has restarted.
   if (namesView(table, message) && table.rankOf(message.member.id) !== undefined) {
     markReplaced(group, message.member.id);
   } else if (!message.isForwarded) askIfGone(group, table, message.member);
@@ -123,8 +139,8 @@ export function onApplication(group: GroupState, from: Address, message: JoinMes
 }
 
 /**
- * Marks the members that this node replaces. Two processes never share an address, so a request from the address of a member
- * proves that this member has ended. Every member draws this conclusion itself, because the ended one may be the leader.
+ * Marks the members that the given node replaces. Two processes never share an address, so a new id at a member's
+ * address proves that the member has ended. Every member checks this, because the one that ended may be the leader.
  */
 export function detectRestart(group: GroupState, table: ViewTable, { id, name, address }: GroupMember): void {
   const { self, options } = group;
@@ -135,7 +151,11 @@ export function detectRestart(group: GroupState, table: ViewTable, { id, name, a
   }
 }
 
-/** A node at another address has the name of this member. It is the same node only if the member no longer responds. */
+/**
+ * Handles a "namesake": a node (`id`) that has the name of `member` but a different address. It is either that member
+ * after a restart, or a duplicate. To find out, this pings the member. The namesake replaces it if it is out or stays
+ * silent for `silentExcludeMs`. If the member keeps responding, `refuseNamesake` turns the namesake away.
+ */
 function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember, id: NodeId): void {
   const { now, config, membership } = group;
   const known = membership.namesakes.get(member.id);
@@ -151,43 +171,49 @@ function probeNamesake(group: GroupState, table: ViewTable, member: GroupMember,
   ping(group, table, member.address);
 }
 
-/** The member of this rank has sent an `ack`. */
+/** Called for each `ack`, which shows that a member whose name a namesake claims is still running. */
 export function noteRunning({ membership: { namesakes }, table, now }: GroupState, rank: number): void {
   if (namesakes.size === 0) return;
   const namesake = namesakes.get(table?.view.members[rank]?.id as NodeId);
   if (namesake !== undefined) namesake.memberHeardAt = now;
 }
 
-/** The other member that has the name of this node, and is not known to be gone. */
+/** If names must be unique, returns the member that already has this node's name and is not out. */
 function holderOfName(group: GroupState, { id, name }: GroupMember): GroupMember | undefined {
   if (!group.options.hasUniqueNames) return undefined;
   return group.table?.view.members.find((other) => other.name === name && other.id !== id && !isOut(group, other.id));
 }
 
-/** Refuses the node as soon as it is certain that the member with its name runs. */
+/** Refuses the node if `holder` is proven to be running. Until then, its requests get no response. */
 function refuseNamesake(group: GroupState, holder: GroupMember, { id, address }: GroupMember): void {
   const { namesakes } = group.membership;
   const namesake = namesakes.get(holder.id);
   const isProven = namesake !== undefined && namesake.memberHeardAt - namesake.since >= namesakeProofMs;
-  if (isProven) namesakes.delete(holder.id); // the next node needs a proof of its own
+  // The holder may crash later, so the next namesake needs a fresh proof.
+  if (isProven) namesakes.delete(holder.id);
   if (holder.id === group.self.id || (isProven && namesake.id === id)) refuse(group, address, 'name-taken');
 }
 
+/** Marks a member as failed, and also as certainly gone, which recovery from a lost majority needs (meeting.ts). */
 function markReplaced({ membership }: GroupState, id: NodeId): void {
   membership.failed.add(id);
   membership.replaced.add(id);
 }
 
 /**
- * An older member has sent a message that only nodes outside the view send. Either this member has missed the end of the
- * group, or the message is old. To find out, this sends the view: a node that is no longer in it responds with `leave`.
+ * Called for a message that only nodes outside the view send. If it comes from a member with a lower rank, either the
+ * message is stale, or the group has ended and this member has missed that. A ping settles the question, because a node
+ * that is no longer in the view responds with `leave`.
  */
 export function askIfGone(group: GroupState, table: ViewTable, { id, address }: GroupMember): void {
   if ((table.rankOf(id) ?? Infinity) >= table.selfRank || !tryRepeat(group, `ask ${address}`)) return;
   ping(group, table, address);
 }
 
-/** The members of the next view. */
+/**
+ * Returns the members of the next view: the `continuing` members without the leavers, followed by the confirmed
+ * applicants if `mayAdmit` is set. Leavers that are in `mustStay` or exceed `leaversMax` wait for a later view.
+ */
 export function nextMembers(
   group: GroupState,
   continuing: readonly ProposedMember[],
@@ -205,17 +231,17 @@ export function nextMembers(
   return [...staying, ...coming].slice(0, Math.max(staying.length, group.config.membersMax));
 }
 
-/**
- * Applicants that have not confirmed their request. New members count for the majority, so nodes that have ended must
- * not be added.
- */
+/** Returns the admissible applicants that have not confirmed their requests. */
 export function silentApplicants(group: GroupState): readonly GroupMember[] {
   return admissible(group)
     .filter((applicant) => !isConfirmed(group, applicant))
     .map(({ member }) => member);
 }
 
-/** Further view changes for this node would block the group in vain, until it has responded to this member. */
+/**
+ * Marks an applicant as unreached. Its requests may keep arriving through other members although it cannot talk to this
+ * one, and each would block the group with a useless flush. So it must first respond to this member directly.
+ */
 export function noteUnreached(group: GroupState, id: NodeId): void {
   const { unreached, applicants } = group.membership;
   applicants.delete(id);
@@ -223,13 +249,17 @@ export function noteUnreached(group: GroupState, id: NodeId): void {
   if (unreached.size > applicantsMax) unreached.delete(unreached.keys().next().value as NodeId);
 }
 
-/** Call it before the next view replaces `before`. It notes new members that go without ever having been heard. */
+/**
+ * Marks as unreached the members that joined in `before`, were never heard from, and are missing from `next`. Call it
+ * before `next` is installed, which resets `multicast.heard`.
+ */
 export function noteUnheard(group: GroupState, before: ViewTable, next: ViewTable): void {
   for (const [rank, { id, isJoiner }] of before.proposal.members.entries()) {
     if (isJoiner && group.multicast.heard[rank] !== true && next.rankOf(id) === undefined) noteUnreached(group, id);
   }
 }
 
+/** Called for each new view. Forgets the requests and marks that this view has dealt with. */
 export function updateMembership(group: GroupState, table: ViewTable, joined: readonly GroupMember[]): void {
   const { membership } = group;
   for (const { id } of table.view.members) {
@@ -260,17 +290,18 @@ export function resetMembership(group: GroupState): void {
   group.deadlines.delete('gather');
 }
 
+/** Handles a join request at the coordinator: records or refreshes the applicant, unless it cannot be admitted. */
 function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage): void {
   const { member, nextRequest } = message;
   const { now, config, membership } = group;
   const rank = table.rankOf(member.id);
   if (rank !== undefined) {
-    // It is in the view already. Either it does not know that yet, or it has lost its state and starts again.
+    // The node is already in the view. Either it has missed the `install`, or it has dropped out and is joining again.
     const isJoiner = table.proposal.members[rank]?.isJoiner === true;
     if (isJoiner && group.multicast.heard[rank] !== true) {
       return send(group, member.address, { kind: 'install', proposal: table.proposal });
     }
-    // An old request can arrive at any time, so only the member's response proves that it has started again.
+    // The request may also be a delayed duplicate, so ask the member before concluding that it has dropped out.
     if (!membership.failed.has(member.id)) return askIfOutside(group, table, rank, member.address);
   }
   const holder = holderOfName(group, member);
@@ -284,6 +315,7 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   if (!isReached(group, table, message)) return askDirectly(group, table, member.address);
   membership.unreached.delete(member.id);
   const known = membership.applicants.get(member.id);
+  // Keep only the latest applicant from each address. Any other id there belongs to an earlier process.
   for (const [id, applicant] of membership.applicants) {
     if (applicant.member.address === member.address) membership.applicants.delete(id);
   }
@@ -291,11 +323,16 @@ function addApplicant(group: GroupState, table: ViewTable, message: JoinMessage)
   membership.applicants.set(member.id, { member, nextRequest, at: now, confirmedAt });
 }
 
-/** A slow follower would delay `safe` delivery again. A group that changes anyway may need it, also for the state. */
+/**
+ * Whether the node was excluded as a slow follower and must stay out for now, because it would delay `safe` delivery
+ * again (slow-members.ts). This does not apply during or after a further view change, because the group may then need
+ * the node, possibly for its state.
+ */
 function isInCooldown({ speed: { cooldown }, blockedAt, now }: GroupState, table: ViewTable, id: NodeId): boolean {
   return cooldown?.id === id && cooldown.view === table.view.id && now < cooldown.until && blockedAt === undefined;
 }
 
+/** Whether the applicant is not marked as unreached, or this request shows that the mark can be removed. */
 function isReached(group: GroupState, table: ViewTable, message: JoinMessage): boolean {
   const failedAt = group.membership.unreached.get(message.member.id);
   if (failedAt === undefined) return true;
@@ -303,16 +340,25 @@ function isReached(group: GroupState, table: ViewTable, message: JoinMessage): b
   return namesView(table, message) || (message.isCandidate !== true && group.now - failedAt >= unreachedMs);
 }
 
-// A node outside the view responds to `propose` with a request that names the view. No flush begins.
+/**
+ * Tests whether an unreached applicant is reachable now, without starting a flush. Only the applicant gets this
+ * `propose`, and it responds with a join request that names the view.
+ */
 function askDirectly(group: GroupState, table: ViewTable, to: Address): void {
   const ballot = { round: 1, rank: table.selfRank };
   noteSending(group, to);
-  send(group, to, { kind: 'propose', ballot, received: group.log.received, current: table.proposal }, true);
+  send(
+    group,
+    to,
+    { kind: 'propose', ballot, received: group.log.received, current: table.proposal },
+    /* isRetry */ true,
+  );
 }
 
 /**
- * A node that has dropped out responds to `propose` with `leave`; older releases would ignore an `install`. A member drops
- * this message and begins no flush, because the ballot does not have the sender's rank.
+ * Tests whether a member has dropped out of the view, in which case it responds with `leave`. This uses `propose`
+ * because older releases would ignore an `install`. The ballot deliberately has the receiver's rank instead of the
+ * sender's, so a healthy member drops the message and no flush starts.
  */
 function askIfOutside(group: GroupState, table: ViewTable, rank: number, to: Address): void {
   const ballot = { round: 1, rank };
@@ -324,7 +370,10 @@ export function expireApplicants({ membership: { applicants }, config, now }: Gr
   for (const [id, { at }] of applicants) if (now - at > silentRetriesMax * config.joinRetryMs) applicants.delete(id);
 }
 
-/** The applicants that can be in the next view. */
+/**
+ * Returns the applicants that may be in the next view. Such an applicant has asked recently and is not suspected. No
+ * live member has its address. If names must be unique, no live member or earlier applicant has its name.
+ */
 export function admissible(group: GroupState): Applicant[] {
   const { now, config, table, membership, options } = group;
   const waiting = [...membership.applicants.values()].filter(
@@ -353,14 +402,15 @@ function refuse(
 }
 
 /**
- * Invariant: a node is added only while it waits for that view (`mayBeCounted`). It does so after each response to `propose`.
+ * Whether this request confirms a join, which it does if it responds to this view's `propose`. After each such
+ * response, the node waits for the view (`mayBeCounted` in lifecycle.ts), so it is still there when it is added.
  *
- * Example: eve asks to join, cancels the call, and ends. Her request reaches ann during a view change. Ann does not add her,
- * because the request names no view.
+ * Example: eve asks to join, cancels the call, and exits. Her request reaches ann during a view change. Ann does not
+ * add her, because the request names no view.
  */
 function isConfirmation({ flush }: GroupState, table: ViewTable, message: JoinMessage): boolean {
   if (namesView(table, message)) return true;
-  // A node of 0.1.0 without `expect` responds to `propose` with an ordinary request.
+  // A node of release 0.1.0 without `expect` responds to `propose` with an ordinary request.
   const mayBeOld = message.isCandidate !== true && message.namesViews !== true;
   return mayBeOld && !message.isForwarded && flush.proposing !== undefined;
 }
@@ -369,11 +419,12 @@ function isConfirmed({ now, config }: GroupState, { confirmedAt }: Applicant): b
   return now - confirmedAt <= Math.max(confirmationMsMin, Math.min(2 * config.flushRetryMs, config.flushTimeoutMs));
 }
 
+/** Whether the request came directly from the applicant and carries the stamp of this view. */
 function namesView(table: ViewTable, { isForwarded, lineage, epoch }: JoinMessage): boolean {
   return !isForwarded && lineage === table.stamp.lineage && epoch === table.view.id;
 }
 
-/** How many members may leave at the same time, so that the others are a majority of the view. At least one. */
+/** Returns how many members may leave in one view change, so that the rest are a majority. Always at least one. */
 function leaversMax(size: number, rule: QuorumRule): number {
   return rule === 'none' ? size : Math.max(1, Math.ceil(size / 2) - 1);
 }

@@ -1,5 +1,11 @@
-// Two views of one group: a member learns that others have continued without it. With a majority rule, it has been
-// excluded. Without one, its own side may have continued as well, and `judgeView` says which side yields.
+// Handles the `excluded` message, by which a member learns that others have continued in a view without it.
+//
+// With `quorum: 'majority'`, this simply means that the member was excluded, and it joins again. With `quorum: 'none'`,
+// both sides of a partition may have continued. They then exchange `excluded` messages, and `judgeView` in history.ts
+// decides which side yields and joins the other.
+//
+// A side yields only to a newer view. So if the stronger side has the older view, it first "overtakes": it runs view
+// changes until its view id is the higher one. Meanwhile it remembers the members of the other side as its "rivals".
 import type { Address } from '@grp/core';
 import { propose } from './flush.ts';
 import { judgeView, type Side } from './history.ts';
@@ -11,7 +17,10 @@ import { tryRepeat, send, type GroupState } from '../protocol/state.ts';
 
 type Excluded = Extract<ControlMessage, { kind: 'excluded' }>;
 
-/** Any member may overtake, because no other one may have heard of the rival. Each rank waits this much longer. */
+/**
+ * Any member may start the view change that overtakes a rival, because it may be the only one that has heard of the
+ * rival. Each rank waits this much longer, so that they do not all start together.
+ */
 const staggerMs = 100;
 
 /** Tells a node that it is not in this view. */
@@ -27,7 +36,9 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
 
   const rank = table.rankAt(from);
   const isLater = message.epoch > table.view.id;
+  // With a majority rule, only a member of this view that has moved on to a later view can report an exclusion.
   if (options.quorum === 'majority' && (rank === undefined || !isLater)) return;
+  // `survivor` means that the whole group has ended, and gives the address of the group to join instead.
   if (message.survivor !== undefined && founding !== undefined && isLater) {
     return switchGroup(group, table, message.survivor);
   }
@@ -36,18 +47,21 @@ export function onExcluded(group: GroupState, from: Address, message: Excluded):
   const verdict = judgeRival(group, table, from, message);
   if (verdict === 'yield') return yieldToSide(group, table, from, message.epoch);
   if (verdict === 'overtake') {
+    // If this view still lists the sender, the view change must not wait for it.
     if (rank !== undefined) markFailedAt(group, rank);
     if (meeting.rivals.size < config.membersMax) meeting.rivals.set(from, message);
   } else if (rank === undefined && message.strength !== undefined && tryRepeat(group, `excluded ${from}`)) {
+    // The sender has the older view, so its side has to yield or overtake. Tell it about this view.
     sendExcluded(group, table, from);
-  } // the side with the older view has to act
+  }
 }
 
 /**
- * Called in each step before a flush can end. Invariant: a side overtakes only while it is the stronger one.
+ * Yields if this side is no longer stronger than a rival. Runs in each step before a view change can finish, so that a
+ * side overtakes only while it is the stronger one.
  *
- * Example: eve is paused in a view of three. Bob crashes, and ann continues alone. When eve hears of ann's view, she still
- * counts bob for her side. As soon as she suspects him, she yields.
+ * Example: eve is paused in a view of three. Bob crashes, and ann continues alone. When eve hears of ann's view, she
+ * still counts bob for her side, and starts to overtake. As soon as she suspects him, she yields.
  */
 export function recheckRivals(group: GroupState): void {
   const { table } = group;
@@ -59,7 +73,10 @@ export function recheckRivals(group: GroupState): void {
   }
 }
 
-/** Called after all inputs of a step. Tells the rivals that are overtaken, and plans a further view for the others. */
+/**
+ * Called after all inputs of a step. Sends `excluded` to the rivals whose view is now the older one, which makes them
+ * yield. Schedules another view change in case any rivals remain.
+ */
 export function overtakeRivals(group: GroupState): void {
   const { table, deadlines, now, config } = group;
   const { rivals } = group.meeting;
@@ -88,25 +105,30 @@ function judgeRival(group: GroupState, table: ViewTable, from: Address, other: S
 }
 
 function sideOf({ options, opening, isSettled, log }: GroupState, table: ViewTable) {
-  // A new member learns only with the state whether its group accepts messages.
+  // A new member learns whether its group accepts messages only when it receives the state. Until then, assume so.
   const state = opening.isOpen || !isSettled ? 'open' : 'waiting';
   const history = log.received > 0 ? 'messages' : 'empty';
   const strength = options.quorum === 'none' ? ({ state, history } as const) : undefined;
   return { epoch: table.view.id, size: table.size, leader: table.leader.id, strength } satisfies Side;
 }
 
-/** This view still has the members of the other side, as after a pause. They do not count for this side. */
+/**
+ * Estimates the size of this side when its view is stale, as after a pause, and still lists the members of the other
+ * side. Neither those nor suspected members count for this side.
+ */
 function remainingSize(group: GroupState, table: ViewTable, other: Side): number {
   const liveCount = table.view.members.filter(({ id }) => !isOut(group, id)).length;
   return Math.min(liveCount, table.size - other.size);
 }
 
 function yieldToSide(group: GroupState, table: ViewTable, from: Address, epoch: number): void {
-  // Other members on this side must not wait for this one. They ask the other side themselves.
+  // Tell the rest of this side not to wait for this member. Each of them finds out about the other side for itself.
   for (const peer of table.others) {
-    if (peer !== from) send(group, peer, { kind: 'leave', id: group.self.id, isGone: true }, true);
+    if (peer !== from) send(group, peer, { kind: 'leave', id: group.self.id, isGone: true }, /* isRetry */ true);
   }
 
+  // If this view still lists the sender, this member has merely been excluded. Otherwise, its side had continued
+  // separately and has lost.
   if (table.rankAt(from) === undefined) switchGroup(group, table, from, epoch);
   else acceptExclusion(group, epoch, from);
 }

@@ -1,28 +1,33 @@
-// Slow-member detection (ADR 38). The leader excludes a follower whose acknowledgements lag too far behind the majority,
-// and a view change excludes one that would delay it. With `safe`, a follower that kept falling behind cannot join again
-// until its cooldown ends or the view changes. A follower whose messages stay pending compares the leader's throughput with
-// that between the followers, and proposes a view without a leader that is the bottleneck. The times here are the defaults.
+// Detects and excludes members that are alive, but so slow that they hold up the group (ADR 38). An excluded member
+// joins again, and receives the application's state in place of the messages that it missed. All times here are the
+// defaults.
 //
-// States of a follower
+// The leader watches the followers. It excludes one whose acknowledgements lag too far behind the majority, or that
+// would delay a view change. With `safe` delivery, a follower that keeps falling behind also gets a "cooldown", during
+// which it cannot rejoin unless the view changes.
+//
+// Each follower watches the leader. If its messages stay pending, it compares the throughput of its link to the leader
+// with the throughput to the other followers, which it measures with test data (a "probe"):
 //
 //   state      `speed.leaderCheck`  the follower                next
-//   idle       undefined            only sends                  a message is pending for 1 s → measuring
-//   measuring  without `probe`      pings the leader, and       two quick responses, or 6 s without a late message → idle
+//   idle       undefined            does not measure            a message is pending for 1 s ("late") → measuring
+//   measuring  without `probe`      pings the leader, and       two quick responses, or 6 s with nothing late → idle
 //                                   counts the link's bytes     a late message and a low throughput → probing
-//   probing    with `probe`         sends rounds of test data   an early round fails → idle; the last fails → measuring
-//                                   to the other followers      a fast majority → view change
+//   probing    with `probe`         sends rounds of test data   an early round fails → idle; the last → measuring
+//                                   to the other followers      a majority is fast → view change
 //
-// Invariant: a leader is excluded for its speed only if the others keep a quorum and the state, and have just moved data
-// among themselves much faster than the leader's saturated link does.
+// A leader is excluded for its speed only if the others keep a quorum and the state, and have just moved data among
+// themselves much faster than the leader's saturated link does.
 //
-// Example: ann leads, and her link has 125 KB/s. Bob sends 200 KB/s.
+// Example: ann leads, and her link carries 125 KB/s. Bob sends 200 KB/s.
 //
-// 1. When one of bob's messages has been pending for 1 s, he pings ann repeatedly and measures the throughput. Two quick
-//    responses would cancel the check: ann's link is not saturated then, so the bottleneck is another member.
-// 2. Two seconds later, bob begins a bandwidth probe. Eve returns two small rounds at once, and 750 KB within two seconds.
+// 1. When one of bob's messages has been pending for 1 s, he pings ann repeatedly and measures the throughput. Two
+//    quick responses would cancel the check, because they show that ann's link is not the bottleneck.
+// 2. Two seconds later, bob starts a probe. Eve echoes two small rounds promptly, and then 750 KB within two seconds.
 // 3. Bob proposes a view without ann, who joins again as the last member.
 //
-// If bob's own link is the slow one, or all are, an early round fails. He then doubles the time before the next probe.
+// If bob's own link is the slow one, or all links are, an early round fails. He then doubles the time before the next
+// probe.
 import type { Address, Millis, NodeId } from '@grp/core';
 import { propose } from './flush.ts';
 import { neededMembers } from './founding.ts';
@@ -48,31 +53,37 @@ import type { ViewTable } from './view-table.ts';
 type ProbeMessage = Extract<ControlBody, { kind: 'probe' }>;
 type Echo = Extract<ControlBody, { kind: 'echo' }>;
 
-/** An unsaturated link returns a ping within this time, and a fast one an early round of a probe. */
+/** The time within which an unsaturated link returns a ping, and a fast link returns an early round of a probe. */
 const responseMs = 250;
-/** The rounds of a probe, in seconds of the leader's throughput. They begin small, so that a slow link gets little. */
+/**
+ * The size of each round of a probe, as the data that the leader's link carries in this many seconds. The first rounds
+ * are small, so that a slow link is not flooded.
+ */
 const roundSeconds = [1 / 8, 1 / 2, 1];
 const lastRound = roundSeconds.length - 1;
-/** In the last round, returned bytes are sent again. It is long enough to make up for lost packets. */
+/** The duration of the last round, in which echoed bytes are sent out again. Long enough to even out packet loss. */
 const lastRoundMs = 2_000;
-/** A link that loses packets can seem slower than it is, so a probe assumes at least this rate. */
+/** A link that loses packets can seem slower than it is, so a probe assumes at least this rate for the leader. */
 const bytesPerSecondMin = 65_536;
-/** A faster leader is busy, not slow. */
+/** A leader whose link carries more than this is merely busy, and is not probed. */
 const bytesPerSecondMax = 1_048_576;
 const trafficSamplesMax = 6;
-/** Under loss, responses are seldom quick. Without this end of a measurement, any single stall would begin a probe. */
+/**
+ * A measurement ends after this many checks in a row without a late message. Under packet loss, pings are seldom quick,
+ * so the measurement would otherwise go on, and any single stall would start a probe.
+ */
 const onTimeChecksMax = trafficSamplesMax;
 const probeMessageBytes = 16_384;
 const probeBackoffMs = 2_000;
 const probeBackoffMsMax = 300_000;
-/** For how long operators see an excluded member as slow. */
+/** How long the health check keeps reporting a leader that was excluded as slow. */
 const reportMs = 60_000;
 const cooldownMsMin = 20_000;
 const cooldownMsMax = 300_000;
-/** During a cooldown, the load is the mean of this time. */
+/** During a cooldown, the group's load is averaged over intervals of this length. */
 const loadCheckMs = 3_000;
 
-/** The slow member and its problem, in words. */
+/** Describes the member that was recently found to be slow, if any, for the health check. */
 export function slowMemberOf({ speed: { slowMember } }: GroupState, now: Millis): string | undefined {
   return slowMember !== undefined && now < slowMember.until ? `${slowMember.name} ${slowMember.problem}` : undefined;
 }
@@ -85,14 +96,17 @@ function noteSlow(group: GroupState, name: string, problem: string, lastsMs: num
 
 // The leader's side.
 
-/** Called with each heartbeat of the leader. */
+/**
+ * Called with each heartbeat of the leader. Samples the acknowledgements, reports the slowest follower if it lags far
+ * behind, and excludes it if it delays `safe` delivery.
+ */
 export function watchFollowers(group: GroupState): void {
   const { table, speed, multicast, log, config, now } = group;
   if (table === undefined || group.blockedAt !== undefined) return;
   endCooldownIfLoadHalved(group);
   const acks = [...multicast.acks];
   speed.ackSamples.push({ at: now, sequence: ofMajority(acks), acks, isStalled: multicast.stall !== undefined });
-  // Of the samples that are old enough for an exclusion, the newest one is enough.
+  // Drop the samples whose message all members have by now. Of those older than `slowExcludeMs`, keep only the newest.
   const first = speed.ackSamples.findLastIndex(({ at }) => now - at >= config.slowExcludeMs);
   speed.ackSamples = speed.ackSamples.filter(({ sequence }, index) => index >= first && sequence > log.stable);
 
@@ -103,7 +117,10 @@ export function watchFollowers(group: GroupState): void {
   if (mustExclude) excludeFollower(group, table, slowest(group));
 }
 
-/** With `safe`, a follower whose link is too slow for the load gets a cooldown, which doubles with each exclusion. */
+/**
+ * Marks a follower as failed, so that the next view omits it. With `safe` delivery, a follower whose link is too slow
+ * for the load also gets a cooldown, which doubles with each repeated exclusion.
+ */
 function excludeFollower(group: GroupState, table: ViewTable, rank: number): void {
   const { speed, options, log, now } = group;
   const { id } = table.memberAt(rank);
@@ -118,6 +135,7 @@ function excludeFollower(group: GroupState, table: ViewTable, rank: number): voi
   speed.cooldown = { id, view: table.view.id + 1, durationMs, until: now + durationMs, bytesPerMs, checked };
 }
 
+/** Returns the member's cooldown if it is still running, or ended less than `cooldownMsMax` ago. */
 function recentCooldown({ speed: { cooldown }, now }: GroupState, id: NodeId): Cooldown | undefined {
   return cooldown?.id === id && now - cooldown.until < cooldownMsMax ? cooldown : undefined;
 }
@@ -131,10 +149,12 @@ function endCooldownIfLoadHalved({ speed: { cooldown }, multicast, now }: GroupS
 }
 
 /**
- * Invariant: a follower falls behind only if it advances, its distance to the majority grows, and the majority keeps up with
- * the senders. So a pause, the rest of a burst, or slow links for all are no reason.
+ * Whether the follower's link is too slow for the load: the follower makes progress, yet its distance to the majority
+ * grows, while the majority keeps up with the senders. This rules out a paused follower, one that is catching up after
+ * a burst, and a group in which all links are slow.
  *
- * Example: at three heartbeats, the majority had 50, 60 and 70 messages. Eve had 30, 36 and 42, and still lacks number 50.
+ * Example: at three heartbeats, the majority had 50, 60 and 70 messages. Eve had 30, 36 and 42, and still lacks message
+ * 50, so she is falling behind.
  */
 function isFallingBehind({ speed, multicast, log, config }: GroupState, rank: number): boolean {
   const samples = speed.ackSamples
@@ -144,18 +164,25 @@ function isFallingBehind({ speed, multicast, log, config }: GroupState, rank: nu
   if (first === undefined || last === undefined || log.bytes < config.paceBytes) return false;
   if (last.at - first.at < config.slowExcludeMs / 5) return false;
 
+  // Three different positions mean that the follower has advanced at least twice.
   const advances = new Set([...samples.map(({ received }) => received), multicast.acks[rank]]).size > 2;
   return advances && last.sequence - last.received > first.sequence - first.received;
 }
 
-/** Whether a view change may continue without this follower. A state replaces the messages that it misses. */
+/**
+ * Whether this follower is falling behind, and a view change can go on without it. That requires this member to have
+ * the state, which replaces the messages that the follower misses.
+ */
 function isLaggard(group: GroupState, table: ViewTable, rank: number): boolean {
   const { id } = table.memberAt(rank);
   if (isOut(group, id) || group.membership.leavers.has(id)) return false;
   return hasState(group) && maySpareOne(group, table) && isFallingBehind(group, rank);
 }
 
-/** Called when the proposer asks again. A laggard would respond only after its whole backlog. */
+/**
+ * Called before the proposer of a view change retries. If enough members have promised, excludes the followers that are
+ * falling behind, because they would respond only after receiving their whole backlog.
+ */
 export function excludeLaggards(group: GroupState): void {
   const { table, flush, membership, config, now } = group;
   const own = flush.proposing;
@@ -173,8 +200,9 @@ export function excludeLaggards(group: GroupState): void {
 }
 
 /**
- * With `safe`, all wait for the slowest member, long before the log is full. It goes only if the majority keeps up with the
- * senders, so not if all links are slow, and only if a state replaces the messages that it misses.
+ * Whether to exclude the slowest follower. With `safe` delivery, everyone waits for it long before the log is full. It
+ * is excluded when it lags by `slowExcludeMs`, or as soon as it falls behind again after a recent cooldown. It stays if
+ * the leader is stalled, because then all links may be slow, or if there is no state to replace what it would miss.
  */
 function delaysSafeDelivery(group: GroupState, table: ViewTable): boolean {
   const { options, multicast, config } = group;
@@ -186,12 +214,15 @@ function delaysSafeDelivery(group: GroupState, table: ViewTable): boolean {
   return recentCooldown(group, table.memberAt(rank).id) !== undefined && isFallingBehind(group, rank);
 }
 
-/** How far the slowest member is behind the majority. */
+/** Returns for how long the majority has had a message that the slowest member still lacks. */
 function lagMs({ speed, log, now }: GroupState): number {
   return now - (speed.ackSamples.find(({ sequence }) => sequence > log.stable)?.at ?? now);
 }
 
-/** One member is so slow that no messages can be ordered. */
+/**
+ * Runs every `slowHintMs` while the leader is stalled, which means that flow control keeps it from ordering messages.
+ * First has the failure detector check the slowest follower, and eventually excludes it.
+ */
 export function onSlow(group: GroupState): void {
   const { table, deadlines, now, config, log } = group;
   const { stall } = group.multicast;
@@ -199,7 +230,7 @@ export function onSlow(group: GroupState): void {
   if (stall === undefined || slow === undefined) return;
 
   const stalledMs = Math.round(now - stall.since);
-  // It has had its time while the log filled up, so the others need not wait once more.
+  // If the follower already lagged for `slowExcludeMs` while the log filled up, do not wait that long a second time.
   const isFarBehind = log.bytes >= config.unstableBytesMax && lagMs(group) >= config.slowExcludeMs;
   if (stalledMs >= config.slowHintMs) emit(group, { type: 'hint', member: slow.id });
   if (stalledMs >= config.slowExcludeMs || isFarBehind) {
@@ -211,7 +242,7 @@ export function onSlow(group: GroupState): void {
 
 // A follower's side.
 
-/** Called at the end of each step. Plans the next check while own messages wait. */
+/** Called at the end of each step. Schedules the next `checkLeader` while this follower has unordered messages. */
 export function watchLeader(group: GroupState): void {
   const { table, own, deadlines, speed, config, now } = group;
   if (table === undefined || table.isLeader || !group.isSettled || group.blockedAt !== undefined) {
@@ -224,13 +255,17 @@ export function watchLeader(group: GroupState): void {
   deadlines.set('leader', now + Math.max(1_000, config.slowExcludeMs / 10));
 }
 
-/** The planned check is due: pings the leader, and asks the links for their byte counts. */
+/**
+ * Starts a measurement if a message is late, or continues one. Pings the leader, and asks the links for their byte
+ * counts, which arrive in `onCounted`.
+ */
 export function checkLeader(group: GroupState): void {
   const { table, own, speed, now } = group;
   if (table === undefined || own.isDrained || !maySpareOne(group, table)) {
     speed.leaderCheck = undefined;
     return;
   }
+  // A message is late if it already existed when this check was scheduled, and the leader has still not ordered it.
   const isLate = own.firstUnordered < speed.checkedRequest;
   const initial = {
     pingedAt: undefined,
@@ -254,16 +289,23 @@ export function checkLeader(group: GroupState): void {
     check.pingedAt = now;
     ping(group, table, table.leader.address);
   }
+  // An overdue ping breaks a run of quick responses, even before its response arrives.
   if (now - check.pingedAt >= responseMs) check.wasQuick = false;
   emit(group, { type: 'count', peer: table.leader.address });
 }
 
-/** Whether the group would still have a quorum without one member. */
+/**
+ * Whether the group would keep a majority, and enough members to accept messages, if it lost one member. Always false
+ * while this member is leaving.
+ */
 function maySpareOne(group: GroupState, table: ViewTable): boolean {
   return group.leave.stage === 'none' && table.size > Math.max(2, neededMembers(group));
 }
 
-/** The leader has responded to a ping. */
+/**
+ * The leader has responded to a ping. Two quick responses in a row end the measurement. One is not enough, because even
+ * a saturated link is free for a moment after a packet loss.
+ */
 export function onLeaderAck(group: GroupState): void {
   const { table, speed, now } = group;
   const check = speed.leaderCheck;
@@ -275,7 +317,7 @@ export function onLeaderAck(group: GroupState): void {
   if (!isQuick) ping(group, table, table.leader.address);
 }
 
-/** The byte counts of the link to the leader have arrived. */
+/** Takes a sample from the byte counts of the link to the leader, and starts a probe if that link seems slow. */
 export function onCounted(group: GroupState, counts: LinkCounts): void {
   const { table, speed, now } = group;
   const check = speed.leaderCheck;
@@ -286,13 +328,15 @@ export function onCounted(group: GroupState, counts: LinkCounts): void {
 
   const receivedBytes = counts.receivedBytes - before.receivedBytes;
   const acknowledgedBytes = counts.acknowledgedBytes - before.acknowledgedBytes;
-  if (Math.min(receivedBytes, acknowledgedBytes) < 0) return; // a stream has ended, and its bytes no longer count
-  if (Math.max(receivedBytes, acknowledgedBytes) < advanceBytes) return; // the failure detector handles silence
+  // The counts go down when one of the link's streams has ended, which makes this sample useless.
+  if (Math.min(receivedBytes, acknowledgedBytes) < 0) return;
+  // A silent leader is left to the failure detector.
+  if (Math.max(receivedBytes, acknowledgedBytes) < advanceBytes) return;
   const sample = { receivedBytes, acknowledgedBytes, ms: now - before.at };
   check.traffic = [...check.traffic, sample].slice(-trafficSamplesMax);
 
   const bytesPerSecond = Math.max(throughputOf(check.traffic), bytesPerSecondMin);
-  // A link that recovers from a loss during the probe was not slow.
+  // If the leader's link speeds up during the probe, as it does after a packet loss, compare against the higher rate.
   if (check.probe !== undefined) check.probe.bytesPerSecond = Math.max(check.probe.bytesPerSecond, bytesPerSecond);
   const isSlow = check.onTime === 0 && check.traffic.length >= 2 && bytesPerSecond <= bytesPerSecondMax;
   if (isSlow && !check.wasQuick && check.probe === undefined) beginProbe(group, table, check, bytesPerSecond);
@@ -304,11 +348,13 @@ function throughputOf(traffic: readonly TrafficSample[]): number {
   return (1_000 * Math.max(sum('receivedBytes'), sum('acknowledgedBytes'))) / sum('ms');
 }
 
+/** Starts a probe, unless the backoff since the last one is still running. */
 function beginProbe(group: GroupState, table: ViewTable, check: LeaderCheck, bytesPerSecond: number): void {
   const { speed, now } = group;
   const { count, lastAt } = speed.probeBackoff;
   const request = group.own.firstUnordered;
-  if (request === speed.probeBackoff.request) return; // a long message gets one probe
+  // A long message may be pending for a long time, but it triggers only one probe.
+  if (request === speed.probeBackoff.request) return;
   if (now - lastAt < Math.min(probeBackoffMs * 2 ** (count - 1), probeBackoffMsMax)) return;
   const isBackoffOver = now - lastAt > 2 * probeBackoffMsMax;
   speed.probeBackoff = { count: isBackoffOver ? 1 : count + 1, lastAt: now, request };
@@ -331,7 +377,7 @@ function roundBytes({ bytesPerSecond, round }: BandwidthProbe): number {
   return Math.ceil(Math.min(bytesPerSecond, bytesPerSecondMax) * (roundSeconds[round] as number));
 }
 
-/** A reset has dropped the bytes that circulated, so this follower would seem slow. */
+/** A link reset has dropped the test data in flight. Sends it again, or that follower would seem slow. */
 export function onProbeReset(group: GroupState, peer: Address): void {
   const probe = group.speed.leaderCheck?.probe;
   if (probe?.returned.has(group.table?.rankAt(peer) ?? -1)) sendProbeData(group, peer, roundBytes(probe));
@@ -340,14 +386,20 @@ export function onProbeReset(group: GroupState, peer: Address): void {
 function sendProbeData(group: GroupState, to: Address, bytes: number): void {
   const zeros = new Uint8Array(probeMessageBytes);
   for (let left = bytes; left > 0; left -= probeMessageBytes) {
-    send(group, to, { kind: 'probe', number: group.speed.probeNumber, bytes: zeros.subarray(0, left) }, true);
+    send(
+      group,
+      to,
+      { kind: 'probe', number: group.speed.probeNumber, bytes: zeros.subarray(0, left) },
+      /* isRetry */ true,
+    );
   }
 }
 
 export function onProbe(group: GroupState, from: Address, { number, bytes }: ProbeMessage): void {
-  send(group, from, { kind: 'echo', number, bytes, hasState: hasState(group) }, true);
+  send(group, from, { kind: 'echo', number, bytes, hasState: hasState(group) }, /* isRetry */ true);
 }
 
+/** Counts the test data that a follower has returned, and moves the probe to its next round or to its verdict. */
 export function onEcho(group: GroupState, rank: number, echo: Echo): void {
   const { table, speed } = group;
   const probe = speed.leaderCheck?.probe;
@@ -361,13 +413,16 @@ export function onEcho(group: GroupState, rank: number, echo: Echo): void {
     if (before < fastBytes(table, probe)) sendProbeData(group, table.memberAt(rank).address, echo.bytes.length);
     return replaceLeaderIfSlow(group, table, probe);
   }
-  // One quick follower shows that the own link has capacity for the next round.
+  // One follower that has returned everything is enough to show that this member's link can take the next round.
   if (before + echo.bytes.length < probe.sentBytes) return;
   probe.round++;
   sendRound(group, table, probe);
 }
 
-/** The time of a round is over. After a near miss, the measurement continues, and becomes more exact. */
+/**
+ * A round has timed out. An early round ends the whole check. The last round was a near miss, so the measurement
+ * continues, and the next probe has a more accurate rate to compare against.
+ */
 export function onProbeDeadline({ speed }: GroupState): void {
   if (speed.leaderCheck?.probe === undefined) return;
   if (speed.leaderCheck.probe.round === lastRound) speed.leaderCheck.probe = undefined;
@@ -375,8 +430,9 @@ export function onProbeDeadline({ speed }: GroupState): void {
 }
 
 /**
- * What a fast follower returns in a probe. The leader feeds one member more than the probe does. So with equal links, a
- * probe can reach twice the leader's rate in a group of three, and four thirds of it in a group of five.
+ * Returns how many bytes a follower must echo to count as fast. The leader sends to one more member than a probe does.
+ * So even with equal links, a probe can reach twice the leader's rate in a group of three, and four thirds of it in a
+ * group of five. The factors are well above these ratios.
  */
 function fastBytes({ size }: ViewTable, { bytesPerSecond }: BandwidthProbe): number {
   const factor = size < 5 ? 3 : 2.25;
@@ -393,7 +449,10 @@ function replaceLeaderIfSlow(group: GroupState, table: ViewTable, probe: Bandwid
   propose(group, `${name} is slow`);
 }
 
-/** Whether this member and these followers could continue by themselves. */
+/**
+ * Whether this member and the fast `followers` could continue without the leader. They must be a majority and include
+ * the next leader (rank 1). One of them must have the state, unless the leader has none either.
+ */
 function canReplaceLeader(
   group: GroupState,
   table: ViewTable,
@@ -402,6 +461,6 @@ function canReplaceLeader(
 ): boolean {
   const fast = [table.selfRank, ...followers];
   if (fast.length * 2 <= table.size) return false;
-  if (!fast.includes(1)) return false; // the next leader
+  if (!fast.includes(1)) return false;
   return hasState(group) || fast.some((rank) => holders.has(rank)) || table.proposal.isLeaderStateless === true;
 }

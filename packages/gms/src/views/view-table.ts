@@ -4,12 +4,17 @@ import type { Proposal } from '../protocol/messages.ts';
 import type { Stamp } from '../protocol/frames.ts';
 import { hashText } from '../multicast/order-hash.ts';
 
-/** A view with tables for fast access. Never changes. */
+/**
+ * An immutable view, with indexes to look up its members by id or address. A member's "rank" is its position in the
+ * view, which lists the members in the order in which they joined.
+ */
 export class ViewTable {
   readonly view: View;
+  /** The proposal that was decided as this view. It also says who joined, and which message ended the last view. */
   readonly proposal: Proposal;
+  /** Identifies the group and the view in each message that is sent in this view. */
   readonly stamp: Stamp;
-  /** By rank: 32 bits of each member's id, for the hash of the log. */
+  /** A 32-bit hash of each member's id, by rank. It stands for the sender in the hash of the delivered messages. */
   readonly hashes: Int32Array;
   /** The rank of this member. */
   readonly selfRank: number;
@@ -70,7 +75,10 @@ export function changeBetween(before: View, view: View): ViewChange {
   return { view, joined: without(view, before), gone: without(before, view) };
 }
 
-/** The first view after a join. `shown`: the last one that the program saw before its member was excluded. */
+/**
+ * Builds the change for the first view after a join, in which all members are reported as joined. After an exclusion,
+ * `shown` is the last view that the application saw, and its members that are missing now are reported as gone.
+ */
 export function firstChange(shown: View | undefined, view: View): ViewChange {
   return { ...changeBetween(shown ?? view, view), joined: view.members };
 }
