@@ -1,14 +1,17 @@
 import { decode, type GroupMessage } from './messages.ts';
 
-/** A description of a message, for people and for recordings. */
+/** A short, readable description of a protocol message, as shown in recordings of a group's traffic. */
 export interface MessageDescription {
-  /** The type: `request`, `ordered`, `ack`, `stable`, `propose`, `install`, … */
+  /** The type of the message: `request`, `ordered`, `ack`, `stable`, `propose`, `install`, … */
   readonly kind: string;
-  /** The kind with its numbers: `ordered 7`, `ordered 8-11`, `install view 3`. */
+  /** The type together with its sequence or view numbers: `ordered 7`, `ordered 8-11`, `install view 3`. */
   readonly label: string;
 }
 
-/** Describes a frame between members. Undefined: not a valid one. Never throws. */
+/**
+ * Describes an encoded message that one group member has sent to another. Returns undefined if the bytes are not a
+ * valid message. Never throws.
+ */
 export function describeMessage(bytes: Uint8Array): MessageDescription | undefined {
   const message = decode(bytes);
   return message === undefined ? undefined : { kind: message.kind, label: labelOf(message) };

@@ -1,41 +1,65 @@
-// The messages of the hot path, which have a fixed binary layout. `messages.ts` has the control messages.
+// The binary encoding of the four messages that carry multicasts. They make up most of a group's traffic (the "hot
+// path"), so they are packed by hand. All other messages use Protocol Buffers and are in messages.ts.
+//
+//   request  member → leader  application messages that the leader should put in order
+//   ordered  leader → all     application messages with their sequence numbers
+//   ack      member → leader  how far the member has received
+//   stable   leader → all     how far all members have received
+//
+// Application messages ("payloads") are numbered twice. Each sender gives its messages consecutive request numbers, and
+// the leader then gives them sequence numbers, which define the order for the whole group.
+//
+// A frame is one encoded protocol message, and can carry many payloads. Numbers are little-endian, and sizes are in
+// bytes:
+//
+//   header   tag (1), version (1), count of payloads (2), lineage (4), epoch (4), two numbers `a` and `b` (6 each)
+//   body     for each payload: its length as a varint, then its bytes
+//   segment  sender's rank (2), count of payloads (2), size of the body (4), first request number (6), then a body
+//
+// `ack` and `stable` consist of a header only. A `request` is a header and one body. An `ordered` frame is a header and
+// one segment for each request, so the leader can copy the bodies without parsing them.
 
-/** Every message has the group and the view of its sender. */
+/** Identifies the group and the view in which a message was sent. Every message carries a stamp. */
 export interface Stamp {
+  /** A hash that is chosen when a group is created. It tells apart groups that have the same name. */
   readonly lineage: number;
+  /** The id of the sender's view. */
   readonly epoch: number;
 }
 
-/** Messages of a member for the leader, which puts them in order. */
+/** A batch of payloads that a member asks the leader to put in order. */
 export interface RequestMessage extends Stamp {
   readonly kind: 'request';
-  /** The sender has all messages up to this one. */
+  /** A piggybacked acknowledgement: the sender has received all messages up to this sequence number. */
   readonly received: number;
-  /** Number of the first message in it. */
+  /** The request number of the first payload. */
   readonly first: number;
   readonly count: number;
   /** The whole encoded message. */
   readonly frame: Uint8Array;
 }
 
-/** Ordered messages from the leader. */
+/** A batch of payloads with consecutive sequence numbers, assigned by the leader. */
 export interface OrderedMessage extends Stamp {
   readonly kind: 'ordered';
-  /** Sequence of the first message in it. */
+  /** The sequence number of the first payload. */
   readonly first: number;
   readonly count: number;
-  /** All members have all messages up to this one. */
+  /** All members have received all messages up to this sequence number. */
   readonly stable: number;
   readonly frame: Uint8Array;
 }
 
-/** Confirms all messages up to `received`. */
+/** Acknowledges all messages up to the sequence number `received`. */
 export interface AckMessage extends Stamp {
   readonly kind: 'ack';
   readonly received: number;
 }
 
-/** From the leader: the last message that all members have, and the last one that it has ordered. */
+/**
+ * The leader's announcement that all members have received the messages up to `stable`. `last` is the last sequence
+ * number that it has assigned, which lets a member notice that it has missed messages.
+ */
 export interface StableMessage extends Stamp {
   readonly kind: 'stable';
   readonly stable: number;
@@ -44,22 +68,23 @@ export interface StableMessage extends Stamp {
 
 export type HotMessage = RequestMessage | OrderedMessage | AckMessage | StableMessage;
 
-/** The first byte of each message. The tag of a removed type is never used again. */
+/** The first byte of each message, which gives its type. Never reuse the tag of a type that has been removed. */
 export const tags = { request: 0x21, ordered: 0x22, ack: 0x23, stable: 0x24, control: 0x25 } as const;
-/** Second byte: members drop messages with another version. */
+/** The second byte of each frame. Members drop frames that have a different version. */
 const frameVersion = 1;
 
-/** Tag, version, count, lineage, epoch, two sequence numbers of 6 bytes. */
 export const headerBytes = 24;
-/** Rank, count, body size, number of the first request. */
 export const segmentHeaderBytes = 14;
-/** A batch of requests is this much shorter than a frame, so that the leader can put it into one. */
+/** A request's body must be this much smaller than the frame size, so that it fits into one `ordered` frame. */
 export const overheadBytes = headerBytes + segmentHeaderBytes;
-/** A frame costs every member about as much as ten messages. The links split frames that do not fit into a datagram. */
+/**
+ * The lower limit for the size up to which payloads are batched. Handling a frame costs each member about as much as
+ * handling ten payloads, so large frames pay off even if the links have to split them into several datagrams.
+ */
 export const frameBytesMin = 16_384;
-/** Messages in one frame, at most. */
+/** The most payloads that one frame can hold, because the count has 16 bits. */
 export const countMax = 65_535;
-/** The longest length prefix. */
+/** The largest size of a payload's length prefix. */
 export const lengthBytesMax = 4;
 
 interface Header {
@@ -83,7 +108,7 @@ export function writeHeader(bytes: Uint8Array, { tag, count, lineage, epoch, a, 
   setUint48(bytes, 18, b);
 }
 
-/** Writes the header of a segment, which has consecutive messages of one sender. */
+/** Writes the header of a segment at `offset`. */
 export function writeSegmentHeader(
   bytes: Uint8Array,
   offset: number,
@@ -95,7 +120,10 @@ export function writeSegmentHeader(
   setUint48(bytes, offset + 8, first);
 }
 
-/** Undefined: not a message of the hot path, or an invalid one. The result shares memory with the frame. */
+/**
+ * Decodes a hot-path message. Returns undefined if the bytes are invalid or hold a different kind of message. The
+ * `frame` of the result is `bytes` itself, not a copy.
+ */
 export function decodeHot(bytes: Uint8Array): HotMessage | undefined {
   if (bytes.length < headerBytes || bytes[1] !== frameVersion) return undefined;
   const lineage = uint32(bytes, 4);
@@ -105,6 +133,7 @@ export function decodeHot(bytes: Uint8Array): HotMessage | undefined {
   const b = uint48(bytes, 18);
   switch (bytes[0]) {
     case tags.request:
+      // Even an empty payload takes one byte, for its length.
       if (count === 0 || bytes.length < headerBytes + count) return undefined;
       return { kind: 'request', lineage, epoch, received: a, first: b, count, frame: bytes };
     case tags.ordered:
@@ -119,7 +148,7 @@ export function decodeHot(bytes: Uint8Array): HotMessage | undefined {
   }
 }
 
-/** The exact bytes of a message of the hot path. */
+/** Encodes a hot-path message. `request` and `ordered` messages already contain their encoded frame. */
 export function encodeHot(message: HotMessage): Uint8Array {
   if (message.kind === 'request' || message.kind === 'ordered') return message.frame;
   const { lineage, epoch } = message;
@@ -133,7 +162,10 @@ function numbersOf(message: AckMessage | StableMessage): [number, number] {
   return message.kind === 'ack' ? [message.received, 0] : [message.stable, message.last];
 }
 
-// Whether the segments fill the frame and have as many messages as the header says. Each message has at least one byte.
+/**
+ * Checks that the segments fill the frame exactly, and that together they hold `count` payloads. The length prefixes of
+ * the payloads are not checked, except that a body must have at least one byte for each of them.
+ */
 function hasValidSegments(bytes: Uint8Array, count: number): boolean {
   let offset = headerBytes;
   let messages = 0;
@@ -148,19 +180,19 @@ function hasValidSegments(bytes: Uint8Array, count: number): boolean {
   return count > 0 && messages === count;
 }
 
-/** One segment of an ordered frame. */
+/** A part of an `ordered` frame that holds consecutive payloads of one sender. */
 export interface Segment {
-  /** The sender's rank in the view. */
+  /** The sender's index in the view's list of members. */
   readonly rank: number;
   readonly count: number;
-  /** Number of its first request. */
+  /** The request number of the first payload. */
   readonly first: number;
-  /** Where its body begins and ends in the frame. */
+  /** The offsets in the frame at which the segment's body starts and ends. */
   readonly start: number;
   readonly end: number;
 }
 
-/** The segments of a frame that `decodeHot` has accepted. */
+/** Returns the segments of an `ordered` frame. Does not check bounds, so the frame must be valid. */
 export function segmentsOf({ frame }: OrderedMessage): Segment[] {
   const segments: Segment[] = [];
   for (let offset = headerBytes; offset < frame.length;) {
@@ -173,19 +205,19 @@ export function segmentsOf({ frame }: OrderedMessage): Segment[] {
   return segments;
 }
 
-/** The body of a request: lengths and payloads, as they go into a segment. */
+/** Returns the body of a request, which the leader copies into a segment unchanged. */
 export function bodyOf({ frame }: RequestMessage): Uint8Array {
   return frame.subarray(headerBytes);
 }
 
-/** Bytes that the length of a payload takes in front of it. */
+/** Returns the size of the length prefix for a payload of `length` bytes. */
 export function lengthBytes(length: number): number {
   if (length < 0x80) return 1;
   if (length < 0x4000) return 2;
   return length < 0x20_0000 ? 3 : lengthBytesMax;
 }
 
-/** Writes a length in groups of seven bits, the lowest first; returns the offset behind it. */
+/** Writes a length prefix as a varint (seven bits per byte, lowest first). Returns the offset after it. */
 export function writeLength(bytes: Uint8Array, offset: number, length: number): number {
   let rest = length;
   let at = offset;
@@ -198,8 +230,9 @@ export function writeLength(bytes: Uint8Array, offset: number, length: number): 
 }
 
 /**
- * Calls `visit` for each payload of a segment. If the lengths in a body are wrong, the last payloads are shorter or
- * empty. They are the same at all members, because all have the same bytes.
+ * Calls `visit` with the offsets of each payload in a segment. Wrong length prefixes are not an error: a payload is cut
+ * off at the end of the segment, and any further payloads are empty. All members have the same bytes, so they still
+ * deliver the same payloads.
  */
 export function eachPayload(
   frame: Uint8Array,

@@ -1,3 +1,18 @@
+// The protocol of one group member, as a deterministic state machine. It performs no I/O and reads no clock: group.ts
+// passes inputs and the time to `step`, and performs the effects that `step` returns. PROTOCOL.md describes the
+// protocol, and docs/adr/0008-view-change.md the reasons for its design.
+//
+// This file mostly dispatches. The data is in state.ts, and the rules are functions in multicast/, views/ and
+// transfer/. Each step has three stages:
+// 1. `take` handles each input. Messages go through `receive`, which checks the sender's group and view.
+// 2. `onDeadline` handles each timer that has expired.
+// 3. `endStep` does the work that has become possible, such as ordering and delivering messages, in one batch.
+//
+// Terms used here:
+// - A view is a numbered list of members. A member's rank is its index in the list, and rank 0 is the leader.
+// - Each message carries its sender's lineage, which identifies the group, and its epoch, which is the id of the view.
+// - A flush is the agreement on the next view. The input `flush` is unrelated, and only sends queued messages.
+// - A member is settled once it has the application's state. Only then does it send and deliver messages.
 import type { Address, Machine, Millis, NodeId, Wake } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { DeliveredMark, GroupMember, GroupStatus, View } from '../api.ts';
@@ -151,10 +166,7 @@ import {
   type Shortage,
 } from './status.ts';
 
-/**
- * One member of a group as a deterministic machine. PROTOCOL.md describes its messages and states, and
- * docs/adr/0008-view-change.md the reasons. Every input enters through `take`, and every message through `receive`.
- */
+/** One member of a group. `step` runs the protocol, and the getters let the driver inspect the member between steps. */
 export class GroupMachine implements Machine<Input, Effect> {
   readonly #group: GroupState;
 
@@ -166,27 +178,27 @@ export class GroupMachine implements Machine<Input, Effect> {
     return statusOf(this.#group);
   }
 
-  /** This member is cut off from the majority, so it sends no messages. */
+  /** Whether this member is cut off from the majority of its view, and therefore cannot multicast. */
   get isMinority(): boolean {
     return this.#group.flush.isMinority;
   }
 
-  /** Who is missing while `isMinority`, and how the group can continue. */
+  /** Says which members are missing while `isMinority` is true, and how the group can continue. */
   get minorityAdvice(): string {
     return minorityAdvice(this.#group);
   }
 
-  /** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
+  /** Whether this member is joining, is blocked, or has messages that are not yet ordered or delivered. */
   get isWaiting(): boolean {
     return isWaiting(this.#group);
   }
 
-  /** Whom it waits for while `isWaiting`. Undefined: the wait ends by itself at a known time. */
+  /** Whom this member is waiting for while `isWaiting` is true. Undefined if the wait will end at a known time. */
   get stall(): Stall | undefined {
     return stallOf(this.#group);
   }
 
-  /** How far its join has come. */
+  /** Explains why the join has not finished, for the error of a join that times out. */
   get joinDelay(): JoinDelay {
     return joinDelayOf(this.#group);
   }
@@ -201,37 +213,40 @@ export class GroupMachine implements Machine<Input, Effect> {
     return isAwaitingFounders(this.#group);
   }
 
-  /** Why this member accepts no messages now. Undefined if it does. */
+  /** Explains why this member's status is not `joined`. Undefined if it is. */
   get trouble(): string | undefined {
     return problemOf(this.#group);
   }
 
-  /** Why this member stays behind, although it is joined. Undefined if it does not. */
+  /** Explains why this member makes no progress although it is joined. Returns undefined if it is not lagging. */
   lagAt(now: Millis): string | undefined {
     return lagOf(this.#group, now);
   }
 
-  /** Whether a reset of this link would restart a transfer of the state. */
+  /** Whether a state transfer to or from `peer` is in progress. A reset of that link would restart it. */
   transfersStateWith(peer: Address): boolean {
     return transfersStateWith(this.#group, peer);
   }
 
-  /** Which other member is slow, in words. */
+  /** Names the member that was recently found to be slow, and its problem. Returns undefined if there is none. */
   slowMemberAt(now: Millis): string | undefined {
     return slowMemberOf(this.#group, now);
   }
 
-  /** Whether this member is in a group, or has heard from one while it looked for it. */
+  /** Whether this member is in a group, or has heard from one during its search. */
   get isGroupFound(): boolean {
     return this.#group.table !== undefined || this.#group.search.groupHeardAt > -Infinity;
   }
 
-  /** Whether a join that fails now has to leave a group, and can. */
+  /**
+   * Whether a join that fails now should first leave the group. That is the case if a view contains this member or soon
+   * may, unless the majority that would have to agree to the leave is unreachable.
+   */
   mustLeaveAt(now: Millis): boolean {
     return mayBeCounted(this.#group, now) && !this.isMinority;
   }
 
-  /** Distinguishes groups of the same name. */
+  /** The group's lineage in hexadecimal. It distinguishes groups that have the same name. */
   get foundingId(): string | undefined {
     return this.#group.table?.stamp.lineage.toString(16).padStart(8, '0');
   }
@@ -240,7 +255,7 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.shown;
   }
 
-  /** The addresses of the other members, also before this one has the state. */
+  /** The addresses of the other members. Unlike `view`, they are available before this member has the state. */
   get peers(): readonly Address[] {
     return this.#group.table?.others ?? [];
   }
@@ -250,7 +265,10 @@ export class GroupMachine implements Machine<Input, Effect> {
     return { sequence: log.delivered, orderHash: log.orderHash };
   }
 
-  /** How many bytes are kept, for metrics and for tests of the limits. */
+  /**
+   * The bytes held in memory, for metrics and tests: in the log (`rowBytes`), in this member's messages that are not
+   * ordered yet (`ownBytes`), and in messages that have arrived ahead of their view (`earlyBytes`).
+   */
   get queues(): { readonly rowBytes: number; readonly ownBytes: number; readonly earlyBytes: number } {
     const { log, own, early } = this.#group;
     return { rowBytes: log.bytes, ownBytes: own.waitingBytes, earlyBytes: early.bytes };
@@ -260,25 +278,25 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.drops;
   }
 
-  /** The members with these ids or unique names. */
+  /** Finds members by id or unique name, in the current view and in the next view if this member has accepted one. */
   findMembers(wanted: readonly string[]): GroupMember[] {
     const found = findMembers(this.#group.table?.view.members ?? [], wanted);
     const coming = findMembers(countedMembers(this.#group), wanted).filter((member) => !found.includes(member));
     return [...found, ...coming];
   }
 
-  /** The members that the view no longer has, and whose addresses are still called. */
+  /** The members that are no longer in the view, but whose addresses are still contacted in case they are running. */
   get formerMembers(): GroupMember[] {
     const { table, meeting } = this.#group;
     return [...meeting.met.values()].filter(({ id }) => table?.rankOf(id) === undefined);
   }
 
-  /** Replaces the advice to call `down` in all hints. */
+  /** Replaces the advice to call `group.down()` in all hints. `advise` receives the name of an unresponsive member. */
   adviseDownWith(advise: (name: string) => string): void {
     this.#group.adviseDown = advise;
   }
 
-  /** Whether this member of the view responds. */
+  /** Whether the member `id` is in the view and is not considered failed. */
   hears(id: NodeId): boolean {
     return this.#group.table?.rankOf(id) !== undefined && !isOut(this.#group, id);
   }
@@ -287,7 +305,10 @@ export class GroupMachine implements Machine<Input, Effect> {
     return this.#group.meeting.departed.get(id) === 'dead';
   }
 
-  /** The application has missed a delivery, so new members should take the state from another member. */
+  /**
+   * Records that a message was delivered while the application had no listener. Its state may lack that message, so new
+   * members should preferably get the state from another member.
+   */
   noteUnheard(): void {
     this.#group.donor.turnedAway ??= new Set();
   }
@@ -298,14 +319,17 @@ export class GroupMachine implements Machine<Input, Effect> {
   }
 
   /**
-   * Adds one own message to the current batch; the next `flush` input sends the batch. Returns the number of the request, or
-   * undefined if the queue is full.
+   * Queues a message, which the next step sends. The caller triggers that step with the input `flush`. Returns the
+   * message's request number, or undefined if the queue is full.
    */
   post(payload: Uint8Array): number | undefined {
     return this.#group.own.append(payload);
   }
 
-  /** Marks a request as a multicast. Unlike a post, it is discarded if the members of a new group do not come. */
+  /**
+   * Records that a queued message comes from `multicast()` rather than `post()`. If the expected members of a new group
+   * do not arrive in time, such messages are discarded, whereas posted messages stay queued.
+   */
   noteMulticast(number: number): void {
     if (this.isAwaitingFounders) this.#group.opening.waitingMulticasts.add(number);
   }
@@ -314,7 +338,9 @@ export class GroupMachine implements Machine<Input, Effect> {
     const group = this.#group;
     const { deadlines } = group;
     group.now = now;
-    watchQueue(group); // before this step makes room, because a refused `post` waits for `unblocked`
+    // Report a full queue before this step makes room in it. Otherwise, a caller whose `post` was refused would never
+    // get the event `unblocked` that it is waiting for.
+    watchQueue(group);
     for (const input of inputs) take(group, input);
     for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) onDeadline(group, key);
     endStep(group);
@@ -337,7 +363,7 @@ function take(group: GroupState, input: Input | Wake): void {
       return receive(group, input.from, input.message);
     case 'flush':
     case 'wake':
-      return; // `endStep` does the work
+      return; // These inputs only trigger a step. The deadlines and `endStep` do the work.
     case 'join':
       return joinGroup(group, input.seeds, input.founding);
     case 'seeds':
@@ -366,13 +392,13 @@ function take(group: GroupState, input: Input | Wake): void {
     case 'counted':
       return onCounted(group, input.counts);
     case 'trouble':
-      return hintAt(group, input.peer, input.isRefused);
+      return hintAt(group, input.peer, { isRefused: input.isRefused });
     default:
       return takeFromApplication(group, input);
   }
 }
 
-/** The inputs about the application's state. */
+/** Handles the inputs that concern capturing, restoring and comparing the application's state. */
 function takeFromApplication(group: GroupState, input: Input): void {
   switch (input.type) {
     case 'chunk':
@@ -394,7 +420,11 @@ function takeFromApplication(group: GroupState, input: Input): void {
   }
 }
 
-/** The work at the end of each step: orders, delivers, and continues transfers, flushes and leaves. */
+/**
+ * Runs after the inputs and deadlines of a step. Orders and delivers messages, and advances state transfers, flushes
+ * and leaves. Repeats itself if that has changed the view or settled the member, because more work may then be
+ * possible.
+ */
 function endStep(group: GroupState): void {
   const { table, isSettled } = group;
   do orderAndDeliver(group);
@@ -408,13 +438,15 @@ function endStep(group: GroupState): void {
   overtakeRivals(group);
   leaveWhenSent(group);
   checkDeparture(group);
-  // Messages that arrived before a new view are processed after its installation.
+  // Replay the messages that arrived ahead of their view, if that view is now installed.
   const isDue = isEarlyDue(group);
   if (isDue) for (const { from, message } of takeEarly(group)) receive(group, from, message);
   if (isDue || group.table !== table || group.isSettled !== isSettled) endStep(group);
 }
 
+/** Routes a received message according to how the sender's group and view relate to this member's. */
 function receive(group: GroupState, from: Address, message: GroupMessage): void {
+  // These kinds come first, because they are meaningful even if the sender and the receiver share no view.
   switch (message.kind) {
     case 'join':
       return isOfOtherCluster(group, message) ? drop(group, 'another cluster') : onJoin(group, from, message);
@@ -436,14 +468,16 @@ function receive(group: GroupState, from: Address, message: GroupMessage): void 
       break;
   }
   const { table } = group;
-  if (table === undefined) return receiveOutside(group, from, message);
-  if (message.lineage !== table.stamp.lineage) return receiveOther(group, from, message);
+  if (table === undefined) return receiveWithoutView(group, from, message);
+  if (message.lineage !== table.stamp.lineage) return receiveFromOtherGroup(group, from, message);
   const rank = table.rankAt(from);
+  // How many views the sender is behind this member. The lag is negative if the sender is ahead.
   const lag = table.view.id - message.epoch;
-  if (lag === -1) return holdEarly(group, from, message); // also from members that join with the next view
+  // Hold messages of the next view before checking the rank, because their sender may be joining with that view.
+  if (lag === -1) return holdEarly(group, from, message);
   if (rank === undefined) return respondToUnknownPeer(group, from, lag, table);
   if (lag < -1) return need(group, from);
-  if (lag > 0) return respondToLaggard(group, from, message);
+  if (lag > 0) return receiveFromEarlierView(group, from, message);
   group.multicast.heard[rank] = true;
   if (rank === 0) group.progress.heardAt = group.now;
   handle(group, rank, from, message);
@@ -455,10 +489,12 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'request':
       return onRequest(group, rank, from, message);
     case 'ordered':
+      // During a flush, a frame that extends the log is progress, so it postpones the flush's timeouts.
       if (group.blockedAt !== undefined && message.first === group.log.received + 1) onFilled(group, from);
       onTransferAdvance(group, from);
       return onOrdered(group, from, message);
     case 'ack':
+      // An `ack` is also the response to a ping, which each of the next three functions may be waiting for.
       noteRunning(group, rank);
       onDonorAck(group, from);
       if (rank === 0) onLeaderAck(group);
@@ -470,7 +506,7 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
     case 'need':
       return onNeed(group, from, message.epoch, message.received);
     case 'leave':
-      // The process at this address says that it is no member, so the member that we know there is gone.
+      // With `isGone`, the sender has already dropped out and will not vote, so treat it as failed.
       return message.isGone ? markFailedAt(group, rank) : askToLeave(group, message.id);
     case 'propose':
       return onPropose(group, rank, from, message);
@@ -487,6 +523,7 @@ function handle(group: GroupState, rank: number, from: Address, message: GroupMe
   }
 }
 
+/** Continues `handle` for the less frequent kinds of message. */
 function handleRare(group: GroupState, rank: number, from: Address, message: GroupMessage): void {
   const member = group.table?.view.members[rank]?.id;
   if (member === undefined) return;
@@ -511,6 +548,7 @@ function handleRare(group: GroupState, rank: number, from: Address, message: Gro
   }
 }
 
+/** Handles the messages of a state transfer. */
 function handleState(group: GroupState, from: Address, message: GroupMessage): void {
   switch (message.kind) {
     case 'state-request':
@@ -556,7 +594,7 @@ function onDeadline(group: GroupState, key: DeadlineKey): void {
   }
 }
 
-/** The deadlines of joining, meeting other groups, and leaving. */
+/** Handles the deadlines for joining, meeting other groups, and leaving. */
 function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
   switch (key) {
     case 'join':
@@ -571,7 +609,7 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
     case 'overtake':
       return onOvertakeDeadline(group);
     case 'recover':
-      return; // checked at the end of each step
+      return; // This deadline only triggers a step, at whose end `continueAfterLoss` runs.
     case 'outdated':
       return onOutdatedDeadline(group);
     case 'donor':
@@ -583,36 +621,49 @@ function onLifecycleDeadline(group: GroupState, key: DeadlineKey): void {
     case 'last-vote':
       return endUnconfirmed(group);
     default:
+      // The remaining keys are `forget ADDRESS` and `unused ADDRESS`. Both drop the link to that address.
       return emit(group, { type: 'forget', peer: key.slice(key.indexOf(' ') + 1) as Address });
   }
 }
 
-// Only `join` and `presence` have a label, because only they lead into a group. Members of 0.2.0 send none.
+/**
+ * Whether the sender and this member both have a cluster label, and the labels differ. Only `join` and `presence` carry
+ * a label, because only they can lead a node into a group. Members of 0.2.0 send no label.
+ */
 function isOfOtherCluster({ options }: GroupState, { label }: { readonly label?: string | undefined }): boolean {
   return label !== undefined && label !== (options.label ?? label);
 }
 
-function receiveOutside(group: GroupState, from: Address, message: GroupMessage): void {
+/** Handles a message while this node is in no view, for example because it is joining or departing. */
+function receiveWithoutView(group: GroupState, from: Address, message: GroupMessage): void {
   const { phase } = group;
   onDepartureMessage(group, from, message);
+  // Before it adds a node, the proposer sends it `propose` to check that it still wants to join.
   if (message.kind === 'propose' && phase === 'joining') askToJoin(group, from, message);
   if (phase !== 'departing') declineMembership(group, from, message);
 }
 
-function receiveOther(group: GroupState, from: Address, message: GroupMessage): void {
+function receiveFromOtherGroup(group: GroupState, from: Address, message: GroupMessage): void {
   drop(group, 'another group');
   declineMembership(group, from, message);
 }
 
-// Any member tells an excluded one that it is excluded.
+/**
+ * Responds to a node of this group that is not in this member's view. If the node has a newer view, this member asks to
+ * catch up. Otherwise, it tells the node that it has been excluded.
+ */
 function respondToUnknownPeer(group: GroupState, from: Address, lag: number, table: ViewTable): void {
   if (lag < 0) return need(group, from);
   if (tryRepeat(group, `excluded ${from}`)) sendExcluded(group, table, from);
 }
 
-function respondToLaggard(group: GroupState, from: Address, message: GroupMessage): void {
+/**
+ * Handles a message that a current member has sent in an earlier view. Most are stale and are ignored. If the message
+ * shows that the sender is stuck in that view, it gets its missing messages and the current view.
+ */
+function receiveFromEarlierView(group: GroupState, from: Address, message: GroupMessage): void {
   const { kind } = message;
-  // State slices of a transfer that began in the last view are still valid.
+  // A state transfer continues across view changes.
   if (kind.startsWith('state-')) return handleState(group, from, message);
   if (kind === 'dead') return forgetMember(group, message.id, 'dead');
   if (kind === 'ordered' || kind === 'request' || kind === 'accepted') return;
@@ -622,7 +673,7 @@ function respondToLaggard(group: GroupState, from: Address, message: GroupMessag
   }
 }
 
-/** A proposer also sends the current view, for members that have not installed it yet. */
+/** Installs the view that a `propose` carries as `current`, in case this member has missed its `install`. */
 function catchUp(group: GroupState, from: Address, message: Extract<ControlMessage, { kind: 'propose' }>): void {
   const { table } = group;
   const { lineage, current } = message;
@@ -630,19 +681,22 @@ function catchUp(group: GroupState, from: Address, message: Extract<ControlMessa
   else if (lineage === table.stamp.lineage && current.epoch === table.view.id + 1) onInstall(group, from, current);
 }
 
-/** The next view is decided, perhaps the first one for this member. */
+/** Handles `install`, which announces a decided view. It may be this member's first view. */
 function onDecided(group: GroupState, from: Address, message: Extract<ControlMessage, { kind: 'install' }>): void {
   const { lineage, proposal } = message;
   const { table, self } = group;
   if (table === undefined) {
     becomeMember(group, lineage, proposal);
+    // If this node did not accept the view, it must say so, or the group would wait for it.
     return group.phase === 'joining' ? declineMembership(group, from, message) : undefined;
   }
-  if (lineage !== table.stamp.lineage) return receiveOther(group, from, message);
-  if (proposal.epoch <= table.view.id) return confirmView(group, table, from); // the sender has missed the confirmation
+  if (lineage !== table.stamp.lineage) return receiveFromOtherGroup(group, from, message);
+  // This member already has the view. The sender has missed the confirmation, or is using `install` as a ping.
+  if (proposal.epoch <= table.view.id) return confirmView(group, table, from);
   const isNewcomer = proposal.members.some(({ id, isJoiner }) => isJoiner && id === self.id);
   if (isNewcomer) {
-    acceptExclusion(group, proposal.epoch - 1); // the others have already added this member again
+    // The others have excluded this member without its noticing, and have already added it again.
+    acceptExclusion(group, proposal.epoch - 1);
     return becomeMember(group, lineage, proposal);
   }
   if (proposal.epoch > table.view.id + 1) return need(group, from);
@@ -660,22 +714,28 @@ function onJoin(group: GroupState, from: Address, message: Extract<ControlMessag
 
 function onJoinRefused(group: GroupState, from: Address, reason: JoinRefusal): void {
   if (group.phase !== 'joining') return;
-  const final = onRefusal(group, from, reason);
-  if (final === undefined || group.search.isCancelled) return;
+  const finalReason = onRefusal(group, from, reason);
+  if (finalReason === undefined || group.search.isCancelled) return;
 
-  // An excluded member keeps asking. It reports once that another node has taken its name meanwhile.
+  // A final refusal ends a first join. An excluded member keeps asking instead. It reports only that another node has
+  // taken its name in the meantime, and reports that once.
   if (!group.wasExcluded) endSearch(group);
-  else if (final === 'name-taken' && !group.search.isNameTaken) group.search.isNameTaken = true;
+  else if (finalReason === 'name-taken' && !group.search.isNameTaken) group.search.isNameTaken = true;
   else return;
-  emit(group, { type: 'join-failed', failure: { kind: 'refused', reason: final } });
+  emit(group, { type: 'join-failed', failure: { kind: 'refused', reason: finalReason } });
 }
 
+/** Handles the end of the application's restore. If it has failed, the join fails and this member leaves. */
 function onRestored(group: GroupState, { transfer, isOk, reason }: Extract<Input, { type: 'restored' }>): void {
   if (onStateRestored(group, transfer, isOk)) return;
   emit(group, { type: 'join-failed', failure: { kind: 'state', reason } });
   leaveGroup(group);
 }
 
+/**
+ * Called when data in flight to or from `peer` has made progress. On a slow link, one long message can take longer than
+ * any timeout, so this postpones the timeouts that are waiting for that peer.
+ */
 function onAdvance(group: GroupState, peer: Address): void {
   group.advancedAt = group.now;
   excuseStall(group, peer);
@@ -683,15 +743,18 @@ function onAdvance(group: GroupState, peer: Address): void {
   onTransferAdvance(group, peer);
 }
 
+/** Called when the link to `peer` was reset, which may have lost messages in both directions. */
 function onReset(group: GroupState, peer: Address): void {
   onProbeReset(group, peer);
   onMemberReset(group, peer);
   group.fills.delete(peer);
   onTransferReset(group, peer);
-  hintAt(group, peer, false); // links also reset a stream that is only silent
+  // A reset does not prove that the peer's port is closed, because links also reset a stream that is merely silent.
+  hintAt(group, peer, { isRefused: false });
 }
 
-function hintAt(group: GroupState, peer: Address, isRefused: boolean): void {
+/** Asks the failure detector to check the member at `peer`. `isRefused` means that its port is closed. */
+function hintAt(group: GroupState, peer: Address, { isRefused }: { readonly isRefused: boolean }): void {
   const { table } = group;
   const member = table?.view.members[table.rankAt(peer) ?? -1];
   if (member !== undefined) emit(group, { type: 'hint', member: member.id, isRefused });

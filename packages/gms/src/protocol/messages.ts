@@ -1,3 +1,16 @@
+// Defines the control messages of the group protocol, and encodes and decodes all messages. Control messages are
+// everything except the four "hot path" messages that carry multicasts, which are in frames.ts.
+//
+// A control message is one tag byte followed by Protocol Buffers. The tables in this file give the field numbers, and
+// the TypeScript types are inferred from them. They are written by hand and must match `proto/grp/gms/v1/gms.proto`.
+// PROTOCOL.md describes when each message is sent.
+//
+// Terms used here:
+// - A view is a numbered list of members. Its number is the epoch, and a member's index in the list is its rank.
+// - A flush is the agreement on the next view, by single-decree Paxos. The cut is the last message before that view.
+// - Each sender gives its messages request numbers. The leader then gives them group-wide sequence numbers.
+// - The state is the application's state. A new member receives it from a donor, and is settled once it has it.
+// - A candidate is a node that is looking for the group and may create it if it finds none.
 import { tryParseAddress, type Address, type NodeId } from '@grp/core';
 import {
   blob,
@@ -21,14 +34,14 @@ import {
 import type { DeliveryLevel, GroupMember } from '../api.ts';
 import { decodeHot, encodeHot, tags, type HotMessage, type Stamp } from './frames.ts';
 
-/** The frames of the hot path have 48 bits for sequence and request numbers. */
+/** Hot-path frames have 48 bits for sequence and request numbers, so larger numbers are invalid here, too. */
 const numberMax = 2 ** 48 - 1;
 
 const id = (number: number) => text(number) as Field<NodeId>;
 const address = (number: number) => text(number) as Field<Address>;
 
-/** A sequence or request number. */
-function count(number: number): Field<number> {
+/** A field for an integer from 0 to `numberMax`, such as a sequence number. It is a double on the wire. */
+function counter(number: number): Field<number> {
   const field = double(number);
   const read = (reader: ByteReader): number => {
     const value = field.read(reader);
@@ -37,7 +50,7 @@ function count(number: number): Field<number> {
   return { ...field, read };
 }
 
-/** One of these values: the first one is 1 on the wire. */
+/** An enum field. On the wire, `values` are numbered from 1. An unknown number makes the message invalid. */
 function choice<Value extends string | boolean>(number: number, values: readonly [Value, ...Value[]]): Field<Value> {
   const field = uint(number);
   return {
@@ -49,7 +62,7 @@ function choice<Value extends string | boolean>(number: number, values: readonly
   };
 }
 
-/** A message that has another form in memory. */
+/** Wraps `shape` for a message whose structure in memory differs from its structure on the wire. */
 function converted<Value, Wire>(
   shape: Shape<Wire>,
   toWire: (value: Value) => Wire,
@@ -61,63 +74,64 @@ function converted<Value, Wire>(
   };
 }
 
-// Control messages, in Protocol Buffers: `proto/grp/gms/v1/gms.proto` describes them. Their types follow from these tables.
-
 const delivery = (number: number) => choice<DeliveryLevel>(number, ['agreed', 'safe']);
 const member = message<GroupMember>({ id: id(1), name: text(2), address: address(3) });
 
 const ballot = message({ round: uint(1), rank: uint(2) });
 /**
- * Orders competing flushes of a view: by round, then by the proposer's rank. So two proposers never have the same
- * ballot.
+ * The Paxos ballot of an attempt to flush a view. Ballots are compared by round and then by the proposer's rank, so two
+ * proposers never have the same ballot.
  */
 export type Ballot = ValueOf<typeof ballot>;
 
 /** A member of a proposed view. */
 export interface ProposedMember extends GroupMember {
-  /** The number of its first request after the cut. Earlier ones have been delivered. */
+  /** The number of the member's first request after the cut. Its earlier requests have been delivered. */
   readonly nextRequest: number;
-  /** It joins with this view and has no state yet. */
+  /** Whether the member joins with this view, and therefore still needs the state. */
   readonly isJoiner: boolean;
 }
 const proposedMember = converted(
-  message({ member: nested(1, member), nextRequest: count(2), isJoiner: bool(3) }),
+  message({ member: nested(1, member), nextRequest: counter(2), isJoiner: bool(3) }),
   ({ nextRequest, isJoiner, ...who }: ProposedMember) => ({ member: who, nextRequest, isJoiner }),
   ({ member: who, ...rest }) => ({ ...who, ...rest }),
 );
 
-/** `members`: `places` in `gms.proto`. `cut`: sequence of the last message of the previous view. */
 const proposal = message({
   epoch: uint(1),
+  /** This field is called `places` in gms.proto. */
   members: list(2, proposedMember),
-  cut: count(3),
+  /** The sequence number of the last message of the previous view. */
+  cut: counter(3),
   /** The members that have asked to leave or were declared dead, by their ranks in the previous view. */
   leavers: optional(nested(4, message({ ranks: uints(1) }))),
-  /** The application of the first member keeps no state, so none is lost without it. */
+  /** Whether the new leader's application keeps no state, so that excluding this leader cannot lose the state. */
   isLeaderStateless: optional(bool(5)),
 });
-/** The next view, and the last message before it. */
+/** A proposal for the next view: its members, and the last message that is delivered before it. */
 export type Proposal = ValueOf<typeof proposal>;
 
 export interface AcceptedProposal {
   readonly ballot: Ballot;
   readonly proposal: Proposal;
 }
-/** The promise of Paxos: the response to `propose`. */
+/** A member's response to `propose`, which is the promise of Paxos. */
 interface FlushPromise {
   readonly ballot: Ballot;
+  /** The sequence number of the last message that the sender has. */
   readonly received: number;
+  /** The last proposal that the sender has accepted for the next view, if any. */
   readonly accepted: AcceptedProposal | undefined;
   readonly isSettled: boolean;
-  /** Its application keeps no state. */
+  /** Whether the sender's application keeps no state. */
   readonly isStateless?: boolean | undefined;
-  /** It is not settled, but the whole state has arrived. */
+  /** Whether the sender has received the whole state, but is not settled yet. */
   readonly isRestoring?: boolean | undefined;
 }
 const promise = converted(
   message({
     ballot: nested(1, ballot),
-    received: count(2),
+    received: counter(2),
     acceptedBallot: optional(nested(3, ballot)),
     accepted: optional(nested(4, proposal)),
     isSettled: bool(5),
@@ -136,34 +150,39 @@ const promise = converted(
 );
 
 /** `next`: the number of the member's first request that has not been delivered. */
-const requestCount = message({ id: id(1), next: count(2) });
+const requestCount = message({ id: id(1), next: counter(2) });
 export type RequestCount = ValueOf<typeof requestCount>;
 
 const formerMember = message({ id: id(1) });
 
+/** The first message of a state transfer. It says where in the message order the donor has captured the state. */
 interface StateHead {
+  /** The number of the `state-request` that this message answers. */
   readonly transfer: number;
+  /** The sequence number of the last message that the state includes. */
   readonly sequence: number;
+  /** The hash over all messages up to `sequence` (order-hash.ts). */
   readonly hash: readonly [high: number, low: number];
+  /** Which requests of each member the state includes, so that none of them is delivered again. */
   readonly requests: readonly RequestCount[];
-  /** The group takes messages. */
+  /** Whether the group accepts messages. */
   readonly isOpen?: boolean | undefined;
   /** How long ago the group was founded. */
   readonly ageMs?: number | undefined;
-  /** A kept state beats this one: see `kept-state.ts`. */
+  /** Whether the state is blank: it did not come from the group, and no message has changed it (kept-state.ts). */
   readonly isBlank?: boolean | undefined;
-  /** The last members that have left or were declared dead. */
+  /** The most recent members that have left or were declared dead. */
   readonly departed?: { readonly members: readonly { readonly id: NodeId }[] } | undefined;
 }
 const stateHead = converted(
   message({
     transfer: uint(1),
-    sequence: count(2),
+    sequence: counter(2),
     hashHigh: fixed32(3),
     hashLow: fixed32(4),
     requests: list(5, requestCount),
     isOpen: optional(bool(6)),
-    ageMs: optional(count(7)),
+    ageMs: optional(counter(7)),
     isBlank: optional(bool(8)),
     departed: optional(nested(9, message({ members: list(1, formerMember) }))),
   }),
@@ -171,47 +190,62 @@ const stateHead = converted(
   ({ hashHigh, hashLow, ...rest }) => ({ ...rest, hash: [hashHigh | 0, hashLow | 0] as const }),
 );
 
-const mark = message({ asker: id(1), round: uint(2), sequence: count(3) });
-/** The states after the message `sequence` are compared. `round` counts the requests of the member `asker`. */
+const mark = message({ asker: id(1), round: uint(2), sequence: counter(3) });
+/**
+ * A position at which all members compare their states: after the message `sequence` (marks.ts). `asker` is the member
+ * that wants the comparison, and `round` numbers its requests.
+ */
 export type Mark = ValueOf<typeof mark>;
 
 const digestResponse = message({
   round: uint(1),
-  sequence: count(2),
-  /** `pending`: another response follows. Only `done` has a digest. */
+  sequence: counter(2),
+  /** `pending` means that a second response will follow. `digest` is valid only with `done`. */
   status: choice(3, ['pending', 'done', 'unable']),
   digest: fixed32(4),
 });
 export type DigestResponse = ValueOf<typeof digestResponse>;
 
-const statePosition = message({ view: uint(1), sequence: count(2) });
-/** The last view and the last message that a state contains. */
+const statePosition = message({ view: uint(1), sequence: counter(2) });
+/** How recent a state is: the last view and the last message that it includes. */
 export type StatePosition = ValueOf<typeof statePosition>;
 
-/** As in `presence`. */
+/** Decides which side of a partition continues. The fields have the same meaning as in `presence`. */
 const sideStrength = message({ state: choice(1, ['open', 'waiting']), history: choice(2, ['empty', 'messages']) });
 
-/** By kind, the number on the wire and the fields. */
+/** All control messages. Each entry maps a kind to its field number on the wire and its fields. */
 export const controlBody = union({
+  /** A node asks to be added to the group. It may send this to any member. */
   join: [
     10,
     message({
       member: nested(1, member),
-      nextRequest: count(2),
+      /** The number of the oldest request that the node still holds, or of its next one if it holds none. */
+      nextRequest: counter(2),
       group: text(3),
       delivery: delivery(4),
+      /** Whether a member has passed this message on, so that it does not come from the node itself. */
       isForwarded: bool(5),
-      /** It would create the group if there is none. */
+      /** Whether the node would create the group if it finds none. */
       isCandidate: optional(bool(6)),
-      /** A candidate that counts for `expect`, but waits for another one to create the group. */
+      /** Whether this candidate leaves it to another one to create the group. It still counts towards `expect`. */
       isJoinOnly: optional(bool(7)),
-      /** Set if the sender lists the receiver: hashes of the ids of the sender and of those that list it, also indirectly. */
+      /**
+       * Set if the receiver is in the sender's option `foundWith`. Holds hashes of the sender's id and of the ids of
+       * the nodes that list the sender, directly or indirectly. A receiver that finds its own hash here is part of a
+       * cycle of nodes that are all waiting for each other, and may then create the group despite `isJoinOnly`.
+       */
       listedBy: optional(nested(8, message({ hashes: uints(1) }))),
-      /** The cluster of the sender, if it names one. */
+      /** The label of the sender's cluster, if it has one. */
       label: optional(text(9)),
-      /** Set if the candidate has the state of an earlier group. */
+      /**
+       * Set if the candidate still has the state of an earlier group. The newest state decides who creates the group.
+       */
       position: optional(nested(10, statePosition)),
-      /** Its response to `propose` names the view, so no other request confirms the join. Candidates need not say it. */
+      /**
+       * Whether the sender answers `propose` with a `join` that carries the proposer's view, which release 0.1.0 may
+       * not do. If so, only such an answer confirms that it still wants to join. This is implied for candidates.
+       */
       namesViews: optional(bool(11)),
     }),
   ],
@@ -219,19 +253,31 @@ export const controlBody = union({
     11,
     message({ reason: choice(1, ['not-a-member', 'other-group', 'other-delivery', 'full', 'name-taken']) }),
   ],
-  /** `isGone`: the node is no longer a member and does not respond. */
+  /** Asks for a view without the member `id`. With `isGone`, the sender has already dropped out and will not vote. */
   leave: [12, message({ id: id(1), isGone: bool(2) })],
-  propose: [13, message({ ballot: nested(1, ballot), received: count(2), current: nested(3, proposal) })],
+  /**
+   * Starts a flush (Paxos phase 1). `received` is the last message that the proposer has. `current` is the current
+   * view, for members that have not installed it yet.
+   */
+  propose: [13, message({ ballot: nested(1, ballot), received: counter(2), current: nested(3, proposal) })],
   promise: [14, promise],
+  /** Refuses a `propose` or `sync`, because the sender has promised a higher ballot. */
   reject: [15, message({ promised: nested(1, ballot) })],
+  /** Asks the members to accept the next view (Paxos phase 2). */
   sync: [16, message({ ballot: nested(1, ballot), proposal: nested(2, proposal) })],
   accepted: [17, message({ ballot: nested(1, ballot) })],
-  install: [18, message({ proposal: nested(1, proposal) })],
-  need: [19, message({ received: count(1) })],
-  resend: [20, message({ nextRequest: count(1) })],
   /**
-   * `survivor`: the group ends, and its members join another group with the same name. The address of that group's
-   * leader. `strength`: only without a majority rule.
+   * Announces a decided view. Also serves as a ping, because a member that already has the view responds with `ack`.
+   */
+  install: [18, message({ proposal: nested(1, proposal) })],
+  /** Asks for the ordered messages after `received`, and for the next view if the receiver already has it. */
+  need: [19, message({ received: counter(1) })],
+  /** The leader has noticed a gap in a member's requests, and asks the member to retransmit them. */
+  resend: [20, message({ nextRequest: counter(1) })],
+  /**
+   * Tells the receiver that it is not in the sender's view, which has `size` members and is led by `leader`. If
+   * `survivor` is set, the whole group is ending, and its members should join the group of the same name whose leader
+   * has that address. `strength` is sent only by groups with `quorum: 'none'`.
    */
   excluded: [
     21,
@@ -242,26 +288,35 @@ export const controlBody = union({
       strength: optional(nested(4, sideStrength)),
     }),
   ],
+  /** A new member asks a donor for the state (state-transfer.ts). */
   'state-request': [
     22,
     message({
+      /** Numbers the sender's attempts. All other messages of this transfer repeat the number. */
       transfer: uint(1),
-      /** The newest format level of states that the sender reads. Members of 0.1.0 do not say it. */
+      /** The newest format level of states that the sender can read. Members of 0.1.0 omit it, which means 1. */
       level: optional(uint(2)),
-      /** A member whose application has no state must refuse. */
+      /** Whether a receiver that has no state must refuse, instead of sending only its position in the order. */
       needsState: optional(bool(3)),
-      /** The sequence after the state that the sender has kept; 0 if it has none. Members up to 0.6.0 do not say it. */
-      keptUntil: optional(count(4)),
+      /**
+       * One more than the last sequence number in the state that the sender has kept from an earlier view, or 0 if it
+       * has no such state. Members up to 0.6.0 omit it.
+       */
+      keptUntil: optional(counter(4)),
     }),
   ],
   'state-head': [23, stateHead],
   'state-chunk': [24, message({ transfer: uint(1), bytes: blob(2), isLast: bool(3) })],
-  /** `isAbandoned`: the sender no longer wants this state. */
-  'state-credit': [25, message({ transfer: uint(1), bytes: count(2), isAbandoned: optional(bool(3)) })],
-  /** `hasNone`: the application of the sender has no state, and the receiver need not wait for one. */
+  /** Allows the donor to send `bytes` more bytes of the state. With `isAbandoned`, cancels the transfer instead. */
+  'state-credit': [25, message({ transfer: uint(1), bytes: counter(2), isAbandoned: optional(bool(3)) })],
+  /**
+   * The donor refuses or aborts a transfer. `hasNone` means that it has no state to offer, so the receiver need not ask
+   * it again in this view. `isFinal` is set in that case and after a failed capture, but receivers ignore it.
+   */
   'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]), hasNone: optional(bool(3)) })],
   /**
-   * Tells a node outside the view that the group exists. With it, leaders also decide which of two groups continues.
+   * Tells a node outside the view that the group exists. Two groups of the same name also use this message to decide
+   * which of them continues (meeting.ts).
    */
   presence: [
     27,
@@ -269,40 +324,42 @@ export const controlBody = union({
       member: nested(1, member),
       group: text(2),
       delivery: delivery(3),
+      /** The address of the first member that the sender does not consider failed. */
       leader: address(4),
       size: uint(5),
-      ageMs: count(6),
+      ageMs: counter(6),
       /**
-       * `open`: accepts messages. `waiting`: has too few members. `minority`: cut off from the majority of its last
-       * view.
+       * `open`: the group accepts messages. `waiting`: it has too few members. `minority`: it is blocked in a flush,
+       * and may be cut off from the majority of its view.
        */
       state: choice(7, ['open', 'waiting', 'minority']),
       /**
-       * `offer`: the sender's group offers to end and join the receiver's. `accept`: the sender accepts such an offer,
-       * so the receiver's group ends.
+       * `tell`: only announces the group. `offer`: the sender's group offers to end and join the receiver's. `accept`:
+       * the sender accepts such an offer, so the receiver's group ends.
        */
       purpose: choice(8, ['tell', 'offer', 'accept']),
-      /** Whether the group has ever ordered a message. Members of 0.1.0 do not say it. */
+      /** Whether the group has ever ordered a message. Members of 0.1.0 omit it. */
       history: optional(choice(9, ['empty', 'messages'])),
       label: optional(text(10)),
-      /** Set if the sender has created the group with the state of an earlier one: the age of that one. */
-      stateAgeMs: optional(count(11)),
+      /** If the sender has created this group with the state of an earlier group, the age of that earlier group. */
+      stateAgeMs: optional(counter(11)),
     }),
   ],
+  /** The three `verify` messages compare the members' states (marks.ts). */
   'verify-request': [28, message({ round: uint(1) })],
   'verify-mark': [29, mark],
   'verify-answer': [30, digestResponse],
-  /** The receiver returns both fields in `echo`. */
+  /** Measures the bandwidth to a member, or asks whether it has the state. It returns both fields in an `echo`. */
   probe: [31, message({ number: uint(1), bytes: blob(2) })],
-  /** `hasState`: the sender can give the state to others. */
+  /** The response to `probe`. `hasState` says whether the sender can give the state to others. */
   echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],
-  /** The majority is lost permanently. The receiver continues the group, if it has the state. */
+  /** Tells a survivor that the majority is lost permanently, and asks it to continue the group if it has the state. */
   recover: [33, message({})],
-  /** A former member was declared dead, so the receiver forgets its address. */
+  /** Announces that a former member was declared dead, so that the receiver stops contacting its address. */
   dead: [34, formerMember],
 });
 
-/** The body of a control message. */
+/** A control message without its `Stamp`, which identifies the sender's group and view. */
 export type ControlBody = ValueOf<typeof controlBody>;
 export type JoinRefusal = Extract<ControlBody, { kind: 'join-refused' }>['reason'];
 export type PresenceBody = Extract<ControlBody, { kind: 'presence' }>;
@@ -311,7 +368,6 @@ export type PresenceState = PresenceBody['state'];
 export type ControlMessage = ControlBody & Stamp;
 export type GroupMessage = HotMessage | ControlMessage;
 
-/** The exact bytes of a message. */
 export function encode(message: GroupMessage): Uint8Array {
   switch (message.kind) {
     case 'request':
@@ -324,7 +380,10 @@ export function encode(message: GroupMessage): Uint8Array {
   }
 }
 
-/** Undefined: not a valid message. Never throws. The message shares memory with the bytes. */
+/**
+ * Decodes any message. Returns undefined if the bytes are invalid, and never throws. Byte fields of the result share
+ * memory with `bytes`.
+ */
 export function decode(bytes: Uint8Array): GroupMessage | undefined {
   return bytes[0] === tags.control ? decodeControl(bytes) : decodeHot(bytes);
 }
@@ -336,7 +395,6 @@ const textLengthMax = 512;
 
 const header = message({ version: uint(1), lineage: fixed32(2), epoch: uint(3) });
 
-/** The exact bytes of a control message. */
 function encodeControl(control: ControlMessage): Uint8Array {
   const writer = new ByteWriter().u8(tags.control);
   header.write(writer, { version: controlVersion, lineage: control.lineage, epoch: control.epoch });
@@ -344,8 +402,8 @@ function encodeControl(control: ControlMessage): Uint8Array {
   return writer.finish();
 }
 
-/** Undefined: no control message, or an invalid one. */
 function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
+  // The header and the body are fields of the same Protocol Buffers message, so both readers start after the tag.
   const headerReader = new ByteReader(bytes, 1);
   const bodyReader = new ByteReader(bytes, 1);
   const { version, lineage, epoch } = header.read(headerReader);
@@ -354,6 +412,7 @@ function decodeControl(bytes: Uint8Array): ControlMessage | undefined {
   return content !== undefined && isValid(content) ? { ...content, lineage, epoch } : undefined;
 }
 
+/** Checks the constraints that the field types cannot express. */
 function isValid(content: ControlBody): boolean {
   switch (content.kind) {
     case 'join':

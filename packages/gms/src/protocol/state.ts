@@ -1,3 +1,20 @@
+// All the data of one group member (`GroupState`), and the inputs and effects of its state machine (machine.ts). The
+// protocol's rules are functions in multicast/, views/ and transfer/, which take this data as their first argument.
+// They perform no I/O, but append effects with `emit` and `send`. PROTOCOL.md describes the protocol.
+//
+// Terms used throughout the package:
+// - A view is a numbered list of members. Its number is also called the epoch. A member's rank is its index in the
+//   list. Rank 0 is the leader, and the other members are followers.
+// - The coordinator is the first member of the view that is not considered failed. Normally, that is the leader.
+// - A lineage is a hash that is chosen when a group is created. It tells apart groups that have the same name.
+// - A request is a message on its way to the leader, numbered by its sender. The leader orders it by assigning a
+//   group-wide sequence number. The message is stable once all members have received it.
+// - A flush is the agreement on the next view, by single-decree Paxos. The cut is the last message before that view.
+// - "The state" means the application's state. A new member receives it from a donor, and is settled once it has it.
+// - A kept state is left over from an earlier view. A blank state did not come from the group, and no message has been
+//   applied to it yet (kept-state.ts).
+// - A group is fenced when it ends in favour of another group of the same name, which its members then join.
+// - The links are the transport. A link delivers messages once and in order, or reports that it was reset.
 import { Deadlines, type Address, type FoundingDecision, type Millis, type NodeId, type Random } from '@grp/core';
 import type { DeliveryLevel, GroupMember, QuorumRule, View, ViewChange } from '../api.ts';
 import type { GmsConfig } from '../config.ts';
@@ -19,55 +36,59 @@ import type { HashState } from '../multicast/order-hash.ts';
 import { SendQueue } from '../multicast/send-queue.ts';
 import { Pace, type Sequencer } from '../multicast/sequencer.ts';
 
-// The state of a group member, and the inputs and effects of its machine. The rules are functions in the other files:
-// each takes this state first.
-
-/** Everything that one member knows. Always: stable ≤ received, delivered ≤ received (`log`). */
+/** Everything that one member knows. In its `log`, neither `stable` nor `delivered` ever exceeds `received`. */
 export class GroupState {
   readonly options: MachineOptions;
   readonly config: GmsConfig;
   readonly self: GroupMember;
-  /** The time of this step. */
+  /** The time of the current step. */
   now: Millis = 0;
   readonly deadlines = new Deadlines<DeadlineKey>();
-  /** The effects of this step, in order. */
+  /** The effects that the current step has produced so far, in order. */
   effects: Effect[] = [];
   phase: Phase = 'idle';
-  /** The view of this member, also before it has the state. */
+  /** The current view, with lookup tables. It is set from the moment of joining, even before the state has arrived. */
   table: ViewTable | undefined;
   /** The last view that was given to the application. */
   shown: View | undefined;
-  /** All ordered messages that this member keeps. */
+  /** The ordered messages that this member holds until they are both delivered and stable. */
   log = new Log(0);
-  /** The messages of this member, until all members have them. */
+  /** The messages that this member has multicast, until they are stable. */
   readonly own: SendQueue;
-  /** This member has the state. So it sends and delivers messages, and can give the state to others. */
+  /** Whether this member has the state. Only then does it send and deliver messages, or act as a donor. */
   isSettled = false;
-  /** The state that the application still has while this member is not settled. */
+  /** Describes the state that the application holds while this member is not settled. */
   kept: KeptState | undefined;
-  /** The sequence at which the state began as a blank one: `kept-state.ts`. */
+  /** The sequence number at which the state started out blank. It stays blank until a later message is delivered. */
   blankAt: number | undefined;
-  /** Set while this member waits to replace a blank state with the kept one of `holder`, who was in the view at `seenAt`. */
+  /**
+   * Set while this member waits to replace its state with the kept state of the member `holder` (kept-state.ts).
+   * `seenAt` is when the holder was last seen in the view.
+   */
   outdated: { readonly holder: Address; seenAt: Millis } | undefined;
-  /** Set during a flush. Messages after this sequence are not delivered before the next view. */
+  /**
+   * Set during a flush, to the last sequence number that this member had received when the flush began. Later messages
+   * are not delivered until the next view is decided.
+   */
   blockedAt: number | undefined;
   /** Set if this member may create the group, and looks for other groups of the same name. */
   founding: Founding | undefined;
   /** When the group was created, by this member's clock. */
   foundedAt: Millis = 0;
-  /** Set if this member has created the group with a kept state: `KeptState.since`. */
+  /** If this member has created the group with a kept state that includes messages, the `since` of that state. */
   stateSince: Millis | undefined;
-  /** How many groups this member has created since its start. */
+  /** How many groups this member has created. The count gives each of them a different lineage. */
   foundings = 0;
+  /** Whether this member has been excluded and has not settled again yet. */
   wasExcluded = false;
-  /** The application was notified that the group is blocked, before this member was excluded. */
+  /** Whether this member was excluded during a flush, so that the application is still waiting for `unblocked`. */
   wasBlocked = false;
   readonly leave: LeaveState = { stage: 'none', isHandingOver: false, departure: undefined };
-  /** When unfinished messages to or from any member last advanced. */
+  /** When data in flight to or from any member last made progress. */
   advancedAt: Millis = -Infinity;
-  /** By lineage, the newest view that has ended for this member. Late messages must not install it again. */
+  /** For each lineage, the newest view that has ended for this member. A late message must not install it again. */
   readonly over = new Map<number, number>();
-  /** The newest view that this member was in. */
+  /** The id of the view that this member last lost, or of the view that excluded it. 0 if it has never lost a view. */
   lastEpoch = 0;
   readonly multicast: MulticastState;
   readonly early = new EarlyState();
@@ -88,13 +109,16 @@ export class GroupState {
     slowMember: undefined,
   };
   progress: ProgressState = {};
-  /** The last fill to each member: see `sendMissing`. */
+  /** The latest retransmission of ordered messages to each member. */
   readonly fills = new Map<Address, Fill>();
-  /** How many messages were sent to each peer outside the view since the last one from it. */
+  /**
+   * For each node outside the view, how many messages were sent to it since it was last heard from. This keeps retries
+   * from piling up in the queue to a node that never responds (`noteSending` in founding.ts).
+   */
   readonly sentSinceHeard = new Map<Address, number>();
-  /** When a repeated response was last given, by its subject. */
+  /** When each rate-limited action was last taken, by subject. See `tryRepeat`. */
   readonly respondedAt = new Map<string, Millis>();
-  /** Says how to declare this member dead, if the reader cannot call `down`. */
+  /** If set, provides the advice on declaring the named member dead, for users who cannot call `group.down()`. */
   adviseDown: ((name: string) => string) | undefined;
   /** How many messages were dropped, by reason. */
   readonly drops: Record<string, number> = {};
@@ -110,42 +134,43 @@ export class GroupState {
 }
 
 /**
- * The position of the application's state after this member has lost its view. A group that it creates continues from
- * here.
+ * The position of a state that the application holds while this member is not settled, typically after an exclusion. If
+ * this member creates a new group, that group continues from this position.
  */
 interface KeptState {
-  /** Has no messages, and begins after the state. */
+  /** An empty log that starts after the last message that the state includes. */
   readonly log: Log;
-  /** The view of the state. 0: its group was fenced by another one. */
+  /** The id of the view that the state comes from. It is 0 if the group was fenced, so that other states outrank it. */
   readonly view: number;
   readonly lineage: number;
-  /** When the history of this state began. */
+  /** Roughly when the group that started this state's history was created, by this member's clock. */
   readonly since: Millis;
 }
 
 export interface MachineOptions {
   readonly self: GroupMember;
-  /** Groups with different names never mix. */
+  /** The name of the group. Groups with different names never mix. */
   readonly group: string;
-  /** Members that name different clusters ignore each other. */
+  /** The label of the cluster. Members with different labels ignore each other. */
   readonly label?: string | undefined;
   readonly delivery: DeliveryLevel;
   readonly quorum: QuorumRule;
   readonly config: GmsConfig;
   readonly random: Random;
-  /** Every node has its own name. So a new member replaces a silent one with the same name. */
+  /** Whether names are unique, so that a new member may replace a silent member with the same name. */
   readonly hasUniqueNames?: boolean;
-  /** The application keeps no state, so this member neither needs one nor gives one. */
+  /** Whether the application keeps no state, so that this member neither needs nor provides one. */
   readonly isStateless?: boolean;
-  /** A transfer that breaks off leaves the state of the application as it was. */
+  /** Whether an aborted transfer leaves the application's state unchanged. */
   readonly isRestoreAtomic?: boolean;
-  /** Messages are collected in frames of this size. */
+  /** Messages are batched into frames of up to this size. */
   readonly frameBytes: number;
 }
 
-/** `lifecycle.ts` explains each one. */
+/** The phases of a member's life cycle. The overview of lifecycle.ts explains them. */
 type Phase = 'idle' | 'joining' | 'member' | 'departing' | 'left';
 
+/** The names of a member's timers. `onDeadline` in machine.ts shows what happens when each of them expires. */
 export type DeadlineKey =
   | 'ack'
   | 'stable'
@@ -171,47 +196,54 @@ export type DeadlineKey =
   | `forget ${Address}`
   | `unused ${Address}`;
 
-/** How a group is created. */
+/** The options of `join` that control when a member may create the group instead of joining it. */
 export interface Founding {
   /** The group accepts no messages until it has this many members. */
   readonly expect: number;
   /** How many nodes may join this group, as far as this one knows. */
   readonly nodes: number;
-  /** This member creates no group before it has been in one. */
+  /** If true, this member does not create the group unless it has been a member before. */
   readonly joinOnly?: boolean | undefined;
-  /** With `joinOnly`: it may create one after all if a node at one of these addresses lists it, too. */
+  /**
+   * An exception to `joinOnly`: this member may create the group if a node at one of these addresses also lists this
+   * member, directly or through others. Otherwise, those nodes would wait for each other forever.
+   */
   readonly foundWith?: readonly Address[] | undefined;
 }
 
-/** The messages of a view: `multicast.ts`. */
+/** The data for ordering, acknowledging and delivering messages within a view (multicast.ts). */
 class MulticastState {
-  /** Only at the leader. */
+  /** The queue of requests that wait to be ordered. Only the leader has one. */
   sequencer: Sequencer | undefined;
+  /** Limits how far the leader runs ahead of the majority. */
   pace: Pace;
-  /** By rank: the last message that each member has confirmed. Known only to the leader. */
+  /** By rank, the last sequence number that each member has acknowledged. Only the leader uses it. */
   acks: number[] = [];
-  /** By rank: whether a message of the member has arrived in this view. Then it has installed the view. */
+  /** By rank, whether the member has sent a message in this view, which proves that it has installed the view. */
   heard: boolean[] = [];
-  /** Decided views that are installed after all earlier messages have been delivered. */
+  /** Decided views that the application has not seen yet. Each waits until the messages up to its cut are delivered. */
   installs: { readonly table: ViewTable; readonly change: ViewChange }[] = [];
-  /** Places at which the state is compared, in their order, and at most one for each member. */
+  /** The upcoming positions at which states are compared (marks.ts), in order. Each asking member has at most one. */
   marks: Mark[] = [];
-  /** The last message that this member has acknowledged. */
+  /** The last sequence number that this member has acknowledged. */
   ackedAt = 0;
   unackedBytes = 0;
-  /** The last stable message that the leader has announced. */
+  /** At the leader, the last sequence number that it has announced as stable. */
   announcedStable = 0;
-  /** The last stable message that the application knows. */
+  /** The last sequence number that was reported to the application as stable. */
   emittedStable = 0;
-  /** In this step, the leader has put messages into the log. */
+  /** Whether the current call of `orderAndDeliver` has ordered any messages. */
   hasOrdered = false;
-  /** In this step, own messages went to the leader. */
+  /** Whether the current call of `orderAndDeliver` has sent any requests to the leader. */
   hasRequested = false;
-  /** This member has ordered a message in this view. */
+  /** Whether this member has ordered a message in this view. Only the first time is logged. */
   isOrdering = false;
-  /** Since when the leader waits for the slowest member, and the last message that was ordered by then. */
+  /**
+   * Set at the leader while flow control holds requests back. `since` is when the current wait began, and `last` is the
+   * last sequence number that had been assigned by then.
+   */
   stall: { readonly since: Millis; readonly last: number } | undefined;
-  /** The application was notified that the send queue is full. */
+  /** Whether the application has been told that the send queue is full. */
   isFlowBlocked = false;
 
   constructor(pace: Pace) {
@@ -219,90 +251,103 @@ class MulticastState {
   }
 }
 
+/**
+ * A retransmission of the ordered messages that a member lacks. It is recorded so that it is not repeated while it is
+ * still in flight (`sendMissing` in flush.ts).
+ */
 interface Fill {
-  /** The view of the receiver. */
+  /** The id of the view that the receiver was in. */
   readonly epoch: number;
   /** The last message that the receiver is known to have. */
   received: number;
+  /** The last message that the fill contains. */
   readonly last: number;
-  /** When it left the queue, or `received` last rose. Infinity: it is under way. */
+  /** When the fill left the send queue, or when `received` last rose after that. Infinity while it is still queued. */
   idleSince: Millis;
+  /** How long after `idleSince` the fill may be repeated. */
   readonly backoffMs: number;
 }
 
-/** Messages of the next view, which arrived before this member has installed it: `multicast.ts`. */
+/** Messages of the next view that have arrived before this member has installed that view (multicast.ts). */
 class EarlyState {
   held: { readonly from: Address; readonly message: GroupMessage }[] = [];
   epoch = 0;
   bytes = 0;
 }
 
-/** Who should be in the next view: `membership.ts`. */
+/** The joins, leaves and failures that determine who should be in the next view (membership.ts). */
 class MembershipState {
   readonly applicants = new Map<NodeId, Applicant>();
   readonly leavers = new Set<NodeId>();
-  /** The failure detector suspects them. */
+  /** The members that the failure detector suspects. */
   readonly suspects = new Set<NodeId>();
-  /** Members of this view that are gone although the detector does not say so: too slow, or their process was restarted. */
+  /** Members that are treated as failed whatever the detector says, for example because they are too slow. */
   readonly failed = new Set<NodeId>();
-  /** Members of this view whose node has restarted, or looks for a group again. */
+  /** Members that are known to have dropped out, because their node has restarted or is asking to join again. */
   readonly replaced = new Set<NodeId>();
-  /** Members of this view, or of the accepted one, that were declared dead. They do not count for a majority. */
+  /** Members of the current or the accepted view that were declared dead. The majority is counted without them. */
   readonly downed = new Set<NodeId>();
-  /** Applicants that this member has failed to reach, and when. They cause no view change until they respond to it. */
+  /** Applicants that this member has failed to reach, and when. They cause no view change until they respond. */
   readonly unreached = new Map<NodeId, Millis>();
-  /** By the id of a member: a node at another address that has the same name. */
+  /** By member id, a node at a different address that has appeared with that member's name. */
   readonly namesakes = new Map<NodeId, Namesake>();
   lastJoinAt: Millis = -Infinity;
 }
 
+/** A node that has the name of a member. It replaces that member only if the member no longer responds to pings. */
 interface Namesake {
   readonly id: NodeId;
+  /** When the node first appeared. */
   readonly since: Millis;
-  /** When the member last acknowledged something, or `since`. */
+  /** When the member last sent an acknowledgement. Initially, this equals `since`. */
   memberHeardAt: Millis;
-  /** When the member was last asked for an acknowledgement. */
+  /** When the member was last pinged. */
   probedAt: Millis;
 }
 
+/** A node that has asked to join. */
 export interface Applicant {
   readonly member: GroupMember;
+  /** The request number at which the node's messages will continue. */
   readonly nextRequest: number;
-  /** The time of its last request. An applicant that no longer asks has joined elsewhere or ended. */
+  /** When the node last asked. An applicant that stops asking has joined elsewhere or has ended. */
   readonly at: Millis;
-  /** When it last confirmed that it still wants to join this group. */
+  /** When the node last confirmed, in response to `propose`, that it still wants to join. */
   readonly confirmedAt: Millis;
 }
 
-/** The change to the next view: `flush.ts`. */
+/** The Paxos data for the change to the next view (flush.ts). */
 class FlushState {
-  /** This member accepts no lower ballot. */
+  /** The highest ballot that this member knows of. It rejects lower ballots. */
   promised: Ballot | undefined;
   accepted: AcceptedProposal | undefined;
   /** Set if this member leads the flush. */
   proposing: Proposing | undefined;
-  /** A decided view that waits for missing messages. */
+  /** A decided view that cannot be installed yet, because messages up to its cut are missing. `from` has sent it. */
   pending: { readonly proposal: Proposal; readonly from: Address } | undefined;
-  /** This member is cut off from the majority, so it sends no messages. */
+  /** Whether this member is cut off from the majority of its view, and therefore cannot multicast. */
   isMinority = false;
-  /** Members that have not responded since then may be excluded after `silentExcludeMs`. */
+  /** When the current wait for responses began. Members that stay silent for `silentExcludeMs` may be excluded. */
   silentSince: Millis = 0;
 }
 
+/** The proposer's record of its attempt to flush under one ballot. */
 export interface Proposing {
   readonly since: Millis;
   readonly ballot: Ballot;
-  /** By rank. */
+  /** The promises received so far, by rank. */
   readonly promises: Map<number, FlushResponse>;
-  /** Set after enough promises. It does not change under this ballot. */
+  /** The proposed view. It is set once enough members have promised, and never changes under this ballot. */
   proposal: Proposal | undefined;
+  /** The ranks of the members that have accepted `proposal`. */
   readonly accepts: Set<number>;
-  /** The flush waits until a new member has the state. */
+  /** Whether the flush is waiting for a new member to receive the state. */
   awaitsTransfer: boolean;
-  /** When data last advanced between this member and one that it waits for. */
+  /** When data last made progress between the proposer and a member that it is waiting for. */
   advancedAt: Millis;
 }
 
+/** The content of a member's promise. `FlushPromise` in messages.ts describes the fields. */
 export interface FlushResponse {
   readonly received: number;
   readonly isSettled: boolean;
@@ -311,210 +356,237 @@ export interface FlushResponse {
   readonly accepted: AcceptedProposal | undefined;
 }
 
-/** How this member looks for the group: `founding.ts`. */
+/** The data of a node that is looking for the group (founding.ts). */
 class SearchState {
   /** Addresses where members may be. */
   seeds: readonly Address[] = [];
-  /** Members of the view from which this one was excluded. */
+  /** The members of the view from which this member was excluded. They are asked before the seeds. */
   former: readonly Address[] = [];
+  /** The position in the round robin over the known addresses. */
   turn = 0;
+  /** How many refusals have come from nodes that are not in the group. */
   notMembers = 0;
   /** Other nodes that look for the group and may create it. */
   readonly candidates = new Map<Address, Candidate>();
   /** Addresses that have responded that they are not members. */
   readonly responded = new Set<Address>();
-  /** Those of them that belong to a group with another name. */
+  /** The addresses in `responded` that belong to a group with a different name. */
   readonly foreign = new Set<Address>();
+  /** The time from which the wait before creating a group is measured. After an exclusion, it starts in the future. */
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
-  /** The coordinator of the group that was last heard. */
+  /** The coordinator of the group that this node has most recently heard from. */
   coordinator: Address | undefined;
+  /** The latest decision on whether to create the group, to wait, or to let another candidate create it. */
   decision: FoundingDecision | undefined;
-  /** This node has confirmed its request, so until then a view may arrive that adds it. */
+  /** This node has confirmed that it wants to join, so a view that adds it may arrive until this time. */
   confirmedUntil: Millis = -Infinity;
-  /** The join is cancelled. This node only waits for that view, in order to leave it. */
+  /** Whether the join was cancelled. The node then waits only until `confirmedUntil`, to leave a view that adds it. */
   isCancelled = false;
-  /** A running member has the name of this node. */
+  /** Whether this node was refused because a running member has its name. */
   isNameTaken = false;
-  /** The first view that has added this node with this outdated request number. */
+  /**
+   * The first view that has added this node with a `nextRequest` that the node no longer holds. The leader would wait
+   * for that request forever, so the node declines this view (`mustDecline` in lifecycle.ts).
+   */
   outdated: { readonly epoch: number; readonly nextRequest: number } | undefined;
 }
 
+/** Another node that is looking for the group and may create it. Most fields come from its last `join` message. */
 interface Candidate {
   readonly name: string;
   readonly isJoinOnly: boolean;
   readonly position: StatePosition | undefined;
-  /** Empty unless it lists this node: see `listedBy` in `messages.ts`. */
+  /** Empty unless the candidate has this node in its `foundWith`. See `listedBy` in messages.ts. */
   readonly listedBy: readonly number[];
+  /** When the candidate appeared, or when its name, `isJoinOnly` or the length of `listedBy` last changed. */
   readonly since: Millis;
   readonly heardAt: Millis;
 }
 
-/** Whether the group accepts messages: `founding.ts`. */
+/** Tracks whether the group is open, which means that it accepts messages (founding.ts). */
 class OpeningState {
   /** The request numbers of the multicasts that wait for the members of a new group. Posts are not listed. */
   readonly waitingMulticasts = new Set<number>();
   isOpen = false;
-  /** The group has accepted messages before. Since then, fewer members are enough. */
+  /** Whether the group has been open before. From then on, it may need fewer members than `expect`. */
   hasOpened = false;
-  /** The most members that were in one view. */
+  /** The size of the largest view so far. */
   largest = 0;
-  /** The application was notified that the group accepts no messages. */
+  /** Whether the application has been told that the group does not accept messages. */
   hasReportedBlocked = false;
 }
 
-/** What this member knows about other groups of the same name: `meeting.ts`. */
+/** The data for finding other groups of the same name, and for recovering from a lost majority (meeting.ts). */
 class MeetingState {
   /** Addresses of nodes that may be in another group of this name. */
   contacts: readonly Address[] = [];
-  /** The members, and a few former ones that may still run. The latest come last. */
+  /** The other members, and some former members that may still be running. The most recently seen come last. */
   readonly met = new Map<Address, GroupMember>();
-  /** The last members that have left or were declared dead. */
+  /** The most recent members that have left or were declared dead. */
   readonly departed = new Map<NodeId, 'left' | 'dead'>();
+  /** The position in the round robin over the nodes that are told about this group. */
   turn = 0;
-  /** This group has offered to be fenced by the group of this lineage. */
+  /** This group's latest offer to be fenced by the group of this lineage. */
   offer: { readonly lineage: number; readonly at: Millis } | undefined;
-  /** This group has accepted an offer, so it does not end before. */
+  /** After accepting another group's offer, this group must not end before this time, or both groups could end. */
   committedUntil: Millis = -Infinity;
-  /** Since when this view knows a group for which `losesTie` holds. */
+  /** Since when this group has been tied with another group, to which it loses the tie (`losesTie` in history.ts). */
   tiedSince: Millis | undefined;
+  /** Since when this member has been blocked in a flush. It delays an offer, because the majority may return. */
   minoritySince: Millis | undefined;
-  /** Since when the majority of the view is lost. */
+  /** Since when this member has been cut off from the majority. `recoverMs` is measured from this time. */
   lostSince: Millis | undefined;
-  /** When this member asked a survivor with the state to continue the group. */
+  /** When this member, which has no state, asked the next survivor to continue the group. */
   passedAt: Millis | undefined;
-  /** Members of a weaker side, and their view: `sides.ts`. */
+  /** Members on a weaker side of a partition whose view is nevertheless newer, with that view (sides.ts). */
   readonly rivals = new Map<Address, Side>();
 }
 
-/** What a member knows about the speed of the others: `slow-members.ts`. */
+/** The measurements that detect a slow follower or a slow leader (slow-members.ts). */
 interface SpeedState {
-  /** At the leader: a sample for each heartbeat, while some member still lacks its message. */
+  /** At the leader, one sample from each heartbeat. A sample is dropped once its `sequence` is stable. */
   ackSamples: AckSample[];
   /** At the leader: the last follower that it has excluded for delaying `safe` delivery. */
   cooldown: Cooldown | undefined;
-  /** The own requests before this one existed at the last check. */
+  /**
+   * This member's next request number when the leader check was scheduled. Earlier requests are late if still pending.
+   */
   checkedRequest: number;
   leaderCheck: LeaderCheck | undefined;
-  /** The recent bandwidth probes. `request`: the own one that was pending at the last probe. */
+  /** How many bandwidth probes ran recently, when the last one began, and which request was pending at that time. */
   probeBackoff: { readonly count: number; readonly lastAt: Millis; readonly request: number };
-  /** Numbers the bandwidth probes, from 1. */
+  /** The number of the latest bandwidth probe. The first probe has the number 1. */
   probeNumber: number;
-  /** For the health check: the member that was last found slow. */
+  /** The member that was last found to be slow. The health check reports it until the time `until`. */
   slowMember: { readonly name: string; readonly problem: string; readonly until: Millis } | undefined;
 }
 
+/** A snapshot of the followers' acknowledgements. */
 interface AckSample {
   readonly at: Millis;
   /** The last message that a majority had. */
   readonly sequence: number;
-  /** By rank: the last message that each member had. */
+  /** By rank, the last message that each member had. */
   readonly acks: readonly number[];
-  /** Requests waited for the majority, or for room in the log. */
+  /** Whether requests were waiting for the majority to catch up, or for room in the log. */
   readonly isStalled: boolean;
 }
 
-/** A slow follower waits before it is added again. */
+/** A period during which a follower that was excluded for being slow may not join again. */
 export interface Cooldown {
   readonly id: NodeId;
-  /** The view without it. Any later view ends the cooldown. */
+  /** The id of the view that excludes the follower. Any later view ends the cooldown. */
   readonly view: number;
   readonly durationMs: number;
   until: Millis;
-  /** The load that was too much for it. */
+  /** The load that the follower could not keep up with. The cooldown ends early if the load halves. */
   readonly bytesPerMs: number;
-  /** The bytes that this view had ordered at the last check of the load. */
+  /** When the load was last measured, and how many bytes this view had ordered by then. */
   checked: { readonly at: Millis; readonly bytes: number };
 }
 
-/** Own messages are pending, so this follower checks whether its link to the leader is saturated. */
+/**
+ * A follower's check of whether its link to the leader is saturated. It starts when one of the follower's messages is
+ * late, which means that it has been pending for the whole interval between two periodic checks.
+ */
 export interface LeaderCheck {
-  /** Undefined: the last response was quick, and the next check pings again. */
+  /** When the unanswered ping was sent. Undefined if there is none, in which case the next check sends one. */
   pingedAt: Millis | undefined;
-  /** Whether the last response was quick. After a loss, even a saturated link is free for a moment. */
+  /**
+   * Whether the last ping was answered quickly. It takes two quick responses in a row to end the check, because even a
+   * saturated link is idle for a moment after a packet loss.
+   */
   wasQuick: boolean;
-  /** The checks since the last one with a late message, which had been pending for the whole interval before it. */
+  /** How many checks in a row have found no late message. */
   onTime: number;
+  /** The link's byte counters at the previous check. */
   counted: (LinkCounts & { readonly at: Millis }) | undefined;
-  /** The last intervals with traffic. Only their mean counts, because bytes arrive in bursts after a loss. */
+  /** The latest intervals that had traffic. Only their mean is used, because bytes arrive in bursts after a loss. */
   traffic: readonly TrafficSample[];
   probe: BandwidthProbe | undefined;
 }
 
+/** The bytes that a link has carried during an interval of `ms` milliseconds. */
 export interface TrafficSample extends LinkCounts {
   readonly ms: number;
 }
 
-/** Measures the throughput between this follower and the other ones. */
+/** Measures the throughput between this follower and the other followers, by having them echo rounds of test data. */
 export interface BandwidthProbe {
   /** The throughput of the link to the leader. */
   bytesPerSecond: number;
   round: number;
-  /** What each follower has got at the beginnings of the rounds. */
+  /** The total bytes sent to each follower at the start of the rounds so far. */
   sentBytes: number;
-  /** By rank: the bytes that a follower has returned. */
+  /** By rank, how many bytes each follower has echoed. */
   readonly returned: Map<number, number>;
   /** The ranks of the followers that have the state. */
   readonly holders: Set<number>;
 }
 
+/** How many bytes a link has received from its peer, and how many sent bytes the peer has acknowledged. */
 export interface LinkCounts {
   readonly receivedBytes: number;
   readonly acknowledgedBytes: number;
 }
 
-/** The state that this member receives: `state-transfer.ts`. */
+/** The receiver's side of a state transfer (state-transfer.ts). */
 class IncomingTransfer {
-  /** The number of the attempt. */
+  /** The number of the current attempt. Messages and inputs of earlier attempts are recognized by it. */
   transfer = 0;
   donor: NodeId | undefined;
   head: Extract<ControlBody, { kind: 'state-head' }> | undefined;
-  /** The last chunk has arrived. */
+  /** Whether the last chunk has arrived. */
   isComplete = false;
-  /** The application has begun to restore this state. */
+  /** Whether the application is currently restoring this state. */
   isRestoring = false;
-  /** Bytes that have arrived, and that the application has not read yet. */
+  /** How many bytes have arrived that the application has not read yet. */
   unreadBytes = 0;
-  /** The application has the whole state. */
+  /** Whether the application has finished restoring this state. */
   isRestored = false;
+  /** When the transfer last made progress. The donor times out `stateTimeoutMs` later. */
   heardAt: Millis = 0;
-  /** Set if the donor was pinged since the last progress: see `onTransferAdvance`. */
+  /** Set if the donor has been pinged since the last progress. See `onTransferAdvance`. */
   ping: 'sent' | 'answered' | undefined;
-  /** Since when no old member of the view can be reached. */
+  /** Since when this member has had no prospect of finding a donor. See `askDonor`. */
   aloneSince: Millis | undefined;
-  /** Donors that have refused in this round of requests. */
+  /** The members that have refused or timed out. The set is cleared when no other donor is left to try. */
   readonly refused = new Set<NodeId>();
-  /** Members that have said in this view that they have no state. */
+  /** The members that have responded in this view that they have no state. */
   readonly stateless = new Set<NodeId>();
-  /** No member has a state, so the donor gives only the position in the order. */
+  /** Whether no other member has a state, so that only the donor's position in the message order is taken over. */
   isBare = false;
 }
 
-/** The states that this member gives to others: `state-transfer.ts`. */
+/** The donor's side of state transfers (state-transfer.ts). */
 class DonorState {
   readonly donations = new Map<number, Donation>();
-  /** Requests that wait for their turn. */
+  /** Requests for the state that have not been started yet. At most `stateDonationsMax` donations run at a time. */
   requests: { readonly from: Address; readonly transfer: number; readonly level: number }[] = [];
   nextId = 1;
-  /** Set while the state may lack messages: the new members that this one has refused for that reason. */
+  /** Set while the local state may lack messages. Holds the new members that were refused once for that reason. */
   turnedAway: Set<Address> | undefined;
 }
 
+/** A transfer of the state to one new member. */
 export interface Donation {
   readonly id: number;
   readonly to: Address;
+  /** The receiver's number for this transfer. In contrast, `id` is local to the donor. */
   readonly transfer: number;
-  /** How many bytes the new member takes now. */
+  /** How many more bytes the receiver allows the donor to send. */
   credit: number;
-  /** Captured but not sent yet. */
+  /** The parts of the state that have been captured but not sent yet. */
   readonly slices: { readonly bytes: Uint8Array; readonly isLast: boolean }[];
+  /** Whether the application has been asked for the next chunk (the effect `draw`) and has not provided it yet. */
   isDrawing: boolean;
 }
 
-/** A graceful leave. `lifecycle.ts` explains its stages. */
+/** The progress of a graceful leave. The overview of lifecycle.ts explains its stages. */
 interface LeaveState {
   stage: 'none' | 'requested' | 'overdue' | 'backlog-dropped';
-  /** No member that stays has the state yet. */
+  /** Whether this member still has to pass on the state, because no remaining member has it yet. */
   isHandingOver: boolean;
   /** Set once a view without this member is decided. */
   departure: Departure | undefined;
@@ -528,52 +600,57 @@ interface Departure {
   readonly lineage: number;
 }
 
-/** The inputs of the machine of a group member. */
+/** The events that the driver (group.ts) passes to a member's state machine. */
 export type Input =
   | { readonly type: 'message'; readonly from: Address; readonly message: GroupMessage }
-  /** The links to this peer have a new session, so messages may be lost. */
+  /** The link to this peer was reset, so messages may have been lost. */
   | { readonly type: 'reset'; readonly peer: Address }
-  /** Unfinished messages to or from this peer have advanced. */
+  /** Data in flight to or from this peer has made progress. */
   | { readonly type: 'advance'; readonly peer: Address }
+  /** The response to the effect `track`. */
   | { readonly type: 'drained'; readonly peer: Address }
+  /** The response to the effect `count`. */
   | { readonly type: 'counted'; readonly counts: LinkCounts }
-  /** The links report that this peer may have failed. */
+  /** The links report that this peer may have failed. `isRefused` means that its port is closed. */
   | { readonly type: 'trouble'; readonly peer: Address; readonly isRefused: boolean }
+  /** The failure detector suspects a member. `trust` withdraws the suspicion. */
   | { readonly type: 'suspect'; readonly member: NodeId }
   | { readonly type: 'trust'; readonly member: NodeId }
+  /** The application has declared these members dead. */
   | { readonly type: 'down'; readonly members: readonly NodeId[] }
-  /** Creates a group if there are no seeds. With `founding`, also if no member is found. */
+  /** Joins through the seeds. Creates a group if there are no seeds or, with `founding`, if no member is found. */
   | { readonly type: 'join'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
   /** Replaces the arguments of `join`, because a lookup has found further seeds. */
   | { readonly type: 'seeds'; readonly seeds: readonly Address[]; readonly founding?: Founding | undefined }
-  /** Gives up the join. A member that the group has added leaves. */
+  /** Cancels the join. If the group has already added this member, the member leaves. */
   | { readonly type: 'cancel-join' }
   /** Addresses where members of this or another group of the same name may be. */
   | { readonly type: 'contacts'; readonly addresses: readonly Address[] }
   | { readonly type: 'leave' }
-  /** The time for a leave is over, perhaps before it has begun. */
+  /** The timeout of a leave has expired, possibly before the leave could begin. */
   | { readonly type: 'leave-overdue' }
-  /** Own messages wait in the queue. */
+  /** Triggers a step that sends the queued messages. This is unrelated to the flush of a view change. */
   | { readonly type: 'flush' }
-  /** The next part of a captured state, for a new member. `capture-failed`: the application could not provide it. */
+  /** The next chunk of a captured state, in response to the effect `draw`. */
   | { readonly type: 'chunk'; readonly donation: number; readonly bytes: Uint8Array; readonly isLast: boolean }
   | { readonly type: 'capture-failed'; readonly donation: number }
+  /** The application has started to restore the received state. */
   | { readonly type: 'restoring'; readonly transfer: number }
-  /** The application has processed this many bytes of the state. */
+  /** The application has processed this many more bytes of the received state. */
   | { readonly type: 'consumed'; readonly transfer: number; readonly bytes: number }
   | { readonly type: 'restored'; readonly transfer: number; readonly isOk: boolean; readonly reason: string }
-  /** Begins a comparison of the states. */
+  /** Starts a comparison of the members' states. */
   | { readonly type: 'verify'; readonly round: number }
-  /** The result of the effect `digest`. Undefined: the application has no state, or could not provide it. */
+  /** The response to the effect `digest`. The digest is undefined if the application could not provide a state. */
   | { readonly type: 'digested'; readonly mark: Mark; readonly digest: number | undefined };
 
 export type JoinFailure =
   | { readonly kind: 'refused'; readonly reason: JoinRefusal }
   | { readonly kind: 'state'; readonly reason: string };
 
-/** The effects that the machine asks for, in this order. */
+/** The actions that a step asks the driver to perform. The driver performs them in the order they were emitted. */
 export type Effect =
-  /** `isRetry`: may be dropped if older messages to this peer still wait. */
+  /** With `isRetry`, the message may be dropped if older messages to this peer are still queued. */
   | { readonly type: 'send'; readonly to: Address; readonly message: GroupMessage; readonly isRetry?: boolean }
   | { readonly type: 'fan-out'; readonly to: readonly Address[]; readonly message: GroupMessage }
   | { readonly type: 'deliver'; readonly batch: Batch }
@@ -582,42 +659,48 @@ export type Effect =
   | { readonly type: 'view'; readonly change: ViewChange }
   | { readonly type: 'stable'; readonly sequence: number }
   | { readonly type: 'blocked'; readonly reason: 'flush' | 'minority' | 'flow' | 'too-few' }
-  /** This group ends, and its members join another one with the same name. */
+  /** This group was fenced, and its members now join the group at the address `to`. */
   | { readonly type: 'yielded'; readonly view: number; readonly to: Address }
   | { readonly type: 'unblocked' }
   | { readonly type: 'excluded'; readonly view: number }
   | { readonly type: 'joined' }
   | { readonly type: 'join-failed'; readonly failure: JoinFailure }
-  /** No group has added the member whose join was given up. */
+  /** The search for the group has ended, and no group has added this member. */
   | { readonly type: 'join-cancelled' }
   /** This member ends before a new member has received the state from it. */
   | { readonly type: 'transfer-unfinished' }
-  /** This member ends although it knows of no view without it. */
+  /** This member ends although the others have not confirmed its leave with a new view. */
   | { readonly type: 'leave-unconfirmed' }
-  /** The others may lack the `unsentCount` own requests from `firstUnsent` on. `isDropped`: also delivered ones. */
+  /**
+   * This member has left. The others may lack `unsentCount` of its messages, starting at the request number
+   * `firstUnsent`. `isDropped` means that these include messages that this member has already delivered.
+   */
   | { readonly type: 'left'; readonly firstUnsent: number; readonly unsentCount: number; readonly isDropped: boolean }
   /**
    * The waiting multicasts were discarded unsent, because the new group still has too few members. `lastPosted` is the
    * new number of the last posted message, or 0 if there is none.
    */
   | { readonly type: 'discarded'; readonly members: number; readonly needed: number; readonly lastPosted: number }
-  /** Own requests before this one were delivered here, or are part of the received state. */
+  /** This member's requests before `next` were delivered here, or are included in the received state. */
   | { readonly type: 'covered'; readonly next: number }
-  /** `isRefused`: the member's port is closed. Otherwise, it is only silent. */
+  /** Asks the failure detector to check a member, which is silent or, with `isRefused`, has a closed port. */
   | { readonly type: 'hint'; readonly member: NodeId; readonly isRefused?: boolean }
+  /** Tells the failure detector which members to monitor. */
   | { readonly type: 'watch'; readonly members: ViewChange['view']['members'] }
-  /** Asks for the input `drained` when the messages so far have left the queue to this peer. */
+  /** Asks for the input `drained` once all messages sent so far have left the queue to this peer. */
   | { readonly type: 'track'; readonly peer: Address }
   /** Asks for the input `counted`, with the bytes that the link to this peer has carried. */
   | { readonly type: 'count'; readonly peer: Address }
+  /** Drops the link to this peer, together with all messages that are queued for it. */
   | { readonly type: 'forget'; readonly peer: Address }
   /** Captures the application's state as it is now, for a member that reads states up to this format level. */
   | { readonly type: 'capture'; readonly donation: number; readonly to: Address; readonly level: number }
+  /** Asks for the next chunk of a captured state, which arrives as the input `chunk`. */
   | { readonly type: 'draw'; readonly donation: number }
   | { readonly type: 'end-capture'; readonly donation: number }
   /**
-   * Starts to restore a state. A new `restore` replaces an older one. `missedCount` is set if no member has a state: the
-   * number of earlier messages.
+   * Starts to restore a state, and replaces any earlier restore. If no member has a state, `missedCount` is set to the
+   * number of earlier messages that the application may have missed.
    */
   | { readonly type: 'restore'; readonly transfer: number; readonly missedCount?: number }
   | { readonly type: 'restore-chunk'; readonly transfer: number; readonly bytes: Uint8Array; readonly isLast: boolean }
@@ -626,7 +709,7 @@ export type Effect =
   | { readonly type: 'digest'; readonly mark: Mark }
   /** A member has responded to the input `verify`. */
   | { readonly type: 'verify-answer'; readonly member: NodeId; readonly response: DigestResponse }
-  /** The next delivery is the first message after this state. */
+  /** A state transfer has finished. The next delivery is the message after `sequence`. */
   | { readonly type: 'state'; readonly sequence: number; readonly view: number; readonly hash: HashState }
   | { readonly type: 'log'; readonly event: string; readonly fields: Readonly<Record<string, string | number>> };
 
@@ -638,7 +721,10 @@ export function emit(group: GroupState, effect: Effect): void {
   group.effects.push(effect);
 }
 
-/** Sends a control message of this member's view. */
+/**
+ * Sends a control message, stamped with this member's group and view, or with zeros if it has no view. With `isRetry`,
+ * the message may be dropped if older messages to that peer are still queued.
+ */
 export function send(group: GroupState, to: Address, body: ControlBody, isRetry = false): void {
   const stamp = group.table?.stamp ?? { lineage: 0, epoch: 0 };
   emit(group, { type: 'send', to, message: { ...body, ...stamp }, isRetry });
@@ -654,27 +740,28 @@ export function drop(group: GroupState, why: string): void {
 }
 
 const rateLimitMs = 50;
-const limitedMax = 1_024;
+const rateLimitSubjectsMax = 1_024;
 
-/** A rate limiter, so that responses do not multiply: it succeeds at most once in `intervalMs` for each subject. */
+/**
+ * A rate limiter that prevents floods of repeated requests and responses. Returns true, and records the time, unless it
+ * has already returned true for the same `subject` within the last `intervalMs`.
+ */
 export function tryRepeat({ respondedAt, now }: GroupState, subject: string, intervalMs = rateLimitMs): boolean {
   const last = respondedAt.get(subject);
   if (last !== undefined && now - last < intervalMs) return false;
+  // Reinsert the subject, so that the map's first entry is the oldest and can be evicted.
   respondedAt.delete(subject);
   respondedAt.set(subject, now);
-  if (respondedAt.size > limitedMax) respondedAt.delete(respondedAt.keys().next().value as string);
+  if (respondedAt.size > rateLimitSubjectsMax) respondedAt.delete(respondedAt.keys().next().value as string);
   return true;
 }
 
-/**
- * When a joined member last saw each kind of progress. A field is undefined while the member does not wait for that
- * kind.
- */
+/** The timestamps from which `lagOf` in status.ts detects a lagging member. They are set only while it is joined. */
 interface ProgressState {
-  /** The last message from the leader. */
+  /** When the last message from the leader arrived. */
   heardAt?: Millis | undefined;
-  /** Since when own messages wait for the leader to order them. */
+  /** Since when this member's messages have been waiting without the leader ordering any of them. */
   unorderedSince?: Millis | undefined;
-  /** Set while ordered messages wait for delivery: the last delivered sequence, and since when. */
+  /** Set while ordered messages wait for delivery: the last delivered sequence number, and when the wait began. */
   undelivered?: { readonly after: number; readonly since: Millis } | undefined;
 }

@@ -1,4 +1,13 @@
-// What a member tells its program about itself: its status, why it accepts no messages, and whom it waits for.
+// Derives what a member reports about itself: its public status, and the explanations that appear in errors, warnings
+// and health checks. `GroupMachine` exposes these functions as getters. None of them affects the protocol.
+//
+// There are three kinds of explanation:
+// - A problem (`problemOf`) says why the member's status is not `joined`.
+// - A lag (`lagOf`) says why a member makes no progress although its status is `joined`.
+// - A stall (`stallOf`) says whom the member is waiting for. It is logged as a warning if the wait lasts too long.
+//
+// In this file, a member is "settled" once it has the application's state, and a group is "open" if it accepts
+// messages.
 import type { Millis } from '@grp/core';
 import type { Stall } from '@grp/core/edge';
 import type { GroupStatus } from '../api.ts';
@@ -10,9 +19,10 @@ import { isOut, coordinatorOf } from '../views/membership.ts';
 import { slowest } from '../multicast/multicast.ts';
 import type { GroupState } from './state.ts';
 
+/** How many members the group has, and how many it needs in order to accept messages. */
 export type Shortage = { readonly members: number; readonly needed: number };
 
-/** Members or addresses that a message names. */
+/** The most names or addresses that one explanation lists. */
 const namedMax = 5;
 
 export function statusOf({ phase, isSettled, wasExcluded, blockedAt, opening }: GroupState): GroupStatus {
@@ -21,6 +31,7 @@ export function statusOf({ phase, isSettled, wasExcluded, blockedAt, opening }: 
   return blockedAt === undefined && opening.isOpen ? 'joined' : 'blocked';
 }
 
+/** Returns the shortage if the group does not accept messages because it has too few members. */
 export function shortageOf(group: GroupState): Shortage | undefined {
   const { isSettled, table, opening } = group;
   if (table === undefined || !isSettled || opening.isOpen) return undefined;
@@ -28,6 +39,7 @@ export function shortageOf(group: GroupState): Shortage | undefined {
   return missing === 0 ? undefined : { members: table.size, needed: table.size + missing };
 }
 
+/** Explains why this member's status is not `joined`. Returns undefined if it is. */
 export function problemOf(group: GroupState): string | undefined {
   const { phase, isSettled, flush, opening } = group;
   if (statusOf(group) === 'joined') return undefined;
@@ -35,7 +47,7 @@ export function problemOf(group: GroupState): string | undefined {
   if (phase === 'joining') return whyJoining(group);
   if (phase !== 'member') return 'it has left the group';
   if (!isSettled) return 'it receives the state of the group';
-  if (flush.isMinority) return lostMajority(group);
+  if (flush.isMinority) return describeLostMajority(group);
   const shortage = shortageOf(group);
   if (shortage !== undefined) {
     return `the group has ${shortage.members} of the ${shortage.needed} members that it needs`;
@@ -45,22 +57,29 @@ export function problemOf(group: GroupState): string | undefined {
     : 'all members are there, the group begins in a moment';
 }
 
-/** A joined member without progress for this time stays behind. */
+/** A joined member that makes no progress for this long is reported as lagging. */
 const lagMs = 5_000;
-/** So does one that has missed so many heartbeats of its leader, if that takes longer. */
+/** A silent leader is reported only after `lagMs` and this many heartbeat intervals have both passed. */
 const missedHeartbeats = 5;
 
-/** Called at the end of each step. */
+/** Updates the timestamps that `lagOf` reads. Called at the end of each step. */
 export function noteProgress(group: GroupState): void {
   const { progress, own, log, now } = group;
-  if (statusOf(group) !== 'joined') return void (group.progress = {});
+  if (statusOf(group) !== 'joined') {
+    group.progress = {};
+    return;
+  }
   progress.heardAt ??= now;
   progress.unorderedSince = own.isDrained ? undefined : (progress.unorderedSince ?? now);
   if (log.delivered >= log.received) progress.undelivered = undefined;
   else if (progress.undelivered?.after !== log.delivered) progress.undelivered = { after: log.delivered, since: now };
 }
 
-/** The failure detector does not notice a link that is stuck, because its own messages still arrive. */
+/**
+ * Explains why a joined member has made no progress for `lagMs`. Returns undefined if it is not lagging.
+ *
+ * The failure detector cannot report this: its own messages may still get through while the group's link is stuck.
+ */
 export function lagOf(group: GroupState, now: Millis): string | undefined {
   const { table, config } = group;
   const { heardAt = now, unorderedSince = now, undelivered } = group.progress;
@@ -76,6 +95,7 @@ export function lagOf(group: GroupState, now: Millis): string | undefined {
     : `it waits for ${leader} to confirm messages`;
 }
 
+/** Says how to declare the unresponsive members dead, so that they no longer count towards the majority. */
 function downAdvice(group: GroupState): string {
   const { table, membership, adviseDown } = group;
   const lost = table?.view.members.find(({ id }) => isOut(group, id) && !membership.downed.has(id));
@@ -83,19 +103,20 @@ function downAdvice(group: GroupState): string {
   return 'If they have ended permanently, a program can pass their names or ids to group.down()';
 }
 
-function lostMajority(group: GroupState): string {
-  const problem = `${lostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
-  const isEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
-  return isEnough ? problem : `${problem}. ${downAdvice(group)}`;
+function describeLostMajority(group: GroupState): string {
+  const problem = `${describeLostMembers(group)}, and the group needs a majority: ${remedyOf(group)}`;
+  // If the lost members can simply be restarted on any host, there is no need to mention `group.down()`.
+  const isRestartEnough = group.options.hasUniqueNames && mayRecover(group) && group.adviseDown === undefined;
+  return isRestartEnough ? problem : `${problem}. ${downAdvice(group)}`;
 }
 
-function lostMembers(group: GroupState): string {
+function describeLostMembers(group: GroupState): string {
   const members = group.table?.view.members ?? [];
   const lost = members.filter(({ id }) => isOut(group, id)).map(({ name }) => name);
-  return `${lost.length} of ${members.length} members do not respond (${listed(lost)})`;
+  return `${lost.length} of ${members.length} members do not respond (${formatList(lost)})`;
 }
 
-/** How a group without a majority can continue. */
+/** Says what an operator can do so that a group that has lost its majority continues. */
 function remedyOf(group: GroupState): string {
   if (!mayRecover(group)) {
     return 'repair the network, or restart all members, because crashed ones can return only with the option expect';
@@ -107,22 +128,23 @@ function remedyOf(group: GroupState): string {
   return `repair the network, or start the other member again at the same address, with the seed ${self.address}. Without a seed, it creates a second group, unless both members use the option expect`;
 }
 
+/** Says which members are missing from the majority and how to continue. This is the hint of GMS_NO_QUORUM. */
 export function minorityAdvice(group: GroupState): string {
-  return `${lostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice(group)}.`;
+  return `${describeLostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice(group)}.`;
 }
 
-function listed(names: readonly string[]): string {
+function formatList(names: readonly string[]): string {
   return [...names.slice(0, namedMax), ...(names.length > namedMax ? ['…'] : [])].join(', ');
 }
 
-/** Whether this member joins, is blocked, or has messages that it cannot deliver yet. */
+/** Whether this member is joining, is blocked, or has messages that are not yet ordered or delivered. */
 export function isWaiting(group: GroupState): boolean {
   const { phase, own, log } = group;
   if (phase !== 'member') return phase === 'joining';
   return statusOf(group) !== 'joined' || !own.isDrained || log.delivered < log.received;
 }
 
-/** Whom this member waits for. Undefined: the wait ends by itself at a known time. */
+/** Says whom this member is waiting for. Returns undefined if the wait will end by itself at a known time. */
 export function stallOf(group: GroupState): Stall | undefined {
   const { self, options, table } = group;
   const wait = table === undefined ? searchStall(group) : memberStall(group, table);
@@ -132,9 +154,9 @@ export function stallOf(group: GroupState): Stall | undefined {
 
 type Wait = Omit<Stall, 'what'>;
 
-/** For the error of a join that has timed out. */
+/** Explains why a join has not finished, for the error GMS_JOIN_TIMEOUT. */
 export interface JoinDelay {
-  /** What no member has done. */
+  /** Completes the sentence "No member of the group …", for example with "accepted this member". */
   readonly step: string;
   readonly hint: string;
 }
@@ -143,29 +165,32 @@ export function joinDelayOf(group: GroupState): JoinDelay {
   const { table, founding } = group;
   const step = table === undefined ? 'accepted this member' : 'completed the transfer of the state';
   const stall = table === undefined && founding === undefined ? undefined : stallOf(group);
-  const foreign = table === undefined ? listed([...group.search.foreign]) : '';
+  const foreign = table === undefined ? formatList([...group.search.foreign]) : '';
   if (foreign !== '') return { step, hint: `The group at ${foreign} has another name. ${joinHint}` };
   if (stall === undefined) return { step, hint: joinHint };
   const { waitsFor, hint = 'Check that these nodes run, and that UDP packets reach them.' } = stall;
   return { step, hint: `It waited for ${waitsFor}. ${hint}` };
 }
 
+/** Describes the wait of a node that is not in a view yet. */
 function searchStall(group: GroupState): Wait | undefined {
   const { decision } = group.search;
   if (decision?.action === 'wait' && decision.until !== undefined) return undefined;
-  const addresses = listed(knownAddresses(group)) || 'any address';
+  const addresses = formatList(knownAddresses(group)) || 'any address';
   if (group.founding !== undefined) return { waitsFor: `members at ${addresses}: ${whyJoining(group)}` };
   return { waitsFor: `a member at ${addresses} to add it`, hint: joinHint };
 }
 
+/** Describes the wait of a member that is in a view. */
 function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   const { members } = table.view;
   const { flush, incoming } = group;
   const others = members.filter((_, rank) => rank !== table.selfRank);
-  const names = (some: typeof members): string => listed((some.length > 0 ? some : others).map(({ name }) => name));
+  // Names the given members, or all other members if the list is empty.
+  const names = (some: typeof members): string => formatList((some.length > 0 ? some : others).map(({ name }) => name));
   if (flush.isMinority) {
     return {
-      waitsFor: `a majority: ${lostMembers(group)}`,
+      waitsFor: `a majority: ${describeLostMembers(group)}`,
       hint: `To continue, ${remedyOf(group)}. ${downAdvice(group)}.`,
     };
   }
@@ -180,6 +205,7 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   }
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
+    // During a view change, the proposer waits for the members' promises, and everyone else waits for the proposer.
     const silent = others.filter(({ id }) =>
       proposing === undefined
         ? id === coordinatorOf(group, table)?.id

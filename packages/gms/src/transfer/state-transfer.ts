@@ -1,3 +1,23 @@
+// Transfers the application's state to a member that has just joined a view. The member that provides the state is the
+// "donor", and a transfer seen from its side is a "donation". This file has both sides, the receiver's first. The
+// application's `capture` and `restore` are called by application-state.ts, through effects and inputs.
+//
+//   receiver                 donor
+//   state-request  ───────►  captures the state between two deliveries
+//                  ◄───────  state-head: the last message that the state includes
+//                  ◄───────  state-chunk, repeated while the donor has credit
+//   state-credit   ───────►  (sent whenever the receiver's application has consumed some bytes)
+//                  ◄───────  state-chunk with `isLast`
+//
+// The credit provides backpressure: the donor stays about `stateWindowBytes` ahead of the receiver's application. The
+// group keeps running during a transfer, and the receiver stores the new messages in its log without delivering them.
+// Once the state is restored and the log has caught up with it, lifecycle.ts "settles" the member, which starts
+// delivery.
+//
+// A transfer cannot be resumed. If the donor refuses, fails or stays silent, the receiver starts again, with a
+// different donor if there is one. If all other members respond that they have no state, the receiver does a "bare"
+// transfer: it takes only the donor's position in the message order, and its application keeps the state that it has
+// (see kept-state.ts).
 import type { Address, Millis } from '@grp/core';
 import { typedArrayLevel } from '@grp/core/wire';
 import { giveWayToKept, hasNoStateFor, isBlank, keptUntil } from './kept-state.ts';
@@ -15,13 +35,15 @@ type Refusal = Extract<ControlBody, { kind: 'state-refused' }> & Stamp;
 type Chunk = Extract<ControlBody, { kind: 'state-chunk' }>;
 type Credit = Extract<ControlBody, { kind: 'state-credit' }>;
 
-/** A kept state counts as this much younger than its group. So it loses against that group, whose age is only estimated. */
+/**
+ * A kept state is treated as this much younger than the group that it came from. Members only estimate a group's age,
+ * and the margin makes the kept state lose when the two ages are compared (history.ts).
+ */
 const keptMarginMs = 1_000;
 
-// The receiving side of a state transfer. One member, the donor, sends its state in slices, as fast as the application takes
-// them. Later messages wait until the state is complete. If the donor fails, another one starts again.
+// The receiver's side.
 
-/** This member has joined a view and needs the state. */
+/** Starts fetching the state. Called when this member has joined a view, or has to replace an outdated state. */
 export function beginTransfer(group: GroupState): void {
   const { incoming } = group;
   incoming.refused.clear();
@@ -30,7 +52,10 @@ export function beginTransfer(group: GroupState): void {
   askDonor(group);
 }
 
-/** The application has a state of this view. `log` begins after it. */
+/**
+ * Records that the application holds a state of the current view, so that the state can still be used if this member
+ * loses the view. `log` is an empty log that starts after the state's last message.
+ */
 export function keepState(group: GroupState, log: Log, foundedAt: Millis): void {
   const { table } = group;
   group.kept = table && { log, view: table.view.id, lineage: table.stamp.lineage, since: foundedAt + keptMarginMs };
@@ -40,12 +65,13 @@ export function onStateHead(group: GroupState, from: Address, head: Head): void 
   const { incoming } = group;
   if (!isFromDonor(group, from, head.transfer) || incoming.head !== undefined) return;
   if (head.sequence < group.log.delivered) {
-    abortTransfer(group); // this member replaces an outdated state, and is ahead of the donor
+    // Deliveries cannot go backwards. A member that replaces an outdated state may be ahead of its donor.
+    abortTransfer(group);
     return retrySoon(group);
   }
   incoming.head = head;
   incoming.aloneSince = undefined;
-  noteDonor(group);
+  noteDonorProgress(group);
   emit(group, {
     type: 'restore',
     transfer: head.transfer,
@@ -53,14 +79,17 @@ export function onStateHead(group: GroupState, from: Address, head: Head): void 
   });
 }
 
-/** How many messages the own state may lack. Equal hashes mean the same messages. */
+/**
+ * Returns how many messages the application's state may lack after a bare transfer. It lacks none if the kept state has
+ * the same hash as the donor's position, because both then include the same messages.
+ */
 function missedBefore({ kept }: GroupState, { sequence, hash }: Head): number {
   return kept?.log.hash.state.join() === hash.join() ? 0 : sequence;
 }
 
 export function onStateChunk(group: GroupState, from: Address, { transfer, bytes, isLast }: Chunk): void {
   if (!isFromDonor(group, from, transfer) || group.incoming.head === undefined) return;
-  noteDonor(group);
+  noteDonorProgress(group);
   group.incoming.unreadBytes += bytes.length;
   group.incoming.isComplete = isLast;
   emit(group, { type: 'restore-chunk', transfer, bytes, isLast });
@@ -69,19 +98,25 @@ export function onStateChunk(group: GroupState, from: Address, { transfer, bytes
 export function onStateRefused(group: GroupState, from: Address, { transfer, hasNone, epoch }: Refusal): void {
   const { incoming } = group;
   if (!isFromDonor(group, from, transfer) || incoming.donor === undefined) return;
+  // A response from an earlier view is stale, because the donor may have received a state since then.
   const isStateless = hasNone === true && epoch === group.table?.view.id;
   (isStateless ? incoming.stateless : incoming.refused).add(incoming.donor);
-  incoming.donor = undefined; // it needs no notice
+  // Clear the donor first, so that `abortTransfer` does not cancel a transfer that the donor has already ended.
+  incoming.donor = undefined;
   abortTransfer(group);
   if (isStateless) askDonor(group);
   else retrySoon(group);
 }
 
+/** Whether a state transfer to or from `peer` is in progress. */
 export function transfersStateWith(group: GroupState, peer: Address): boolean {
   return peer === donorAddress(group) || [...group.donor.donations.values()].some(({ to }) => to === peer);
 }
 
-/** Chunks have no numbers, so a transfer cannot continue after the link may have lost some. */
+/**
+ * Aborts the transfers to and from a peer whose link was reset. The reset may have lost chunks, and chunks are not
+ * numbered, so the receiver could not detect the gap.
+ */
 export function onTransferReset(group: GroupState, peer: Address): void {
   for (const { id, to, transfer } of group.donor.donations.values()) {
     if (to !== peer) continue;
@@ -95,10 +130,15 @@ export function onTransferReset(group: GroupState, peer: Address): void {
 }
 
 /**
- * Other data arrives from this peer. Invariant: a donor is not silent while data that may be ahead of its next chunk arrives.
+ * Called when data other than the state moves on the link to `peer`. Prevents a timeout of a donor whose next chunk is
+ * only queued behind that data.
  *
- * Example: ann's chunk waits for 6 s behind her long message, and so does her response to bob's ping. So bob waits. If
- * her `capture` hangs instead, the response arrives without a chunk, and her further messages excuse nothing.
+ * To tell a queued chunk from a donor that sends none, this member pings the donor after a fifth of the timeout. Links
+ * keep messages in order, so other data is treated as progress until the response arrives, but not after that.
+ *
+ * Example: ann's chunk waits for 6 s behind a long message of hers, and so does her response to bob's ping. Bob
+ * therefore keeps waiting. If her `capture` hangs instead, the response arrives without a chunk, and bob times out
+ * however many other messages she sends.
  */
 export function onTransferAdvance(group: GroupState, peer: Address): void {
   const { incoming, table, now, config } = group;
@@ -110,36 +150,38 @@ export function onTransferAdvance(group: GroupState, peer: Address): void {
   if (incoming.ping === 'sent') incoming.heardAt = now;
 }
 
+/** Records the donor's response to the ping of `onTransferAdvance`. */
 export function onDonorAck(group: GroupState, from: Address): void {
   if (group.incoming.ping === 'sent' && from === donorAddress(group)) group.incoming.ping = 'answered';
 }
 
-/** The application has begun to replace its state. */
+/** Called when the application starts to restore. Unless the restore is atomic, this destroys the kept state. */
 export function onStateRestoring(group: GroupState, transfer: number): void {
   const { incoming, options } = group;
   if (options.isRestoreAtomic !== true) group.kept = undefined;
   if (transfer === incoming.transfer && incoming.head !== undefined) incoming.isRestoring = true;
 }
 
-/** The application has processed so many bytes, so the donor may send more. */
+/** Called when the application has processed `bytes` more bytes. Gives the donor the same amount of new credit. */
 export function onStateConsumed(group: GroupState, transfer: number, bytes: number): void {
   const donor = donorAddress(group);
   if (transfer !== group.incoming.transfer || donor === undefined) return;
   group.incoming.unreadBytes -= bytes;
-  noteDonor(group);
+  noteDonorProgress(group);
   send(group, donor, { kind: 'state-credit', transfer, bytes });
 }
 
-/** False: the application refused this state. */
+/** Called when the application's restore has ended. Returns false if it has failed for the current transfer. */
 export function onStateRestored(group: GroupState, transfer: number, isOk: boolean): boolean {
   const { incoming } = group;
   if (transfer !== incoming.transfer || incoming.head === undefined) return true; // belongs to an abandoned transfer
   incoming.isRestored = isOk;
   incoming.isRestoring = false;
-  noteDonor(group);
+  noteDonorProgress(group);
 
   const { sequence, requests, hash, ageMs = 0 } = incoming.head;
   if (!isOk) return false;
+  // After a bare transfer, the application has its own state, which is blank unless it was kept from an earlier view.
   const staysBlank = incoming.isBare ? keptUntil(group) === 0 : incoming.head.isBlank === true;
   group.blankAt = staysBlank ? sequence : undefined;
   if (!staysBlank) group.outdated = undefined;
@@ -147,15 +189,20 @@ export function onStateRestored(group: GroupState, transfer: number, isOk: boole
   return true;
 }
 
-/** Asks another donor if this one is silent. False: nobody is left who has the state. */
+/**
+ * Handles the deadline `donor`: retries the request, or replaces a donor that has been silent for `stateTimeoutMs`.
+ * Returns false if this member should give up, because nobody with the state is left.
+ */
 export function checkDonor(group: GroupState): boolean {
   const { now, config, deadlines, incoming } = group;
   if (incoming.donor === undefined) return askDonor(group);
 
+  // The donor is not to blame while the local application is still working on bytes that have already arrived.
   const isOwnDelay = incoming.isRestoring && (incoming.isComplete || incoming.unreadBytes > 0);
-  // The log reaches a restored state soon, unless the donor has crashed with the messages before it.
+  // After the restore, this member only waits for the messages up to the state's position. They will arrive soon,
+  // unless the donor was the only member to have them and has crashed.
   const awaitsLog = incoming.isRestored && !isOut(group, incoming.donor);
-  if (isOwnDelay || awaitsLog) noteDonor(group);
+  if (isOwnDelay || awaitsLog) noteDonorProgress(group);
   const deadline = incoming.heardAt + config.stateTimeoutMs;
   if (now < deadline) {
     deadlines.set('donor', deadline);
@@ -167,7 +214,10 @@ export function checkDonor(group: GroupState): boolean {
   return askDonor(group);
 }
 
-/** Asks another donor if this one is gone. False: nobody is left who has the state. */
+/**
+ * Switches to another donor if the current one has failed or left before its last chunk arrived. Returns false if this
+ * member should give up, because nobody with the state is left.
+ */
 export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
   const { donor, isComplete } = group.incoming;
   if (donor === undefined || isComplete || (table.rankOf(donor) !== undefined && !isOut(group, donor))) return true;
@@ -175,54 +225,67 @@ export function replaceLostDonor(group: GroupState, table: ViewTable): boolean {
   return askDonor(group);
 }
 
-/** A view was installed. If the donor had delivered messages after its cut, they are not in the log. */
+/**
+ * Called when a view is installed. Restarts the transfer if the state includes messages after the view's cut, which is
+ * the last message that the group keeps from the previous view. The donor has delivered those messages, but the group
+ * has discarded them.
+ */
 export function checkStateCut(group: GroupState, table: ViewTable): void {
   const { incoming } = group;
-  incoming.stateless.clear(); // they may have got a state from a member that is gone now
-  incoming.ping = undefined; // a response from the last view is dropped
+  // Members that had no state may since have received it from a member that is now gone.
+  incoming.stateless.clear();
+  // An `ack` from the previous view is ignored, so an outstanding ping would never be answered.
+  incoming.ping = undefined;
   if (incoming.head === undefined || incoming.head.sequence <= table.proposal.cut) return;
   abortTransfer(group);
-  askDonor(group); // if nobody is left, the next deadline notices it
+  // The result can be ignored: if no donor is left, `checkDonor` notices it at the next deadline.
+  askDonor(group);
 }
 
+/** Aborts the incoming transfer without starting another one. */
 export function stopTransfer(group: GroupState): void {
   abortTransfer(group);
   group.deadlines.delete('donor');
 }
 
-/** The state is complete. */
+/** Cleans up after a successful transfer. The new state lacks no messages, so this member stops turning others away. */
 export function endTransfer(group: GroupState): void {
   group.donor.turnedAway = undefined;
   resetIncoming(group);
   group.deadlines.delete('donor');
 }
 
-// False: for a long time, nobody was there who has the state. New members are spread over the old ones. The leader is the
-// last choice, because it has the most work.
+/**
+ * Chooses a donor and sends it a request, or schedules a retry if no member is available. Returns false if this member
+ * should give up, because it has had no prospect of getting the state for twice `stateTimeoutMs`.
+ */
 function askDonor(group: GroupState): boolean {
   const { table, now, config, deadlines, incoming } = group;
   if (table === undefined) return true;
   const others = table.view.members.filter((_, rank) => rank !== table.selfRank);
   incoming.isBare = others.every(({ id }) => incoming.stateless.has(id));
   const live = others.filter(({ id }) => !isOut(group, id) && (incoming.isBare || !incoming.stateless.has(id)));
-  const veterans = live.filter(({ id }) => table.isOldMember(table.rankOf(id)));
-  // If no old member is left, another new one may have the state by now.
-  const able = veterans.length > 0 ? veterans : live;
-  const willing = able.filter(({ id }) => !incoming.refused.has(id));
+  const oldMembers = live.filter(({ id }) => table.isOldMember(table.rankOf(id)));
+  // Prefer members that were in the previous view. If none is left, another new member may have the state by now.
+  const eligible = oldMembers.length > 0 ? oldMembers : live;
+  const willing = eligible.filter(({ id }) => !incoming.refused.has(id));
   if (willing.length === 0) {
-    // All donors are busy or cannot be reached. Tries for a while, because this member already counts for the majority.
-    // A flush does not end if the old members have no state either.
-    if (veterans.length > 0 && group.blockedAt === undefined) incoming.aloneSince = undefined;
+    // All donors have refused or are unreachable. This member already counts towards the majority, so it should not
+    // drop out hastily. It retries without a limit while an old member is reachable, except during a view change, which
+    // would never end if the old members had no state either.
+    if (oldMembers.length > 0 && group.blockedAt === undefined) incoming.aloneSince = undefined;
     else incoming.aloneSince ??= now;
     incoming.refused.clear();
     retrySoon(group);
     return now - (incoming.aloneSince ?? now) < 2 * config.stateTimeoutMs;
   }
+  // Spread new members over the donors by rank. Count from the end of the list, so that the leader, which has the most
+  // work, is the last choice.
   const donor = willing[(willing.length * 2 - 1 - (table.selfRank % willing.length)) % willing.length];
   if (donor === undefined) return true;
   incoming.donor = donor.id;
   incoming.transfer++;
-  noteDonor(group);
+  noteDonorProgress(group);
   deadlines.set('donor', now + config.stateTimeoutMs);
   const request = { kind: 'state-request', transfer: incoming.transfer, level: typedArrayLevel } as const;
   const needsState = !incoming.isBare && group.options.isStateless !== true;
@@ -235,6 +298,7 @@ function retrySoon(group: GroupState): void {
   deadlines.set('donor', now + 50);
 }
 
+/** Cancels the current attempt, both at the donor and in the application. */
 function abortTransfer(group: GroupState): void {
   const { incoming } = group;
   const donor = incoming.isComplete ? undefined : donorAddress(group);
@@ -254,7 +318,8 @@ function resetIncoming({ incoming }: GroupState): void {
   incoming.isRestored = false;
 }
 
-function noteDonor(group: GroupState): void {
+/** Restarts the time after which the donor is considered silent. */
+function noteDonorProgress(group: GroupState): void {
   group.incoming.heardAt = group.now;
   group.incoming.ping = undefined;
 }
@@ -269,13 +334,14 @@ function isFromDonor(group: GroupState, from: Address, transfer: number): boolea
   return transfer === group.incoming.transfer && from === donorAddress(group);
 }
 
-// The side of the donor: captures the state between two deliveries, and sends it in slices, as fast as the new member
-// allows.
+// The donor's side.
 
+/** Queues a request for `startDonations`, or refuses it. */
 export function onStateRequest(group: GroupState, from: Address, asked: Request): void {
   const { transfer, level = 1, needsState } = asked;
   const { donor } = group;
-  donor.requests = donor.requests.filter((request) => request.from !== from); // this request replaces the old one
+  // A new request replaces any earlier request from the same member.
+  donor.requests = donor.requests.filter((request) => request.from !== from);
   if (needsState === true && hasNoStateFor(group, from, asked)) {
     giveWayToKept(group, from, asked);
     return send(group, from, { kind: 'state-refused', transfer, isFinal: true, hasNone: true });
@@ -285,7 +351,10 @@ export function onStateRequest(group: GroupState, from: Address, asked: Request)
   } else send(group, from, { kind: 'state-refused', transfer, isFinal: false });
 }
 
-// A member whose state may lack messages refuses each new member once. That one returns only if no other member has helped it.
+/**
+ * Decides whether to refuse a request because the local state may lack messages, and remembers the refusal. The asker
+ * then tries the other members, and is served if it comes back. In a view of two, there is nobody else to try.
+ */
 function turnAway({ donor: { turnedAway }, table }: GroupState, asker: Address): boolean {
   if (turnedAway === undefined || table?.rankAt(asker) === undefined || table.size <= 2) return false;
   if (turnedAway.delete(asker)) return false;
@@ -304,6 +373,7 @@ export function onStateCredit(group: GroupState, from: Address, { transfer, byte
   }
 }
 
+/** Takes the next chunk of a captured state from the application, and splits it into slices of `stateChunkBytes`. */
 export function onCaptured(group: GroupState, id: number, bytes: Uint8Array, isLast: boolean): void {
   const donation = group.donor.donations.get(id);
   if (donation === undefined) return;
@@ -313,6 +383,7 @@ export function onCaptured(group: GroupState, id: number, bytes: Uint8Array, isL
     const slice = bytes.subarray(start, start + size);
     donation.slices.push({ bytes: slice, isLast: isLast && start + size >= bytes.length });
   }
+  // The loop produces no slice for an empty chunk, but the receiver still needs `isLast`.
   if (bytes.length === 0 && isLast) donation.slices.push({ bytes, isLast });
   sendSlices(group, donation);
 }
@@ -325,17 +396,22 @@ export function onCaptureFailed(group: GroupState, id: number): void {
   send(group, donation.to, { kind: 'state-refused', transfer: donation.transfer, isFinal: true });
 }
 
-/** Called after all deliveries of a step, when the application's state can be captured. */
+/**
+ * Starts queued transfers, up to `stateDonationsMax` at a time. Called after the deliveries of a step, so that the
+ * captured state includes exactly the messages up to `log.delivered`.
+ */
 export function startDonations(group: GroupState): void {
   const { donor } = group;
-  // Starts as many transfers as the limit allows. The other requests wait.
   while (donor.requests.length > 0 && donor.donations.size < group.config.stateDonationsMax) {
     const request = donor.requests.shift();
     if (request !== undefined) donate(group, request.from, request.transfer, request.level);
   }
 }
 
-/** Ends the transfers to members that are gone, or that begin again with this view. */
+/**
+ * Called when the view changes or is lost. Ends the donations to members that are not in `table`, or that join again
+ * with it and will therefore send a new request.
+ */
 export function keepDonations(group: GroupState, table: ViewTable | undefined): void {
   const { donor } = group;
   donor.requests = donor.requests.filter(({ from }) => table?.rankAt(from) !== undefined);
@@ -345,6 +421,7 @@ export function keepDonations(group: GroupState, table: ViewTable | undefined): 
   }
 }
 
+/** Starts a donation: sends `state-head`, and asks the application to capture its state and provide the first chunk. */
 function donate(group: GroupState, to: Address, transfer: number, level: number): void {
   const { donor } = group;
   for (const older of Array.from(donor.donations.values())) if (older.to === to) endDonation(group, older.id);
@@ -367,6 +444,7 @@ function donate(group: GroupState, to: Address, transfer: number, level: number)
   emit(group, { type: 'draw', donation: id });
 }
 
+/** Sends slices while there is credit. When none are left, asks the application for the next chunk (`draw`). */
 function sendSlices(group: GroupState, donation: Donation): void {
   const { slices, to, transfer, id } = donation;
   while (donation.credit > 0) {
