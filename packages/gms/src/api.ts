@@ -1,3 +1,12 @@
+// The public types of @grp/gms, a group membership service with totally ordered multicast.
+//
+// The members of a group agree on a sequence of views, which are lists of members. The first member of a view is the
+// leader. Members send their messages to the leader, which numbers them and forwards them to all, so every member
+// delivers the same messages in the same order. A new member first receives the application's state from an existing
+// member, and then delivers the messages that follow that state. PROTOCOL.md has the details.
+//
+// `Group` is the basic interface of a member. `GroupHandle`, `OpenedGroup` and `LocalGroup` each extend the previous
+// interface, and group.ts implements them. `GroupPorts` lists what a member needs from its environment.
 import type {
   Address,
   Cancel,
@@ -18,38 +27,45 @@ import type { GmsConfig } from './config.ts';
 export interface GroupMember {
   readonly id: NodeId;
   readonly name: string;
-  /** The address of its group port. */
+  /** The address at which the member receives the messages of the group. */
   readonly address: Address;
 }
 
 /**
- * The members of the group, as all of them have agreed. `members` is in the order of joining. The first one leads: it
- * numbers the messages.
+ * The list of members on which the group has agreed. `members` is in the order of joining. The first member is the
+ * leader, which decides the order of the messages.
  */
 export interface View {
-  /** Rises with every view. Views with the same id have the same members in the same order. */
+  /** Increases with every view. Views with the same id have the same members in the same order. */
   readonly id: number;
   readonly members: readonly GroupMember[];
 }
 
 /**
- * `agreed`: a message is delivered when all earlier ones have been delivered. `safe`: also, all members of the view
- * must have received it. Then the remaining members also deliver every message that a crashed member delivered.
+ * When a member delivers a message to its application.
+ * - `agreed`: as soon as it has delivered all earlier messages.
+ * - `safe`: only after all members of the view have received the message, too. So if a member delivers a message and
+ *   then crashes, the remaining members still deliver it.
  */
 export type DeliveryLevel = 'agreed' | 'safe';
 
 /**
- * `joining`: looks for the group. `joined`: sends and delivers messages. `blocked`: is cut off from the majority, or
- * waits for the next view. `excluded`: the others have removed this member, and it joins again. `left` and `closed` are
- * final.
+ * The status of a member.
+ * - `joining`: it has not joined yet, or is still receiving the state.
+ * - `joined`: it sends and delivers messages.
+ * - `blocked`: it waits for the next view, for a majority to respond, or for the group to have enough members.
+ * - `excluded`: the others have removed it from the group. It joins again automatically.
+ * - `left`, `closed`: it has ended permanently.
  */
 export type GroupStatus = 'joining' | 'joined' | 'blocked' | 'excluded' | 'left' | 'closed';
 
 /** A delivered message. `payload` is bytes, or a value if the group has a codec. The receiver may keep it. */
 export interface Delivery<Message = Uint8Array> {
-  /** Counts all messages of the group from 1, without gaps, across all views. */
+  /**
+   * The message's position in the order of the group. The numbers start at 1 and continue across views without gaps.
+   */
   readonly sequence: number;
-  /** The view in which every member that delivers it does so. */
+  /** The id of the view in which the message is delivered. It is the same on all members that deliver the message. */
   readonly view: number;
   readonly sender: NodeId;
   readonly payload: Message;
@@ -61,7 +77,7 @@ export interface Delivery<Message = Uint8Array> {
  */
 export interface DeliveredMark {
   readonly sequence: number;
-  /** 16 hexadecimal digits over (sequence, sender, payload) of every message since the group began. */
+  /** A hash, in 16 hexadecimal digits, of the sequence, sender and payload of every message since the group began. */
   readonly orderHash: string;
 }
 
@@ -74,24 +90,36 @@ export interface Receipt {
 /** An installed view, and its differences from the previous one. */
 export interface ViewChange {
   readonly view: View;
-  /** All members, if this one has joined or returned with this view. */
+  /**
+   * The members that are new in this view. If this member has itself just joined or rejoined, these are all members.
+   */
   readonly joined: readonly GroupMember[];
   readonly gone: readonly GroupMember[];
 }
 
-/** The typed events of a group. Listeners run after the step that caused them, in order, and may call the group. */
+/**
+ * The events of a group, by name. Listeners are called in the order of the events, and may call methods of the group.
+ */
 export interface GroupEvents<Message = Uint8Array> {
   readonly view: ViewChange;
   readonly message: Delivery<Message>;
   /** All members of the view have received all messages up to this one. */
   readonly stable: { readonly sequence: number };
-  /** `too-few`: the group has fewer members than it was founded for. */
+  /**
+   * This member's messages cannot make progress for now. The reason is one of these:
+   * - `flush`: the view is changing.
+   * - `minority`: this member cannot reach a majority.
+   * - `flow`: this member's send queue is full.
+   * - `too-few`: the group has too few members, or has only just got enough (see `JoinOptions.expect`).
+   */
   readonly blocked: { readonly reason: 'flush' | 'minority' | 'flow' | 'too-few' };
   readonly unblocked: { readonly view: View };
+  /** The others have continued without this member. It joins again automatically, and receives their state. */
   readonly excluded: { readonly view: number };
   /**
-   * This group ends, because a stronger group with the same name exists. The messages of this group are lost. This
-   * member joins the other group, which has a member at `to`, and gets its state. The event `excluded` follows.
+   * This group ends, because it has met another group of the same name that takes precedence. The messages of this
+   * group are lost. This member joins the other group, which has a member at `to`, and receives its state. The event
+   * `excluded` follows.
    */
   readonly yielded: { readonly view: number; readonly to: Address };
 }
@@ -102,16 +130,20 @@ export type GroupEvent<Message = Uint8Array> = {
 }[keyof GroupEvents];
 
 /**
- * The application's state, for new members. `capture` is called between two deliveries and must return the state after
- * exactly these deliveries. Its chunks are read while later messages are delivered, so copy a state that can change.
- * `restore` is called before the first delivery. Both wait until the readers of `messages()` and `events()` have caught up.
+ * Transfers the application's state to new members. An existing member captures the state, and the new member restores
+ * it. Both calls wait until the readers of `messages()` and `events()` have caught up with the deliveries.
  */
 export interface StateTransfer {
+  /**
+   * Called between two deliveries. It must return the state after exactly the messages that were delivered so far. The
+   * chunks are read while later messages are delivered, so copy a state that can change.
+   */
   capture(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
+  /** Replaces the application's state. Called before the first delivery, and again after an exclusion. */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   /**
-   * Instead of `restore`, for a state that can be restored without promises. The first chunk of an attempt starts a new
-   * state, and the last one may be empty. To reject the state, throw an error.
+   * A synchronous alternative to `restore`, which is called once for each chunk. A transfer can start again, so discard
+   * any partial state when `isFirst` is true. The last chunk may be empty. To reject the state, throw an error.
    */
   restoreChunk?(chunk: Uint8Array, position: { readonly isFirst: boolean; readonly isLast: boolean }): void;
 }
@@ -120,9 +152,12 @@ export interface StateTransfer {
 export interface GroupVerification {
   /** The states after this message were compared. */
   readonly sequence: number;
-  /** True: all members were compared, and are equal. */
+  /** Whether all members have reported a digest, and all digests are equal. */
   readonly isEqual: boolean;
-  /** The digest of each member, by its id; null: it has no state yet, cannot capture it, is silent, or has release 0.1.0. */
+  /**
+   * The digest of each member's state, by member id. It is null if the member has no state yet, cannot capture it, does
+   * not respond, or runs release 0.1.0.
+   */
   readonly digests: Readonly<Record<string, string | null>>;
 }
 
@@ -130,19 +165,23 @@ export interface GroupVerification {
 export interface MulticastOptions {
   /** Stops waiting. The message may still be delivered, because it cannot be taken back. */
   readonly signal?: AbortSignal;
-  /** Like `signal`, after this many ms. */
+  /** Stops waiting after this many milliseconds. As with `signal`, the message may still be delivered. */
   readonly timeoutMs?: number;
 }
 
 /** Options of `join`. */
 export interface JoinOptions extends MulticastOptions {
   /**
-   * Creates the group if no member of it is found. The group accepts no messages until it has this many members. If two
-   * groups with the same name meet, one of them ends. Without `expect`, a member with seeds never creates a group, and
-   * one without seeds creates it at once.
+   * Allows this member to create the group if it finds no existing member. The new group accepts no messages until it
+   * has this many members. If two groups with the same name meet, one of them ends. Without `expect`, a member with
+   * seeds never creates a group, and a member without seeds creates it immediately.
    */
   readonly expect?: number | undefined;
-  /** How many nodes may join this group. Only used if `expect` is above 1. Default: this node and the other addresses of the seeds. */
+  /**
+   * How many nodes may join this group in total. The group uses it to stop accepting messages when so few members are
+   * left that the other nodes could create a second group. Only used if `expect` is above 1. By default, this node and
+   * the seeds are counted.
+   */
   readonly nodes?: number | undefined;
   /**
    * With `expect`: this member leaves it to the others to create the group, even if no seed responds. In all other
@@ -150,8 +189,9 @@ export interface JoinOptions extends MulticastOptions {
    */
   readonly joinOnly?: boolean | undefined;
   /**
-   * With `joinOnly`: those of the seeds, as `ip:port`, with which this member may create the group after all. It does so
-   * if one of them looks for the group and lists this member in its own `foundWith`, directly or through others.
+   * An exception to `joinOnly`, which prevents nodes from waiting for each other for ever. List some of the seeds, as
+   * `ip:port`. This member may create the group after all if one of them is also looking for the group and lists this
+   * member in its own `foundWith`, directly or through other nodes.
    */
   readonly foundWith?: readonly string[] | undefined;
 }
@@ -160,60 +200,68 @@ export interface JoinOptions extends MulticastOptions {
 export interface Group<Message = Uint8Array> {
   readonly self: GroupMember;
   readonly status: GroupStatus;
-  /** The last view installed here. */
+  /** The last view that this member has installed. Undefined before it has joined. */
   readonly view: View | undefined;
   readonly delivered: DeliveredMark;
   /**
    * Joins the group through the first seed (`host:port`) that responds. Without seeds, creates the group. Resolves when
-   * this member is in its first view and has restored the state. A listener that is added right then misses no message.
-   * If it fails or is cancelled after the group has added this member, it first leaves, for at most `leaveTimeoutMs`.
+   * this member is in its first view and has restored the state. A listener that is added immediately afterwards misses
+   * no message. If the join fails or is cancelled after the group has added this member, the member leaves before the
+   * call rejects, which takes at most `leaveTimeoutMs`.
    * @throws GrpError GMS_JOIN_TIMEOUT, GMS_JOIN_REFUSED, GMS_STATE_REFUSED, GMS_CLOSED
    */
   join(seeds?: readonly string[], options?: JoinOptions): Promise<View>;
   /**
-   * Sends a message to all members, including this one. Resolves when it is delivered here. Between the events `excluded`
-   * and `view`, it rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the message is based on.
+   * Sends a message to all members, including this one. Resolves when this member has delivered it. Between the events
+   * `excluded` and `view`, it rejects with GMS_NOT_JOINED, because the rejoin may replace the state that the message is
+   * based on.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_BUSY (the queue is full), GMS_TIMEOUT,
    * GMS_TOO_FEW (a new group first waits ten seconds for its `expect` members), GMS_OUTCOME_UNKNOWN (this member lost
-   * the majority, was excluded or was closed before it knew)
+   * the majority, was excluded or was closed before it learned whether the message was delivered)
    */
   multicast(payload: Message, options?: MulticastOptions): Promise<Receipt>;
   /**
-   * Like `multicast`, but without a promise, for many messages. Returns false if the queue is full. In a new group, an
-   * accepted message stays in the queue until the group opens, however long that takes.
+   * Like `multicast`, but does not create a promise, which is cheaper at high rates. Returns false, and does not send
+   * the message, if the queue is full. In a new group, an accepted message stays in the queue until the group has its
+   * `expect` members and starts to order messages, however long that takes.
    * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED, GMS_TOO_FEW (a new group accepts
    * posts for ten seconds while it waits for its `expect` members)
    */
   post(payload: Message): boolean;
   on<Name extends keyof GroupEvents>(event: Name, listener: (value: GroupEvents<Message>[Name]) => void): Cancel;
   /**
-   * Deliveries from now on, in order, until this member ends. Throws an error if the reader was too slow for one. After an
-   * exclusion, it continues behind the received state, so `sequence` jumps.
+   * Iterates over the messages that are delivered from now on, in order, until this member ends. The iterator throws
+   * GMS_READER_BEHIND if it is read so slowly that it loses a message. After an exclusion, it continues with the first
+   * message after the received state, so `sequence` jumps.
    */
   messages(options?: IterateOptions): AsyncIterableIterator<Delivery<Message>>;
   /**
-   * Leaves after all messages that this member has sent are delivered. Resolves when the others have a view without
-   * this member. The last member with the state first finishes a transfer; if it cannot, `onError` gets
-   * GMS_TRANSFER_UNFINISHED. If posted messages may be lost, it gets GMS_UNSENT. After the timeout or the signal, the
-   * member may take one more second to vote for the view without itself. If that fails, `onError` gets
-   * GMS_LEAVE_UNCONFIRMED.
+   * Leaves the group after all messages that this member has sent are delivered. Resolves when the others have a view
+   * without this member. If this is the last member with the state, it first finishes transferring it to a new member.
+   * After the timeout or the signal, the member may take one more second to vote for the view without itself.
+   *
+   * An incomplete leave still resolves, and reports the problem to `onError`:
+   * - GMS_TRANSFER_UNFINISHED: the new member has not received the state.
+   * - GMS_UNSENT: posted messages may be lost.
+   * - GMS_LEAVE_UNCONFIRMED: the others have not confirmed the leave, and may treat it as a crash.
    */
   leave(options?: MulticastOptions): Promise<void>;
-  /** Ends at once, and drops waiting messages. To the others, it looks like a crash. Idempotent. */
+  /** Ends this member immediately, and drops its queued messages. To the others, it looks like a crash. Idempotent. */
   close(): Promise<void>;
 }
 
 /** Consecutive messages that were delivered together. */
 export interface DeliveredBatch {
-  /** Sequence of the first message. */
+  /** The sequence number of the first message. */
   readonly first: number;
   readonly count: number;
   readonly view: number;
   /**
-   * Calls `visit` for each message, with its sequence, its sender, and the position of its payload in `bytes`. Do not keep
-   * or change `bytes`. For applications that handle hundreds of thousands of messages per second, where an object for each
-   * message costs too much.
-   * @throws GrpError GMS_BATCH_FREED if all listeners read each batch only once (`BatchOptions`), and you read it later
+   * Calls `visit` for each message, with its sequence, its sender, and the position of its payload in `bytes`. Do not
+   * keep or change `bytes`. This is meant for applications that handle hundreds of thousands of messages per second,
+   * where an object for each message costs too much.
+   * @throws GrpError GMS_BATCH_FREED if all batch listeners have set `isReadOnce`, and the batch is read after its
+   * memory was freed
    */
   each(visit: (sequence: number, sender: NodeId, bytes: Uint8Array, start: number, end: number) => void): void;
 }
@@ -224,7 +272,7 @@ export interface DeliveredBatch {
  */
 export type QuorumRule = 'majority' | 'none';
 
-/** What a member runs on. */
+/** What a member needs from its environment. */
 export interface GroupPorts {
   readonly links: Links;
   readonly detector: FailureDetector;
@@ -232,17 +280,17 @@ export interface GroupPorts {
   readonly random?: Random;
   readonly logger?: Logger;
   /**
-   * Calls back at the end of this turn of the event loop (`setImmediate` in Node), so that messages of one turn share
-   * frames. Default: each message is sent at once, in its own frame.
+   * Runs a callback at the end of the current turn of the event loop (`setImmediate` in Node.js), so that the messages
+   * of one turn are sent in batches. By default, each message is sent immediately and on its own.
    */
   readonly defer?: (callback: () => void) => void;
-  /** Looks up the names in `join` and `learn`. Default: seeds are IP addresses with ports. */
+  /** Resolves the host names that are passed to `join` and `learn`. Without it, seeds must have the form `ip:port`. */
   readonly resolve?: SeedResolver;
 }
 
 /** Options of `createGroup`. */
 export interface GroupOptions {
-  /** Shown to people; default: the address. */
+  /** The name under which people see this member. Default: its address. */
   readonly name?: string | undefined;
   /**
    * The id of this member, which must be new after each start. The failure detector uses it, too. Default: the name,
@@ -251,7 +299,7 @@ export interface GroupOptions {
   readonly id?: string | undefined;
   /** Groups with different names never mix (default `default`). */
   readonly group?: string | undefined;
-  /** The name of the cluster. Members with different labels ignore each other. A member without one fits any. */
+  /** The name of the cluster. Members with different labels ignore each other. A member without a label matches any. */
   readonly label?: string | undefined;
   /** Must be the same for all members (default `agreed`). */
   readonly delivery?: DeliveryLevel | undefined;
@@ -262,16 +310,20 @@ export interface GroupOptions {
   readonly quorum?: QuorumRule | undefined;
   readonly state?: StateTransfer | undefined;
   /**
-   * Every node has its own name. So a new member replaces a silent one with the same name, even if the address differs,
-   * and is refused if that one responds. Default: only a new member at the same address replaces an old one.
+   * Set this if no two nodes share a name. A new member then replaces an unresponsive member of the same name, even at
+   * a different address, and is refused if that member still responds. By default, a new member replaces an old member
+   * only if it has the same address.
    */
   readonly hasUniqueNames?: boolean | undefined;
   readonly config?: Partial<GmsConfig> | undefined;
-  /** Gets errors that no call waits for, such as those of listeners and of `capture`. Default: a process warning. */
+  /**
+   * Receives errors that have no caller to go to, such as those of listeners and of `capture`. By default, they become
+   * process warnings.
+   */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
-/** The same, for a group whose messages are values. All members need the same codec. */
+/** Options of `createGroup` for a group whose messages are values. All members need the same codec. */
 export interface TypedGroupOptions extends GroupOptions {
   /** Turns messages into bytes and back: `jsonCodec`, or one of your own. */
   readonly codec: Codec;
@@ -280,8 +332,9 @@ export interface TypedGroupOptions extends GroupOptions {
 /** How a listener reads batches. */
 export interface BatchOptions {
   /**
-   * The listener reads each batch while it runs, and not again later. Then the group can free the memory of the messages at
-   * once. With messages of 1 KB, this saves half of the CPU time. Default: false.
+   * Set this if the listener reads each batch only while it is being called. The group can then free the memory of the
+   * messages without waiting for the garbage collector. With messages of 1 KB, this saves half of the CPU time.
+   * Default: false.
    */
   readonly isReadOnce?: boolean;
 }
@@ -290,17 +343,22 @@ export interface BatchOptions {
 export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
   /** Calls the listener for each batch of deliveries, before the listeners of `message`. */
   onBatch(listener: (batch: DeliveredBatch) => void, options?: BatchOptions): Cancel;
-  /** How many bytes wait, and how many messages were dropped, by reason. */
+  /** Returns the sizes of this member's queues, and how many received messages it has dropped, by reason. */
   figures(): {
+    /** Ordered messages that are kept until this member has delivered them and all members have received them. */
     readonly rowBytes: number;
+    /** This member's messages that the leader has not ordered yet. */
     readonly ownBytes: number;
+    /** Messages of a view that this member has not installed yet. */
     readonly earlyBytes: number;
+    /** Outgoing messages for which the links have no room yet. */
     readonly outboxBytes: number;
     readonly dropped: Readonly<Record<string, number>>;
   };
   /**
-   * Sets the addresses where members of this group, or of another one with the same name, may be. Replaces the seeds of
-   * `join`, and takes the same forms. If none has an address, the old ones stay, and `onError` gets GMS_SEEDS_INVALID.
+   * Sets the addresses at which to look for members of this group, or of another group with the same name. They replace
+   * the seeds of `join`, and have the same format. If none of them can be resolved, the old seeds stay, and `onError`
+   * receives GMS_SEEDS_INVALID.
    */
   learn(addresses: readonly string[]): void;
   /**
@@ -310,11 +368,15 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
   readonly foundingId: string | undefined;
   /** Whether this member is in a group, or a member of one has responded to its request to join. */
   readonly isGroupFound: boolean;
-  /** Why this member accepts no messages now, or has stayed behind for 5 s, in words. Undefined if it works. */
+  /**
+   * Says in words why this member accepts no messages now, or why it has made no progress for 5 s. Undefined if the
+   * member is healthy.
+   */
   readonly trouble: string | undefined;
   /**
-   * Fault injection: calls `crash` in the middle of a multicast, after the leader has sent frames of the log to `count`
-   * more members (0: now). Nothing is sent after that.
+   * Injects a crash in the middle of a multicast, for tests. As the leader, this member sends each of its broadcasts to
+   * one member after the other. After `count` more of these sends, it closes itself in place of the next send, and
+   * calls `crash`. If `count` is 0, it only calls `crash`, immediately.
    */
   crashAfterSends(count: number, crash: () => void): void;
 }
@@ -322,63 +384,84 @@ export interface GroupHandle<Message = Uint8Array> extends Group<Message> {
 /** What `openGroup` and `createGroup` return. `leave()` and `close()` release the socket of `openGroup`. */
 export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>, AsyncDisposable {
   on: Listenable<GroupEvent<Message>>['on'] & Group<Message>['on'];
-  /** All events from now on. Without `onDropped`, it throws GMS_READER_BEHIND if the reader has lost one. */
+  /**
+   * Iterates over all events from now on. If the iterator is read so slowly that it loses an event, it throws
+   * GMS_READER_BEHIND, unless you pass `onDropped`.
+   */
   events(options?: IterateOptions): AsyncIterableIterator<GroupEvent<Message>>;
   /**
-   * Lets all members capture their `state` after the same message, and compares it. Messages continue meanwhile. The default
-   * of `timeoutMs` is 60 s.
+   * Checks that the members' states are equal. Each member captures its `state` after the same message, and reports a
+   * digest of it. Deliveries continue meanwhile. The default of `timeoutMs` is 60 s.
    * @throws GrpError GMS_NOT_VERIFIED, GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_CLOSED
    */
   verify(options?: MulticastOptions): Promise<GroupVerification>;
-  /** Resolves when this member has ended: with GMS_STATE_REFUSED or GMS_BUG, or else with `undefined`. */
+  /**
+   * Resolves when this member has ended. The value is the error that ended it (GMS_STATE_REFUSED or GMS_BUG), or
+   * `undefined` if the application asked for the end.
+   */
   readonly closed: Closable['closed'];
-  /** Like `leave()`, at the end of a block with `await using`. */
+  /** Leaves the group and closes the member, at the end of a block with `await using`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** The member that `openGroup` and `createGroup` return. A wrapper or a fake only needs to be an {@link OpenedGroup}. */
+/**
+ * The member that `openGroup` and `createGroup` return. A wrapper or a fake only needs to be an {@link OpenedGroup}.
+ */
 export interface LocalGroup<Message = Uint8Array> extends OpenedGroup<Message> {
   /**
-   * Declares members dead, so that a majority of the others continues with its state. One survivor's call is enough. Be sure
-   * that they have ended, and that no member continues behind a partition: there would be two groups, which never merge.
-   * All members stop calling their addresses, unless these are seeds. That also works for members that the view no longer has.
+   * Declares members dead, so that they no longer count towards the majority. This lets a group that has lost its
+   * majority continue with its state. It is enough to call it on one survivor.
+   *
+   * Be sure that these members have ended, and that no member is still running behind a partition. Otherwise there
+   * would be two groups, which never merge.
+   *
+   * All members also stop contacting the addresses of the dead members, unless these are seeds. For that purpose, you
+   * can also pass former members that are no longer in the view.
    * @param members ids, or names that only one member has
-   * @returns those that the view still has
+   * @returns those of the given members that are still in the view
    * @throws GrpError ARGUMENT_INVALID if this member is among them
    */
   down(members: readonly string[]): readonly GroupMember[];
 }
 
 /**
- * The links that gms needs, such as `@grp/link`. Messages arrive exactly once and in order. If some are lost, or a node
- * restarts, both sides get a reset.
+ * The transport that a member needs, such as `@grp/link`. Messages arrive exactly once and in order. If some are lost,
+ * or a node restarts, the link is reset, and both sides are notified through `onReset`.
  */
 export interface Links extends FifoTransport {
   /** A message of at most this size travels in one datagram. */
   readonly frameBytes: number;
   /**
-   * `send` copies the message, and nobody else uses the bytes of a received one. So the group may free the memory of
-   * both.
+   * Set if `send` copies each message, and the links do not use a received message after passing it on. The group may
+   * then free the memory of sent and received messages.
    */
   readonly copies?: boolean;
-  /** False: the queue to this peer is full and nothing was queued; `onWritable` tells when there is room. */
+  /**
+   * Returns false, and queues nothing, if the queue to this peer is full. `onWritable` reports when it has room again.
+   */
   send(to: Address, message: Uint8Array): boolean;
-  /** Sends queued messages at once, not at the end of this turn. */
+  /** Sends queued messages immediately, instead of at the end of this turn of the event loop. */
   flush?(): void;
   onWritable(listener: (peer: Address) => void): Cancel;
-  /** The peer's port was refused, or it has not acknowledged messages for some time. It may still be alive. */
+  /**
+   * Reports that a peer's port is closed (`refused`), or that the peer has not acknowledged messages for some time
+   * (`silent`). The peer may still be alive.
+   */
   onTrouble(listener: (peer: Address, reason: 'refused' | 'silent') => void): Cancel;
-  /** The function is true while a message that was sent to this peer before the call is unacknowledged. */
+  /** Returns a function that tells whether any message sent to this peer before `track` is still unacknowledged. */
   track?(peer: Address): (() => boolean) | undefined;
-  /** Leaves a stalled stream for datagrams, at the cost of a reset. */
+  /** If the link to this peer uses a stream that has stalled, falls back to datagrams. This resets the link. */
   resetIfStalled?(peer: Address): void;
-  /** Counts bytes, also those of unfinished messages. Without it, a peer is silent while its long message arrives. */
+  /**
+   * Returns the byte counts of the link to this peer, which include partly transferred messages. Without this method, a
+   * peer appears to be silent while a long message from it is arriving.
+   */
   progress?(peer: Address):
     | {
         readonly queuedBytes: number;
         readonly acknowledgedBytes: number;
         readonly receivedBytes: number;
-        /** A message has arrived in part. */
+        /** Whether a message has partly arrived. */
         readonly isReceiving: boolean;
       }
     | undefined;
@@ -386,24 +469,28 @@ export interface Links extends FifoTransport {
   forget(peer: Address): void;
 }
 
-/** The failure detector that gms needs: swim, or `createHeartbeatDetector`. */
+/** The failure detector that a member needs, such as `@grp/swim` or the result of `createHeartbeatDetector`. */
 export interface FailureDetector {
-  /** A restarted node is a new member. Suspicions of the old member do not affect it. */
+  /** Reports that a member seems to have failed. A restarted node has a new id, so old suspicions do not affect it. */
   onSuspect(listener: (member: NodeId) => void): Cancel;
+  /** Reports that a member is no longer suspected. */
   onTrust(listener: (member: NodeId) => void): Cancel;
   /**
-   * This member may have failed, so the detector should check it now. A group gives its reason: the member's port has
-   * `refused` a datagram, or the member is only `silent`, as a busy one is, too.
+   * Tells the detector that `member` may have failed, so that it can check it now. The reason is `refused` if the
+   * member's port is closed. It is `silent` if the member just has not responded, which also happens when it is busy.
    */
   hint(member: NodeId, reason?: 'refused' | 'silent'): void;
   /**
-   * Sets the members to watch. Not needed by a detector that watches the whole cluster. The detector must end its
-   * suspicion of members that it no longer watches. Otherwise, they could never come back.
+   * Sets the members to watch. A detector that watches the whole cluster does not need this method. The detector must
+   * end its suspicion of members that it no longer watches, because otherwise they could never rejoin.
    */
   watch?(members: readonly GroupMember[]): void;
 }
 
-/** Looks up the addresses of seeds, as `resolveSeeds` of transport-udp does. Never rejects, but lists the failures. */
+/**
+ * Looks up the addresses of seeds, as `resolveSeeds` of `@grp/transport-udp` does. It must not reject, but list the
+ * seeds that it could not resolve in `failures`.
+ */
 export type SeedResolver = (seeds: readonly string[]) => Promise<{
   readonly addresses: readonly Address[];
   readonly failures: readonly { readonly seed: string; readonly message: string }[];

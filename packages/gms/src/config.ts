@@ -1,88 +1,131 @@
+// The settings of a group member. Their doc comments are published in docs/reference/settings.md, and PROTOCOL.md
+// describes the rules that they tune.
 import { defineConfig, setting, type ConfigOf } from '@grp/core';
 
 const mebibyte = 1_048_576;
 
-/** Every timing, count and limit of a group member. */
+/** The timings and limits of a group member. */
 export const gmsConfig = defineConfig(
   {
-    /** Longest message. Use a file or a stream for more. */
+    /** The maximum size of one message. Use a file or a stream for larger data. */
     payloadBytesMax: setting(mebibyte, 'bytes', [1, 15 * mebibyte]),
-    /** Own messages that the leader has not ordered yet. If it is full, post() returns false. */
+    /**
+     * The size of the queue for this member's messages that the leader has not ordered yet. While the queue is full,
+     * post() returns false and multicast() rejects.
+     */
     sendQueueBytes: setting(4 * mebibyte, 'bytes', [4_096, 1_024 * mebibyte]),
-    /** Own messages on their way to the leader: enough for a round trip. */
+    /** How many bytes of this member's messages may be in flight to the leader. It should cover one round trip. */
     sendWindowBytes: setting(262_144, 'bytes', [4_096, 256 * mebibyte]),
-    /** Ordered messages that some member has not received. Beyond this, the leader waits for the slowest member. */
+    /**
+     * How many bytes of ordered messages the leader keeps for members that have not acknowledged them. At this limit,
+     * it stops ordering and waits for the slowest member.
+     */
     unstableBytesMax: setting(16 * mebibyte, 'bytes', [65_536, 1_024 * mebibyte]),
-    /** How far the leader may be ahead of the majority: about one socket buffer. */
+    /**
+     * How many bytes the leader may send before a majority has acknowledged them. The default is about one socket
+     * buffer.
+     */
     paceBytes: setting(262_144, 'bytes', [4_096, 256 * mebibyte]),
-    /** Bytes after which a member acknowledges, if it sends nothing itself. */
+    /** A member acknowledges messages immediately once this many received bytes are unacknowledged. */
     ackBytes: setting(32_768, 'bytes', [1, 16 * mebibyte]),
-    /** Longest delay of an ack. Usually a message carries the ack earlier. */
+    /** How long a member may delay an acknowledgement, so that one of its own messages can carry it. */
     ackDelayMs: setting(20, 'ms', [0, 1_000]),
     /**
-     * Longest delay before the leader announces stable messages. Usually a message carries the announcement earlier.
+     * How long the leader may delay the announcement that messages are stable (all members have received them), so that
+     * the next ordered message can carry it.
      */
     stableDelayMs: setting(50, 'ms', [0, 10_000]),
     /** How often the leader announces the last sequence number, so that members notice missing messages. */
     heartbeatMs: setting(1_000, 'ms', [20, 60_000]),
-    /** How long joins and leaves are collected, so that they share one view. */
+    /** How long the leader collects joins and leaves before it changes the view, so that they share one view change. */
     gatherMs: setting(10, 'ms', [0, 1_000]),
     /**
-     * Replaces gatherMs if another member joined within the last second. So fifty new members need only three views.
+     * Replaces gatherMs if another member joined within the last second, so that a burst of joins causes few view
+     * changes. With the default, fifty new members need about three.
      */
     gatherBusyMs: setting(200, 'ms', [0, 10_000]),
-    /** How often the proposer of a view asks members that have not responded. */
+    /** How often the member that proposes a new view repeats its request to members that have not responded. */
     flushRetryMs: setting(250, 'ms', [10, 10_000]),
     /** How long a view change may make no progress before another member takes over. */
     flushTimeoutMs: setting(1_500, 'ms', [50, 60_000]),
-    /** How long a member may respond to probes without taking part in a view change. Then it is excluded. */
+    /**
+     * How long a view change waits for a member that does not respond to it, although the failure detector does not
+     * suspect that member. After this time, the member is excluded.
+     */
     silentExcludeMs: setting(10_000, 'ms', [200, 600_000]),
     /** How long a slow member may delay all others before the failure detector checks it. */
     slowHintMs: setting(500, 'ms', [10, 60_000]),
     /**
-     * How far a member that delays all others may be behind before it is excluded. It then joins again with a new state. A
-     * slow leader gets three tenths of this time, and at least 3 s.
+     * How long a slow member may lag behind and delay all others before it is excluded. It then joins again and
+     * receives the current state. The followers watch a slow leader for three tenths of this time, and for at least 3
+     * s, before they try to replace it.
      */
     slowExcludeMs: setting(10_000, 'ms', [200, 3_600_000]),
-    /** Time before a joining member asks the next seed. */
+    /** How long a joining member waits before it asks the next seed. */
     joinRetryMs: setting(300, 'ms', [10, 60_000]),
-    /** Timeout of join(). It must be enough for a change of leader and for the state. */
+    /**
+     * The default timeout of join(). It must be long enough for a change of leader and for the transfer of the state.
+     */
     joinTimeoutMs: setting(30_000, 'ms', [100, 3_600_000]),
     /**
-     * How long a new group with expect waits before it takes messages, so that an older group first notices that it has
-     * lost members.
+     * How long a group waits before it accepts messages, once it has the number of members that the option expect asks
+     * for. If these members came from an older group, this gives that group time to notice that it has lost them.
      */
     openDelayMs: setting(6_000, 'ms', [0, 600_000]),
-    /** How often a member looks for another group of the same name. */
+    /** How often a member that joined with the option expect looks for another group of the same name. */
     meetMs: setting(1_000, 'ms', [20, 600_000]),
-    /** How long survivors wait for lost members before they continue with restarted ones. */
+    /**
+     * After a majority has crashed and only some of its nodes have restarted, how long the survivors wait for the
+     * remaining nodes before they continue the group without them.
+     */
     recoverMs: setting(5_000, 'ms', [100, 3_600_000]),
-    /** How long a leave waits for its confirmation. Then the member closes. */
+    /**
+     * The default timeout of leave(). If the others have not confirmed the leave by then, the member ends anyway,
+     * within one more second.
+     */
     leaveTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
-    /** How long the donor of a state may send nothing before the joining member asks another one. */
+    /**
+     * How long a joining member waits for the next chunk of the state before it asks a different member for the state.
+     */
     stateTimeoutMs: setting(5_000, 'ms', [50, 600_000]),
-    /** Size of one piece of the state. Small pieces do not delay messages. */
+    /**
+     * The maximum size of the chunks in which the state is sent. Small chunks avoid delaying messages on the same link.
+     */
     stateChunkBytes: setting(32_768, 'bytes', [1_024, 4 * mebibyte]),
-    /** State in flight to one joining member: enough for 60 MB/s on loopback. */
+    /** How many bytes of the state may be in flight to one joining member. The default allows 60 MB/s on loopback. */
     stateWindowBytes: setting(131_072, 'bytes', [1_024, 64 * mebibyte]),
-    /** Joining members to which one member sends the state at the same time. */
+    /** To how many joining members one member sends the state concurrently. */
     stateDonationsMax: setting(4, 'joiners', [1, 1_024]),
-    /** Messages that a joining member stores while it receives the state. If there are more, the join starts again. */
+    /**
+     * How many bytes of messages a joining member buffers while it receives the state. If more arrive, the join starts
+     * again.
+     */
     joinerBytesMax: setting(64 * mebibyte, 'bytes', [65_536, 4_096 * mebibyte]),
-    /** Messages of the next view that arrived early. Dropped ones are requested again. */
+    /**
+     * How many bytes of messages a member buffers for a view that it has not installed yet. Further messages are
+     * dropped, and requested again later.
+     */
     holdBackBytesMax: setting(16 * mebibyte, 'bytes', [65_536, 1_024 * mebibyte]),
-    /** Messages and state that the links cannot take yet. */
+    /**
+     * How many bytes may wait for one peer while its link is full. Beyond this limit, they are all dropped, as if the
+     * link had been reset.
+     */
     outboxBytesMax: setting(64 * mebibyte, 'bytes per peer', [65_536, 4_096 * mebibyte]),
     /**
-     * Most members. Every member is in every view. With more than a few hundred, the leader has little time for
+     * The maximum number of members. With more than a few hundred, the leader has little time left for ordering
      * messages.
      */
     membersMax: setting(1_024, 'members', [1, 4_096]),
-    /** Former members whose requests are remembered, so that none is delivered twice. */
+    /**
+     * For how many former members the group remembers which of their messages it has delivered. This prevents
+     * duplicates when such a member returns and sends its messages again.
+     */
     goneMax: setting(1_024, 'members', [0, 65_536]),
-    /** How long a former member can still ask the others why it was excluded. */
+    /**
+     * How long a member keeps its link to a former member, so that the former member can still learn of its exclusion.
+     */
     forgetMs: setting(15_000, 'ms', [100, 3_600_000]),
-    /** Calls of multicast() that wait for the delivery. */
+    /** How many calls of multicast() may wait for their delivery concurrently. Further calls reject with GMS_BUSY. */
     pendingMax: setting(65_536, 'multicasts', [1, 16 * mebibyte]),
   },
   [
@@ -95,5 +138,5 @@ export const gmsConfig = defineConfig(
   ],
 );
 
-/** The settings of a group, resolved: see `gmsConfig`. */
+/** The settings of a group member, with the defaults filled in. See `gmsConfig`. */
 export type GmsConfig = ConfigOf<typeof gmsConfig.table>;

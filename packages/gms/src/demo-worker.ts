@@ -6,9 +6,10 @@ export type Colour = readonly [red: number, green: number, blue: number];
 const stateBytes = 3;
 
 /**
- * The demo application of group communication: a colour that every message changes. Messages in another order give
- * another colour. So workers with the same colour have delivered the same messages in the same order (KTH ID2201,
- * "Groupy").
+ * The demo application of group communication. Its state is a colour, which every delivered message changes in a way
+ * that depends on the order. Workers that have delivered the same messages in the same order therefore show the same
+ * colour, and a broken guarantee is visible as a difference. The idea comes from the exercise "Groupy" of the KTH
+ * course ID2201.
  */
 export class Worker {
   #colour: Colour = [0, 0, 0];
@@ -17,12 +18,12 @@ export class Worker {
     return this.#colour;
   }
 
-  /** `#rrggbb`. */
+  /** The colour as `#rrggbb`. */
   get hex(): string {
     return `#${this.#colour.map((channel) => channel.toString(16).padStart(2, '0')).join('')}`;
   }
 
-  /** Changes the colour with a message. */
+  /** Applies a delivered message to the colour. */
   deliver(payload: Uint8Array): void {
     this.#colour = nextColour(this.#colour, changeOf(payload));
   }
@@ -32,7 +33,7 @@ export class Worker {
     return Uint8Array.from(this.#colour);
   }
 
-  /** Replaces the state. False: the bytes are no valid state, and nothing has changed. */
+  /** Replaces the state with a result of `capture`. Returns false, and changes nothing, if the bytes are invalid. */
   restore(state: Uint8Array): boolean {
     const [red, green, blue] = state;
     if (red === undefined || green === undefined || blue === undefined || state.length !== stateBytes) return false;
@@ -41,12 +42,14 @@ export class Worker {
   }
 }
 
-/** Moves each channel by one place, and adds `change` to the last one. */
+/**
+ * Rotates the channels by one place, and adds `change` to the last one. The rotation makes the order of changes matter.
+ */
 export function nextColour([red, green, blue]: Colour, change: number): Colour {
   return [green, blue, (red + change) & 0xff];
 }
 
-/** The change by a message: one byte that depends on all of its bytes (FNV-1a, folded). */
+/** Reduces a message to one byte, by folding its FNV-1a hash. */
 function changeOf(payload: Uint8Array): number {
   const hash = fnv1a(payload);
   return (hash ^ (hash >>> 8) ^ (hash >>> 16) ^ (hash >>> 24)) & 0xff;

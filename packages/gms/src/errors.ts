@@ -1,5 +1,8 @@
+// The errors of this package. `gmsError(code, { context })` creates one, and fills each `$name` in its message and hint
+// from `context`.
 import { defineErrors } from '@grp/core';
 
+/** The general advice for a join that gets no response. protocol/status.ts also uses it in more specific hints. */
 export const joinHint =
   'Check that one of these nodes is running and in the group, and that UDP packets reach it. A seed that is bound to a loopback address cannot be reached from other hosts. A group whose majority has crashed takes members back only if all of them join with the option expect.';
 

@@ -1,3 +1,21 @@
+// The group member that applications use. `createGroup` and `openGroup` (nodejs/index.ts) both return a `GroupNode`.
+//
+// The protocol itself is in `GroupMachine` (protocol/machine.ts, PROTOCOL.md), a deterministic machine that takes
+// inputs and returns effects. `GroupNode` connects it to the world. It turns method calls, received messages and the
+// failure detector's suspicions into inputs. It then performs the effects: it sends messages, calls listeners and
+// settles promises. Most of the bookkeeping is in the helpers in driver/:
+//
+//   `Joining`               the pending calls of `join` and `leave`
+//   `Receipts`              the pending calls of `multicast`
+//   `Listeners`             the application's listeners, and its "readers" (iterators from `messages` and `events`)
+//   `Captures`, `Restores`  the two sides of a transfer of the application's state
+//   `Comparisons`           `verify`
+//   `Outbox`                outgoing messages for which the links have no room yet
+//   `LinkMonitor`           the progress of long messages on the links
+//
+// To send a message, `multicast` or `post` appends it to the machine's send queue, where it gets a request number that
+// counts this member's messages. The machine's next step sends the queue to the leader. The message comes back,
+// ordered, in a `deliver` effect, and its request number identifies the `multicast` to resolve.
 import {
   causeText,
   drive,
@@ -89,14 +107,17 @@ import { mustHold, type Welcome } from './driver/welcome.ts';
  * await group.multicast(new TextEncoder().encode('hello'));
  */
 export function createGroup(ports: GroupPorts, options?: GroupOptions): LocalGroup;
-/** With a codec, messages are values: `createGroup<Item>(ports, { codec: jsonCodec })`. */
+/** Creates a member whose messages are values instead of bytes: `createGroup<Item>(ports, { codec: jsonCodec })`. */
 export function createGroup<Message>(ports: GroupPorts, options: TypedGroupOptions): LocalGroup<Message>;
 export function createGroup(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions> = {}): LocalGroup {
   const checked = checkOptions('createGroup', ports, portChecks);
   return groupOf(checked, checkOptions('createGroup', options, optionChecks), () => Promise.resolve());
 }
 
-/** `release` is called after this member has left or was closed. It closes the member's own socket. */
+/**
+ * Creates a member from options that are already checked.
+ * @param release called when the member ends. `openGroup` uses it to close the socket.
+ */
 export function groupOf<Message>(
   ports: GroupPorts,
   options: GroupOptions & Partial<TypedGroupOptions>,
@@ -105,18 +126,18 @@ export function groupOf<Message>(
   return new GroupNode(ports, options, release) as LocalGroup<Message>;
 }
 
-/** The clock and the settings of a member. An object that only wraps a member gets the defaults. */
+/** Returns the clock and the settings of a member. For a wrapper or a fake of a member, returns the defaults. */
 export function environmentOf(group: object): Environment {
   return GroupNode.environmentOf(group) ?? { clock: systemClock(), config: gmsConfig.defaults };
 }
 
-/** Like `group.join`, for a caller whose options depend on the result of its own lookup. */
+/** Like `group.join`, for a caller that looks up the seeds itself and derives the join's options from the result. */
 export function joinAfterLookup(group: GroupHandle, lookUp: SeedLookup, options: MulticastOptions): Promise<View> {
   if (group.status === 'closed' || group.status === 'left') return Promise.reject(gmsError('GMS_CLOSED'));
   return GroupNode.joiningOf(group as GroupNode).join([], options, lookUp);
 }
 
-/** What a member knows about the others, for the role `gms`. */
+/** Returns a member's protocol machine. @grp/gms-server uses it for details that the public interface does not have. */
 export function machineOf(group: GroupHandle): GroupMachine {
   return GroupNode.machineOf(group as GroupNode);
 }
@@ -128,8 +149,10 @@ interface Environment {
 
 const countCheck = is.number({ min: -Infinity, max: Infinity });
 
+/** The machine's log events that do not have the level `info`. */
 const logLevels: Readonly<Record<string, 'debug' | 'warn'>> = { 'gms.orders': 'debug', 'gms.slow-member': 'warn' };
 
+/** The default of `#whyOut`. */
 const leftOut = 'it was left out of the group meanwhile';
 
 class GroupNode implements LocalGroup<unknown> {
@@ -139,7 +162,7 @@ class GroupNode implements LocalGroup<unknown> {
   readonly #report: Report;
   readonly #config: GmsConfig;
   readonly #ports: GroupPorts;
-  /** Undefined: messages are bytes. */
+  /** Undefined if messages are bytes. */
   readonly #codec: Codec | undefined;
   readonly #logger: Logger;
   readonly #machine: GroupMachine;
@@ -154,31 +177,39 @@ class GroupNode implements LocalGroup<unknown> {
   readonly #release: () => Promise<void>;
   readonly #listeners: Listeners;
   readonly #clock: Clock;
+  /** Warns if this member waits for a long time without progress. */
   readonly #stalls: Stalls;
   readonly #cancels: Cancel[] = [];
+  /** Set during the "welcome", the short time after a joining member has restored the state. See `#beginWelcome`. */
   #welcome: Welcome | undefined;
   readonly #hasState: boolean;
-  /** The program knows that its state lacks a message. */
+  /** Whether `#onUnheard` has already given its warning. */
   #hasReportedUnheard = false;
   /**
-   * Bytes of the state received in this transfer, and the most in any transfer of this join. Only bytes beyond that
-   * count as progress.
+   * `bytes` is how much of the state the current transfer has received, and `bytesMax` is the most that any transfer of
+   * this join has received. Only a new maximum is progress, so a transfer that keeps restarting still causes a warning.
    */
   readonly #received = { bytes: 0, bytesMax: -1 };
-  /** Frames that the application may read after their delivery. */
-  readonly #kept = new WeakSet<Uint8Array>();
-  /** A listener may read the batch that is being delivered again later. */
+  /** Frames that `#free` must skip, because a listener of `onBatch` may read them after their delivery. */
+  readonly #retainedFrames = new WeakSet<Uint8Array>();
+  /** Set during a delivery if the batch went to a listener without `isReadOnce`. */
   #mayReadLater = false;
+  /** Whether a `flush` input is already waiting for the machine's next step. */
   #isFlushAsked = false;
-  /** The last request of `post`. No promise reports its loss. */
+  /**
+   * The request number of the last message from `post`, or 0. A post has no promise that could reject, so its loss is
+   * reported to `onError` when the member leaves.
+   */
   #lastPosted = 0;
-  /** Why this member is no longer in the view. Callers that wait for a delivery get it as the reason. */
+  /** Why this member has dropped out of its view. Pending multicasts get it as the reason of GMS_OUTCOME_UNKNOWN. */
   #whyOut = leftOut;
   #isClosed = false;
-  /** Why this member leaves although the program has not asked for it. */
+  /** The error that ends this member, if the application has not asked for the end. `closed` resolves with it. */
   #failure: GrpError | undefined;
   #view: View | undefined;
+  /** Whether this member, as the leader, has sent something to all others since its last delivery. */
   #hasFannedOut = false;
+  /** The crash that `crashAfterSends` has planned, and the number of sends that are left before it. */
   #crash: { sends: number; readonly perform: () => void } | undefined;
 
   constructor(ports: GroupPorts, options: GroupOptions & Partial<TypedGroupOptions>, release: () => Promise<void>) {
@@ -244,7 +275,7 @@ class GroupNode implements LocalGroup<unknown> {
         nextDeadline: () => machine.nextDeadline(),
       },
       clock,
-      perform: (effect) => this.#take(effect),
+      perform: (effect) => this.#holdOrPerform(effect),
       onFatal: (cause) => this.#onFatal(cause),
       ...(ports.defer && { defer: ports.defer }),
     });
@@ -329,7 +360,8 @@ class GroupNode implements LocalGroup<unknown> {
       const number = this.#append(message);
       if (number !== undefined) this.#machine.noteMulticast(number);
       const receipt = number === undefined ? undefined : this.#receipts.wait(number, options);
-      this.#askForFlush(); // only now, because without `defer` the leader delivers at once
+      // The receipt must be registered first. Without `defer`, a leader delivers its message during the next call.
+      this.#askForFlush();
       if (receipt === undefined) throw gmsError('GMS_BUSY', { context: { what: 'messages' } });
       return receipt;
     });
@@ -345,7 +377,7 @@ class GroupNode implements LocalGroup<unknown> {
   verify(given?: MulticastOptions): Promise<GroupVerification> {
     return namingCaller(given, () => {
       const options = checkOptions('group.verify', given, waitChecks);
-      this.#checkSend(new Uint8Array(0), false);
+      this.#checkSend(new Uint8Array(0), { mayWait: false });
       return this.#comparisons.verify(this.#machine.view as View, options);
     });
   }
@@ -398,7 +430,10 @@ class GroupNode implements LocalGroup<unknown> {
     else this.#crash = { sends: count, perform: guarded(this.#report, 'The function of crashAfterSends', crash) };
   }
 
-  /** @param reason for multicasts that still wait */
+  /**
+   * Stops everything and settles all pending calls. Only the first call has an effect.
+   * @param reason goes into the error of multicasts that are still pending
+   */
   #end(reason: string): Promise<void> {
     return this.#ending.end(() => {
       this.#driver.stop();
@@ -428,6 +463,7 @@ class GroupNode implements LocalGroup<unknown> {
         this.#comparisons.onReset(peer);
       }),
       links.onTrouble((peer, reason) => {
+        // A reset restarts a state transfer. On a link that stalls often, a large state would then never arrive.
         if (!this.#machine.transfersStateWith(peer)) links.resetIfStalled?.(peer);
         push({ type: 'trouble', peer, isRefused: reason === 'refused' });
       }),
@@ -437,8 +473,11 @@ class GroupNode implements LocalGroup<unknown> {
     );
   }
 
-  /** @throws GrpError GMS_CLOSED, GMS_PAYLOAD_TOO_LARGE, and as `checkMembership` */
-  #checkSend(payload: Uint8Array, mayWait: boolean): void {
+  /**
+   * Throws if this member cannot send the payload now. `checkMembership` explains `mayWait`.
+   * @throws GrpError GMS_CLOSED, GMS_PAYLOAD_TOO_LARGE, and the errors of `checkMembership`
+   */
+  #checkSend(payload: Uint8Array, { mayWait }: { readonly mayWait: boolean }): void {
     const { payloadBytesMax: max } = this.#config;
     const { status } = this;
     if (status === 'closed' || status === 'left') throw gmsError('GMS_CLOSED');
@@ -447,13 +486,20 @@ class GroupNode implements LocalGroup<unknown> {
     if (this.#joining.isLeaving) throw gmsError('GMS_CLOSED');
   }
 
-  /** @throws GrpError as `#checkSend`, and what the codec throws */
+  /**
+   * Encodes a message and adds it to the send queue. Returns its request number, or undefined if the queue is full.
+   * @throws GrpError the errors of `#checkSend`, and what the codec throws
+   */
   #append(message: unknown): number | undefined {
     const payload = payloadOf(message, this.#codec);
-    this.#checkSend(payload, true);
+    this.#checkSend(payload, { mayWait: true });
     return this.#machine.post(payload);
   }
 
+  /**
+   * Schedules a step of the machine, which sends the queued messages. This is unrelated to the "flush" of a view
+   * change.
+   */
   #askForFlush(): void {
     if (this.#isFlushAsked) return;
     this.#isFlushAsked = true;
@@ -464,19 +510,28 @@ class GroupNode implements LocalGroup<unknown> {
     warnThrough(this.#ports.logger, 'gms.warning', warning);
   }
 
-  #take(effect: Effect): void {
+  /** Performs an effect, unless it must wait for the end of the welcome. */
+  #holdOrPerform(effect: Effect): void {
     const welcome = this.#welcome;
     if (welcome === undefined || !mustHold(welcome, effect)) return this.#perform(effect);
     welcome.held.push(effect);
+    // The `joined` effect comes after the first deliveries, so it would be held, too. Resolve `join()` without it.
     this.#joining.onJoined();
   }
 
+  /**
+   * Begins the welcome, when the state has been restored during a call of `join()`. The application may add its
+   * listeners only after `await join()`, but the machine delivers the first messages in the same step. So the first
+   * delivery, and later effects that the application could notice, are held until a timer with no delay fires.
+   * Meanwhile, `delivered` reports the position of the restored state.
+   */
   #beginWelcome({ sequence, hash }: Extract<Effect, { type: 'state' }>): void {
     if (!this.#joining.isJoining) return;
     const held: Effect[] = [];
     const end = (): void => {
       try {
-        for (const effect of held) if (!this.#ending.isBegun) this.#perform(effect); // listeners may add effects
+        // A listener can cause further effects. They are appended to `held`, and this loop performs them, too.
+        for (const effect of held) if (!this.#ending.isBegun) this.#perform(effect);
       } catch (cause) {
         this.#onFatal(cause);
       }
@@ -486,6 +541,7 @@ class GroupNode implements LocalGroup<unknown> {
     this.#welcome = { mark, held, cancel: this.#clock.wakeAt(this.#clock.now(), end) };
   }
 
+  /** Performs the frequent effects, and passes on the rest. protocol/state.ts describes each effect. */
   #perform(effect: Effect): void {
     switch (effect.type) {
       case 'send':
@@ -525,10 +581,12 @@ class GroupNode implements LocalGroup<unknown> {
     }
   }
 
+  /** Performs the effects about joining, blocking, exclusion and leaving. */
   #performRare(effect: Effect): void {
     switch (effect.type) {
       case 'blocked':
         if (effect.reason === 'minority') {
+          // The majority may still deliver the pending messages. An error that said "not sent" would invite duplicates.
           this.#receipts.rejectAll(
             gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: 'it has lost the majority of its group' } }),
           );
@@ -547,6 +605,8 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#listeners.emit({ type: 'yielded', view, to });
       }
       case 'covered': {
+        // This member has its state again. Multicasts before `next` will not be delivered here, because the state may
+        // already contain them.
         const context = { reason: this.#whyOut };
         this.#whyOut = leftOut;
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
@@ -566,20 +626,23 @@ class GroupNode implements LocalGroup<unknown> {
       case 'leave-unconfirmed':
         return this.#report(gmsError('GMS_LEAVE_UNCONFIRMED'));
       case 'left':
+        // Report unsent messages only if no promise does: a post is among them, or a multicast that has already
+        // resolved.
         if (effect.isDropped || this.#lastPosted >= effect.firstUnsent) {
           this.#report(gmsError('GMS_UNSENT', { context: { count: effect.unsentCount } }));
         }
-        // Ends after the other effects of this step, which may still send messages to the other members.
+        // End only after the remaining effects of this step, which may still send messages to the other members.
         void Promise.resolve()
           .then(() => this.#end('this member has left'))
           .catch(() => {}); // `closed` has the error
         return this.#joining.failAll(gmsError('GMS_CLOSED'));
       default:
-        return this.#performOnState(effect);
+        return this.#performStateEffect(effect);
     }
   }
 
-  #performOnState(effect: Effect): void {
+  /** Performs the effects that capture, restore or compare the application's state. */
+  #performStateEffect(effect: Effect): void {
     switch (effect.type) {
       case 'transfer-unfinished':
         return this.#report(gmsError('GMS_TRANSFER_UNFINISHED'));
@@ -594,7 +657,8 @@ class GroupNode implements LocalGroup<unknown> {
       case 'verify-answer':
         return this.#comparisons.onResponse(effect.member, effect.response);
       case 'restore':
-        // The state waits for the readers, and one of them may wait for its multicast.
+        // Prevent a deadlock: the restore waits for the readers, and a reader's loop may be awaiting a multicast, which
+        // cannot be delivered before the restore.
         if (!this.#listeners.areReadersDone) {
           this.#receipts.rejectAll(gmsError('GMS_OUTCOME_UNKNOWN', { context: { reason: this.#whyOut } }));
         }
@@ -619,6 +683,10 @@ class GroupNode implements LocalGroup<unknown> {
     this.#stalls.progress();
   }
 
+  /**
+   * A new group has not got its `expect` members in time, so the machine has discarded the queued multicasts. It has
+   * kept the posts and renumbered them.
+   */
   #onDiscarded({ members, needed, lastPosted }: Extract<Effect, { type: 'discarded' }>): void {
     this.#lastPosted = lastPosted;
     this.#receipts.rejectAll(gmsError('GMS_TOO_FEW', { context: { members, needed } }));
@@ -627,9 +695,11 @@ class GroupNode implements LocalGroup<unknown> {
   #onJoinFailed(failure: JoinFailure): void {
     const error = failureOf(failure, this.#restores.lastCause);
     if (failure.kind === 'state') this.#failure = error;
-    if (!this.#joining.failJoin(error)) this.#report(error); // after an exclusion, no call waits
+    // The automatic rejoin after an exclusion has no call to reject, so its error goes to `onError`.
+    if (!this.#joining.failJoin(error)) this.#report(error);
   }
 
+  /** Sends the same bytes to several members. This is also where the crash of `crashAfterSends` happens. */
   #fanOut(to: readonly Address[], bytes: Uint8Array): void {
     this.#hasFannedOut = true;
     for (const peer of to) {
@@ -644,7 +714,8 @@ class GroupNode implements LocalGroup<unknown> {
   }
 
   #deliver(batch: Batch): void {
-    // The leader sends a message to the others before its own application sees it, because it may crash in this turn.
+    // The leader sends messages to the others before its own application sees them. The links would wait for the end of
+    // this turn of the event loop, and the process might crash before that.
     if (this.#hasFannedOut) this.#ports.links.flush?.();
     this.#hasFannedOut = false;
     this.#stalls.progress();
@@ -661,10 +732,14 @@ class GroupNode implements LocalGroup<unknown> {
     const { batches } = this.#listeners;
     if (batches.listenerCount > 0) batches.emit(deliveredBatch(batch));
     else if (!isHeard && this.#hasState) this.#onUnheard();
-    if (this.#mayReadLater) this.#kept.add(batch.message.frame);
+    if (this.#mayReadLater) this.#retainedFrames.add(batch.message.frame);
     if (isHeard) eachDelivery(batch, (delivery) => this.#emitMessage(delivery));
   }
 
+  /**
+   * Handles messages that were delivered while the application had no listener or reader, so its state may lack them.
+   * Warns once, and makes new members prefer the state of another member.
+   */
   #onUnheard(): void {
     this.#machine.noteUnheard();
     if (!this.#hasReportedUnheard) this.#warn(incompleteState('unheard'));
@@ -684,13 +759,19 @@ class GroupNode implements LocalGroup<unknown> {
     this.#listeners.emit({ type: 'message', sequence, view, sender, payload });
   }
 
-  /** Frees frames at once. With messages of 1 KB, the garbage collector would take half of the CPU time for that. */
+  /**
+   * Frees the memory of frames that the machine no longer needs. With messages of 1 KB, leaving this to the garbage
+   * collector would take half of the CPU time. Does nothing if the links or the outbox may still refer to a frame.
+   */
   #free(frames: readonly Uint8Array[]): void {
     if (this.#ports.links.copies !== true || !this.#outbox.isEmpty) return;
-    for (const frame of frames) if (!this.#kept.has(frame)) freeBytes(frame);
+    for (const frame of frames) if (!this.#retainedFrames.has(frame)) freeBytes(frame);
   }
 
-  // A bug. A member with an invalid state must not send anything.
+  /**
+   * Closes the member after the machine or an effect has thrown. That is a bug, and the machine's state may be invalid,
+   * so the member must not send anything more.
+   */
   #onFatal(cause: unknown): void {
     const reason = causeText(cause);
     this.#logger.log('error', 'gms.fatal', { reason });

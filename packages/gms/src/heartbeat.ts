@@ -1,3 +1,15 @@
+// A failure detector that uses all-to-all heartbeats. `openGroup` uses it, so that a group can run without @grp/swim.
+//
+// Every `intervalMs`, each member sends a heartbeat to every other member of the view. A member is suspected when
+// nothing has arrived from it for `suspectMs`, and trusted again when it is heard. The detector wraps the group's
+// links, so it can filter out the heartbeats and treat all other messages as signs of life, too.
+//
+// A heartbeat is the byte `tag`, a flag, and the sender's id. If the flag is set, the heartbeat is "asking", and the
+// receiver responds immediately. The detector asks when the group hints that a member has failed, and when a link was
+// reset.
+//
+// `HeartbeatMachine` has the rules, as a deterministic machine. `createHeartbeatDetector` connects it to the links and
+// the clock.
 import {
   causeText,
   Deadlines,
@@ -23,13 +35,14 @@ import { Advances } from './driver/link-monitor.ts';
 /** The timings of a heartbeat detector. */
 export const heartbeatConfig = defineConfig(
   {
-    /** Time between two heartbeats to each other member. Suits tens of members, not hundreds. */
+    /** How often a member sends a heartbeat to each other member. The default suits tens of members, not hundreds. */
     intervalMs: setting(250, 'ms', [5, 60_000]),
     /**
-     * How long a member may be silent before it counts as crashed. Longer than a garbage collection and a lost message.
+     * How long a member may be silent before it is suspected of having crashed. It must be longer than a pause for
+     * garbage collection, and than the retransmission of a lost message.
      */
     suspectMs: setting(2_000, 'ms', [20, 600_000]),
-    /** Time for a member to respond when it is checked after a closed port or a call of hint(). */
+    /** How long a member has to respond when it is checked, because its port was closed or hint() was called. */
     hintMs: setting(500, 'ms', [10, 600_000]),
   },
   [
@@ -38,7 +51,7 @@ export const heartbeatConfig = defineConfig(
   ],
 );
 
-/** The settings of a failure detector by heartbeats, resolved. */
+/** The settings of a heartbeat detector, with the defaults filled in. */
 export type HeartbeatConfig = ConfigOf<typeof heartbeatConfig.table>;
 
 /** Options of `createHeartbeatDetector`. */
@@ -50,8 +63,9 @@ export interface HeartbeatOptions {
   readonly config?: Partial<HeartbeatConfig>;
 }
 
-/** A failure detector, and the links for the group. Heartbeats use the same links as the group's messages. */
+/** A failure detector that sends its heartbeats over the same links as the group's messages. */
 export interface HeartbeatDetector extends FailureDetector {
+  /** The links to pass to the group. They wrap the original links, and filter out the heartbeats. */
   readonly links: Links;
   watch(members: readonly GroupMember[]): void;
   /** Stops all heartbeats. Idempotent. */
@@ -59,9 +73,10 @@ export interface HeartbeatDetector extends FailureDetector {
 }
 
 /**
- * Creates a failure detector that does not need swim. Every member of the view sends heartbeats to all others, over the
- * links of the group, whose messages count as heartbeats, too. It suspects every crashed member, and no living one as
- * long as none is silent for longer than `suspectMs` (Chandra and Toueg 1996: eventually perfect).
+ * Creates a failure detector that does not need swim. Every member of the view sends heartbeats to all others, and the
+ * group's messages serve as heartbeats, too. The detector eventually suspects every crashed member. A running member
+ * that is silent for longer than `suspectMs` is suspected until it is heard again (an "eventually perfect" detector,
+ * Chandra and Toueg 1996).
  * @throws GrpError CONFIG_INVALID
  * @example
  * const detector = createHeartbeatDetector({ links, id });
@@ -71,8 +86,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
   const { links, clock = systemClock(), config } = checkOptions('createHeartbeatDetector', options, heartbeatChecks);
   const id = options.id as NodeId;
   const events = { suspect: new Events<NodeId>(), trust: new Events<NodeId>() };
-  const plain = encodeBeat(id, false);
-  const asking = encodeBeat(id, true);
+  const plainBeat = encodeBeat(id, { isAsking: false });
+  const askingBeat = encodeBeat(id, { isAsking: true });
   const advances = new Advances(links, 'incoming');
   let receive: ((from: Address, message: Uint8Array) => void) | undefined;
   const driver = drive<Input, Effect>({
@@ -80,7 +95,7 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     clock,
     perform(effect) {
       // If the queue to a peer is full, the heartbeat is dropped, because other messages are on their way.
-      if (effect.type === 'send') links.send(effect.to, effect.isAsking ? asking : plain);
+      if (effect.type === 'send') links.send(effect.to, effect.isAsking ? askingBeat : plainBeat);
       else if (effect.type === 'sample') {
         for (const from of advances.sample(effect.peers, clock.now())) {
           driver.push({ type: 'advance', from, at: effect.since });
@@ -99,7 +114,6 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
   });
   links.onReset((peer) => driver.push({ type: 'reset', peer }));
   return {
-    // The links for the group. They do not pass it heartbeats.
     links: {
       self: links.self,
       maxPayloadBytes: links.maxPayloadBytes,
@@ -134,7 +148,8 @@ export function createHeartbeatDetector(options: HeartbeatOptions): HeartbeatDet
     onTrust: (listener) => events.trust.on(listener),
     hint(member, reason) {
       checkValue('detector.hint', 'the member', member, is.string);
-      // Heartbeats measure silence already, and only `suspectMs` says how much of it is too much.
+      // Ignore hints that only report silence. They would shorten the timeout to `hintMs`, so a member that is merely
+      // busy could be excluded long before `suspectMs`.
       if (reason !== 'silent') driver.push({ type: 'hint', member });
     },
     close: () => driver.stop(),
@@ -157,38 +172,45 @@ const membersCheck = is.listOf(
 
 /** The first byte of a heartbeat. The group's messages start with other bytes. */
 const tag = 0x31;
-/** Each character of an id takes up to three bytes. */
+/** A heartbeat has two header bytes and an id. In UTF-8, each character of the id takes up to three bytes. */
 const beatBytesMax = 2 + 3 * idLengthMax;
 const text = new TextDecoder();
 
 type Input =
   | { readonly type: 'watch'; readonly members: readonly GroupMember[] }
+  /** A message has arrived. `id` is the sender's id if it was a heartbeat, and undefined for a message of the group. */
   | { readonly type: 'heard'; readonly from: Address; readonly id: NodeId | undefined; readonly isAsking: boolean }
-  /** A part of a long message has arrived, at this time or later. Heartbeats wait behind that message. */
+  /** Part of a long message has arrived, no earlier than `at`. */
   | { readonly type: 'advance'; readonly from: Address; readonly at: Millis }
   | { readonly type: 'hint'; readonly member: NodeId }
   | { readonly type: 'reset'; readonly peer: Address };
 
 type Effect =
   | { readonly type: 'send'; readonly to: Address; readonly isAsking: boolean }
+  /** Asks for an `advance` input for each of these peers whose long message has made progress since the last sample. */
   | { readonly type: 'sample'; readonly peers: readonly Address[]; readonly since: Millis }
   | { readonly type: 'suspect' | 'trust'; readonly member: NodeId };
 
+/** What the detector knows about one other member. */
 interface Watched {
   readonly member: GroupMember;
   heardAt: Millis;
-  /** The member is suspected if it sends nothing before this time. */
+  /** The member is suspected if nothing arrives from it before this time. */
   deadline: Millis;
   isSuspected: boolean;
-  /** The member may have restarted at the same address, so only a heartbeat with its id counts. */
+  /**
+   * The link was reset, so a new process may be running at the member's address. Until a heartbeat with the member's id
+   * arrives, other messages from that address do not prove that it is alive.
+   */
   isDoubtful: boolean;
-  /** Its deadline was extended since its last message, because this process was paused. */
+  /** `#extendDeadlines` has already extended the deadline during the member's current silence. */
   isExtended: boolean;
 }
 
 class HeartbeatMachine implements Machine<Input, Effect> {
   readonly #self: NodeId;
   readonly #config: HeartbeatConfig;
+  /** One timer for each member that is not suspected, and the timer `speak` for sending the next heartbeats. */
   readonly #deadlines = new Deadlines<NodeId | 'speak'>();
   readonly #watched = new Map<NodeId, Watched>();
   readonly #byAddress = new Map<Address, Watched>();
@@ -200,17 +222,18 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[] {
+    // If the heartbeat timer is more than a whole interval late, this process was paused.
     if (now - (this.#deadlines.get('speak') ?? now) > this.#config.intervalMs) this.#extendDeadlines(now);
     for (const input of inputs) {
       if (input.type === 'watch') this.#watch(input.members, now);
-      else if (input.type === 'heard') this.#heard(input, now);
-      else if (input.type === 'advance') this.#advance(input.from, input.at);
+      else if (input.type === 'heard') this.#onHeard(input, now);
+      else if (input.type === 'advance') this.#onAdvance(input.from, input.at);
       else if (input.type === 'hint') this.#hint(input.member, now);
-      else if (input.type === 'reset') this.#doubt(input.peer);
+      else if (input.type === 'reset') this.#onReset(input.peer);
     }
     for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now)) {
-      if (key === 'speak') this.#speak(now);
-      else this.#due(key, now);
+      if (key === 'speak') this.#sendHeartbeats(now);
+      else this.#checkDeadline(key, now);
     }
     const effects = this.#effects;
     this.#effects = [];
@@ -222,8 +245,9 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 
   /**
-   * This process was paused, and its timers fire before it reads the heartbeats that have arrived meanwhile. Each silence
-   * is extended only once, so that a process that is always late still notices crashes.
+   * Gives every member at least `hintMs` more, after this process was paused. Timers fire before the process reads the
+   * heartbeats that arrived during the pause, so it would otherwise suspect healthy members. Each silence is extended
+   * only once, so that a process that is always late still notices crashes.
    */
   #extendDeadlines(now: Millis): void {
     const deadline = now + this.#config.hintMs;
@@ -238,8 +262,8 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     const wanted = new Map(members.filter(({ id }) => id !== this.#self).map((member) => [member.id, member]));
     for (const [id, { member, isSuspected }] of this.#watched) {
       if (wanted.has(id)) continue;
-      // Ends the suspicion, so that the member can come back. If it has crashed, it is suspected again when it is
-      // watched again.
+      // End the suspicion, so that the member can rejoin. If it has really crashed, it is suspected again the next time
+      // that it is watched.
       if (isSuspected) this.#effects.push({ type: 'trust', member: id });
       this.#watched.delete(id);
       this.#byAddress.delete(member.address);
@@ -257,11 +281,11 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     else if (this.#deadlines.get('speak') === undefined) this.#deadlines.set('speak', now);
   }
 
-  #heard({ from, id, isAsking }: Extract<Input, { type: 'heard' }>, now: Millis): void {
+  #onHeard({ from, id, isAsking }: Extract<Input, { type: 'heard' }>, now: Millis): void {
     if (isAsking) this.#effects.push({ type: 'send', to: from, isAsking: false });
     const watched = this.#byAddress.get(from);
     if (watched === undefined) return;
-    // A member with another id responds from this address, so the watched one has ended.
+    // A different member now sends from this address, so the watched member has ended.
     if (id !== undefined && id !== watched.member.id) return this.#suspect(watched);
     if (watched.isDoubtful && id === undefined) return;
     watched.isDoubtful = false;
@@ -274,13 +298,18 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     this.#effects.push({ type: 'trust', member: watched.member.id });
   }
 
-  #advance(from: Address, at: Millis): void {
+  /** Extends the deadline of a member whose long message is still arriving, because its heartbeats queue behind it. */
+  #onAdvance(from: Address, at: Millis): void {
     const watched = this.#byAddress.get(from);
     if (watched === undefined || at <= watched.heardAt) return;
     watched.isExtended = false;
     watched.deadline = Math.max(watched.deadline, at + this.#config.suspectMs);
   }
 
+  /**
+   * Asks the member for a heartbeat, and shortens its deadline to `hintMs`. Does nothing if the deadline is already
+   * that close, or if the member was heard within the last millisecond.
+   */
   #hint(member: NodeId, now: Millis): void {
     const watched = this.#watched.get(member);
     if (watched === undefined || watched.isSuspected) return;
@@ -291,18 +320,18 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     this.#effects.push({ type: 'send', to: watched.member.address, isAsking: true });
   }
 
-  // The links have a new session, so the member may have restarted.
-  #doubt(peer: Address): void {
+  /** Handles the reset of a link. The member may have restarted, so this asks for a heartbeat, which shows its id. */
+  #onReset(peer: Address): void {
     const watched = this.#byAddress.get(peer);
     if (watched === undefined) return;
     watched.isDoubtful = true;
     this.#effects.push({ type: 'send', to: peer, isAsking: true });
   }
 
-  #due(id: NodeId, now: Millis): void {
+  #checkDeadline(id: NodeId, now: Millis): void {
     const watched = this.#watched.get(id);
     if (watched === undefined || watched.isSuspected) return;
-    // Messages only change `deadline`, not the timer, because that would cost more for each message.
+    // To keep messages cheap, they only move `deadline` and leave the timer alone. So the timer may fire too early.
     if (now < watched.deadline) return this.#deadlines.set(id, watched.deadline);
     this.#suspect(watched);
   }
@@ -314,7 +343,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
     this.#effects.push({ type: 'suspect', member: watched.member.id });
   }
 
-  #speak(now: Millis): void {
+  #sendHeartbeats(now: Millis): void {
     this.#effects.push({ type: 'sample', peers: [...this.#byAddress.keys()], since: now - this.#config.intervalMs });
     for (const { member } of this.#watched.values()) {
       this.#effects.push({ type: 'send', to: member.address, isAsking: false });
@@ -323,7 +352,7 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 }
 
-function encodeBeat(id: NodeId, isAsking: boolean): Uint8Array {
+function encodeBeat(id: NodeId, { isAsking }: { readonly isAsking: boolean }): Uint8Array {
   const name = new TextEncoder().encode(id);
   const bytes = new Uint8Array(2 + name.length);
   bytes.set([tag, isAsking ? 1 : 0]);

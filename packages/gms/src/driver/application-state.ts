@@ -1,3 +1,16 @@
+// Connects state transfers to the application's `capture` and `restore` callbacks.
+//
+// A new member receives the application's state from an existing member, the "donor". The donor calls such a transfer a
+// "donation". transfer/state-transfer.ts runs the protocol, but it is deterministic and cannot call the application.
+// group.ts therefore passes its effects to the two classes in this file, which push the results back as inputs:
+// - `Captures` runs on the donor. It captures the state, and reads one chunk each time that the protocol asks.
+// - `Restores` runs on the new member. It passes the chunks to the application, and reports how many bytes were
+//   consumed, which allows the donor to send more.
+//
+// A "reader" is an iterator from `messages()` or `events()`. Unlike a listener, it can lag behind the deliveries, and
+// so can a state that the application updates from it. Both classes therefore first wait for the readers to catch up.
+//
+// This file also has `valueState`, which builds the two callbacks for a state that is a single value.
 import { jsonCodec, type Address, type Codec, causeText, type Cancel, type GrpError } from '@grp/core';
 import {
   callbackError,
@@ -25,19 +38,19 @@ import { gmsError } from '../errors.ts';
 import type { Listeners } from './listeners.ts';
 import type { Input } from '../protocol/state.ts';
 
-/** An application's state that is one value, for new members. */
+/** The callbacks of `valueState`, for an application whose state is a single value. */
 export interface ValueState<State> {
-  /** Called between two deliveries. */
+  /** Returns the current state. Called between two deliveries. */
   capture(): State;
   /** Called before the first delivery, with the state that another member has captured. It may return a promise. */
   restore(state: State): unknown;
-  /** Default: JSON, in which a `Map`, a `Set`, a `bigint` and a typed array survive, too. */
+  /** Encodes the state. The default is JSON, extended to preserve a `Map`, a `Set`, a `bigint` and a typed array. */
   readonly codec?: Codec;
 }
 
 /**
- * Gives new members a state that is one value. It is encoded at once, so it should not be larger than some megabytes.
- * For a larger state, write a `StateTransfer`.
+ * Creates the option `state` for an application whose state is a single value. The value is encoded in one piece, so it
+ * should not be larger than a few megabytes. For a larger state, write a `StateTransfer`.
  * @example
  * let items = new Set<string>();
  * const state = valueState<Set<string>>({ capture: () => items, restore: (all) => (items = all) });
@@ -45,7 +58,7 @@ export interface ValueState<State> {
  */
 export function valueState<State>(state: ValueState<State>): StateTransfer {
   checkValue('valueState', 'the argument', state, is.objectWith('capture', 'restore'));
-  // The object may have further members, as the instance of a class has.
+  // Check only `codec`, because `state` may have other properties, for example if it is an instance of a class.
   const { codec: given = jsonCodec } = checkOptions('valueState', { codec: state.codec }, { codec: codecCheck });
   const codec = given === jsonCodec ? stateCodec : given;
   const comparedCodec = given === jsonCodec ? digestCodec : given;
@@ -68,30 +81,37 @@ export function valueState<State>(state: ValueState<State>): StateTransfer {
   return transfer;
 }
 
-/** A state that may know its digest. */
+/** A state that may calculate its own digest for `verify`, as a `valueState` does. */
 export interface DigestedState extends StateTransfer {
   readonly [stateDigest]?: () => Promise<number>;
 }
 
-/** A `valueState` changes only after its last chunk has arrived. Any other state may change with the first one. */
+/**
+ * Whether an interrupted transfer is sure to leave the application's state unchanged. A `valueState`, recognized by its
+ * digest method, changes only after the last chunk has arrived. Any other state may change with the first chunk.
+ */
 export function isRestoreAtomic(state: StateTransfer | undefined): boolean {
   return state === undefined || stateDigest in state;
 }
 
+/** The default codec of `valueState`. */
 const stateCodec: Codec = {
   encode(value) {
     try {
       return encodeState(value).bytes;
     } catch {
-      // A group has no log that could replace the state. So a new member gets what the older format can hold, with a
-      // warning.
+      // The older format accepts some values that the current format rejects, and warns if it changes them. That is
+      // better than failing, because a group has no log from which a new member could rebuild the state.
       return encodeOlderState(value).bytes;
     }
   },
   decode: (bytes) => decodeState(bytes).state,
 };
 
-/** Members of all releases must get the same digest, so a typed array counts as an object. */
+/**
+ * Replaces `stateCodec` for digests. It prefers the format of release 0.3.0, in which a typed array becomes a plain
+ * object, so that members of different releases calculate the same digest.
+ */
 const digestCodec: Codec = {
   ...stateCodec,
   encode(value) {
@@ -103,7 +123,10 @@ const digestCodec: Codec = {
   },
 };
 
-/** A member of an older release gets typed arrays as objects, as it does from a donor of 0.3.0. */
+/**
+ * Converts a chunk for a receiver that cannot read typed arrays. They become plain objects, as they would with a donor
+ * of release 0.3.0. A `valueState` is captured as a single chunk, so the chunk can be decoded on its own.
+ */
 function chunkFor({ level }: Receiver, chunk: Uint8Array): Uint8Array {
   const isTooNew = level < typedArrayLevel && levelOfState(chunk) === typedArrayLevel;
   return isTooNew ? encodeOlderState(decodeState(chunk).state).bytes : chunk;
@@ -113,9 +136,10 @@ type Chunks = Iterator<Uint8Array> | AsyncIterator<Uint8Array>;
 
 const nothing = new Uint8Array(0);
 
-/** What a transfer of the state needs of its member. */
+/** What `Captures` and `Restores` need from their member. */
 export interface TransferPorts {
   readonly state: StateTransfer | undefined;
+  /** Passes an input to the protocol machine. */
   readonly push: (input: Input) => void;
   readonly report: Report;
   readonly listeners: Listeners;
@@ -130,36 +154,43 @@ export const chunkCheck: Check = {
   wanted: 'a Uint8Array (for a state that is one value, use valueState)',
 };
 
-/** Captures the state now. Read the first chunk at once, because a generator begins only then. */
+/**
+ * Calls the application's `capture`. The caller must read the first chunk before the next delivery, because if
+ * `capture` is a generator, its body starts to run only then.
+ */
 export function capturedChunks(state: StateTransfer | undefined): Chunks {
   const chunks = state === undefined ? [] : callNow('capture', () => state.capture());
   checkValue('state', 'the result of capture', chunks, chunksCheck);
   return Symbol.asyncIterator in chunks ? chunks[Symbol.asyncIterator]() : chunks[Symbol.iterator]();
 }
 
-/** A new member, and the newest format level of states that it reads. */
+/** The address of a new member, and the newest format level of states that it can read (docs/upgrading.md). */
 interface Receiver {
   readonly to: Address;
   readonly level: number;
 }
 
-/** Captures states of the application, which are read chunk by chunk for new members. */
+/** The donor's side of state transfers. Several can run concurrently, each identified by its donation number. */
 export class Captures {
   readonly #ports: TransferPorts;
+  /** The captured states that are being read. */
   readonly #open = new Map<number, Chunks>();
   readonly #receivers = new Map<number, Receiver>();
-  /** Donations whose state is captured when the readers have caught up. */
+  /** Donations that wait for the readers to catch up. `isAsked` is set if `draw` was called during the wait. */
   readonly #waiting = new Map<number, { cancel: Cancel; isAsked: boolean }>();
-  /** A new member asks again every 50 ms, so an error is reported once until a transfer succeeds. */
-  #reported: string | undefined;
+  /**
+   * The message of the last reported error. A refused member asks again every 50 ms, so repetitions of the error are
+   * suppressed until a capture succeeds.
+   */
+  #lastReported: string | undefined;
 
   constructor(ports: TransferPorts) {
     this.#ports = ports;
   }
 
   /**
-   * Called between two deliveries. If readers of `messages()` or `events()` are behind, the capture waits until they
-   * have reached this position.
+   * Captures the state for a donation. Called between two deliveries. If readers are behind, the capture waits until
+   * they have processed exactly the messages that were delivered so far.
    */
   capture(donation: number, receiver: Receiver): void {
     const { state, listeners } = this.#ports;
@@ -169,13 +200,15 @@ export class Captures {
     this.#waiting.set(donation, wait);
     wait.cancel = listeners.whenRead((isInStep) => {
       this.#waiting.delete(donation);
-      // It is unknown whether the listeners or the readers keep the state. The new member asks again.
+      // If a listener received later messages during the wait, the state may already include them. The group cannot
+      // tell whether listeners or readers update the state, so the capture fails, and the new member asks again.
       if (!isInStep) return this.#fail(donation, gmsError('GMS_READER_BUSY'));
       this.#begin(donation);
       if (wait.isAsked) this.draw(donation);
     });
   }
 
+  /** Reads the next chunk of a donation, and passes it to the protocol machine as soon as it is available. */
   draw(donation: number): void {
     const wait = this.#waiting.get(donation);
     if (wait !== undefined) wait.isAsked = true;
@@ -186,21 +219,24 @@ export class Captures {
       const next = this.#open.get(donation)?.next();
       if (isThenable(next)) {
         void Promise.resolve(next)
-          .then((result) => this.#take(donation, result))
+          .then((result) => this.#forwardChunk(donation, result))
           .catch(failed);
-      } else if (next !== undefined) this.#take(donation, next);
+      } else if (next !== undefined) this.#forwardChunk(donation, next);
     } catch (cause) {
       failed(cause);
     }
   }
 
+  /** Releases a donation, whether it is complete or not. */
   end(donation: number): void {
     this.#waiting.get(donation)?.cancel();
-    if (this.#waiting.delete(donation)) this.#report(gmsError('GMS_READER_BUSY')); // the new member has given up
+    // If the donation was still waiting, the new member has given up before the readers caught up.
+    if (this.#waiting.delete(donation)) this.#report(gmsError('GMS_READER_BUSY'));
     const chunks = this.#open.get(donation);
     this.#open.delete(donation);
     this.#receivers.delete(donation);
-    const cleanUp = async (): Promise<unknown> => chunks?.return?.(); // of a generator
+    // If `capture` is a generator, this runs its `finally` blocks.
+    const cleanUp = async (): Promise<unknown> => chunks?.return?.();
     cleanUp().catch((cause: unknown) => this.#report(captureError(cause)));
   }
 
@@ -219,12 +255,13 @@ export class Captures {
     }
   }
 
-  #take(donation: number, { done, value }: IteratorResult<Uint8Array, unknown>): void {
+  #forwardChunk(donation: number, { done, value }: IteratorResult<Uint8Array, unknown>): void {
     if (!this.#open.has(donation)) return;
-    if (done === true) this.#reported = undefined;
+    if (done === true) this.#lastReported = undefined;
     else checkValue('state', 'a chunk of capture', value, chunkCheck);
     const receiver = this.#receivers.get(donation);
-    const bytes = done === true ? nothing : receiver === undefined ? value : chunkFor(receiver, value);
+    let bytes: Uint8Array = nothing;
+    if (done !== true) bytes = receiver === undefined ? value : chunkFor(receiver, value);
     if (receiver !== undefined && levelOfState(bytes) > receiver.level) {
       return this.#fail(donation, gmsError('GMS_STATE_TOO_NEW', { context: { address: receiver.to } }));
     }
@@ -238,11 +275,12 @@ export class Captures {
   }
 
   #report(error: GrpError): void {
-    if (error.message !== this.#reported) this.#ports.report(error);
-    this.#reported = error.message;
+    if (error.message !== this.#lastReported) this.#ports.report(error);
+    this.#lastReported = error.message;
   }
 }
 
+/** The ways in which the application's state can come to lack messages, as texts for GMS_STATE_INCOMPLETE. */
 const gaps = {
   lost: {
     reason: 'its only reader was too slow and has lost some',
@@ -270,26 +308,35 @@ export function captureError(cause: unknown): GrpError {
   return callbackError('Capturing the state', cause);
 }
 
-/** Passes the received state of the group to the application, one attempt after the other. */
+/**
+ * The new member's side of state transfers. If a transfer fails, the protocol begins another one with a higher transfer
+ * number. Chunks go directly to `restoreChunk` if the application has that callback and no reader is behind. Otherwise
+ * they are queued in a `Feed`.
+ */
 export class Restores {
   /** What the application threw when it last refused a state. */
   lastCause: unknown;
-  /** The application may have a part of a state. */
+  /** Set while a non-atomic restore has begun but none has succeeded, so the application may hold half a state. */
   isPartial = false;
   readonly #ports: TransferPorts;
   #feed: Feed | undefined;
-  /** The current transfer, if the application restores the state without promises. */
+  /** The current transfer, if its chunks go directly to `restoreChunk`. */
   #direct: { readonly transfer: number; isFirst: boolean } | undefined;
-  /** The application restores one state at a time. */
-  #last: Promise<unknown> = Promise.resolve();
-  /** Set while the state waits for the readers. */
+  /**
+   * Settles when the latest attempt has ended. The next attempt waits for it, so that calls of `restore` never overlap.
+   */
+  #lastAttempt: Promise<unknown> = Promise.resolve();
+  /** Ends the wait for the readers. Only set during that wait. */
   #endWait: Cancel | undefined;
 
   constructor(ports: TransferPorts) {
     this.#ports = ports;
   }
 
-  /** @param isBare the donor has no state, so the application keeps its own */
+  /**
+   * Begins to restore a state, and aborts the previous transfer.
+   * @param isBare no other member has a state, so the chunks are discarded and the application keeps its current state
+   */
   begin(transfer: number, isBare: boolean): void {
     const { push, listeners } = this.#ports;
     const state = isBare ? undefined : this.#ports.state;
@@ -301,16 +348,19 @@ export class Restores {
     }
     const feed = new Feed((bytes) => push({ type: 'consumed', transfer, bytes }));
     this.#feed = feed;
-    // Without a promise, so that members without a state join at once.
+    // This path avoids promises, so that a member with nothing to restore joins as soon as the last chunk arrives.
     if (state === undefined) return feed.skip(() => this.#succeed(transfer));
-    const attempt = (mustWait ? Promise.all([this.#last, this.#readersDone()]) : this.#last).then(async () => {
-      if (feed.isAborted) return;
-      this.#noteBegun(transfer);
-      await restoreFrom(state, feed);
-      await feed.skipRest();
-      this.#succeed(transfer);
-    });
-    this.#last = attempt.catch((cause: unknown) => {
+    const attempt = (mustWait ? Promise.all([this.#lastAttempt, this.#waitForReaders()]) : this.#lastAttempt).then(
+      async () => {
+        if (feed.isAborted) return;
+        this.#noteBegun(transfer);
+        await restoreFrom(state, feed);
+        // `restore` may have returned without reading all chunks.
+        await feed.skipRest();
+        this.#succeed(transfer);
+      },
+    );
+    this.#lastAttempt = attempt.catch((cause: unknown) => {
       if (!feed.isAborted) this.#fail(transfer, cause);
     });
   }
@@ -331,7 +381,7 @@ export class Restores {
     if (isLast) this.#succeed(transfer);
   }
 
-  /** The transfer is given up, and another one follows. */
+  /** Abandons the current transfer. If it was still waiting for the readers, reports them as the cause. */
   abort(): void {
     if (this.#endWait !== undefined) this.#ports.report(gmsError('GMS_READER_BUSY'));
     this.stop();
@@ -344,8 +394,11 @@ export class Restores {
     this.#direct = undefined;
   }
 
-  // Messages from before an exclusion must not be applied to the new state.
-  #readersDone(): Promise<void> {
+  /**
+   * Resolves when the readers have caught up, or when the transfer is abandoned. After an exclusion, a reader may still
+   * hold older messages, which the application must not apply to the new state.
+   */
+  #waitForReaders(): Promise<void> {
     return new Promise((resolve) => {
       const done = (): void => {
         this.#endWait = undefined;
@@ -391,13 +444,18 @@ function restoreChunk(
   callNow('restoreChunk', () => state?.restoreChunk?.(bytes, position));
 }
 
-/** The chunks of one state, as they arrive. The donor sends more when the application has read some. */
+/**
+ * Queues the chunks of one transfer, and is the iterable that the application's `restore` receives. It reports each
+ * chunk as consumed when the application takes it, so a slow `restore` applies backpressure to the donor.
+ */
 class Feed implements AsyncIterable<Uint8Array> {
   isAborted = false;
   readonly #consumed: (bytes: number) => void;
   readonly #chunks: Uint8Array[] = [];
   #isComplete = false;
+  /** Resumes the iterator if it waits for a chunk. */
   #wakeUp: () => void = () => {};
+  /** Set by `skip`. From then on, chunks are discarded instead of queued. */
   #onEnd: (() => void) | undefined;
   #onAbort: () => void = () => {};
 
@@ -419,14 +477,14 @@ class Feed implements AsyncIterable<Uint8Array> {
     this.#wakeUp();
   }
 
-  /** Drops the rest of the state, because nobody reads it. Calls `onEnd` at its end. */
+  /** Discards the rest of the state, and calls `onEnd` when the last chunk has arrived. */
   skip(onEnd: () => void): void {
     this.#onEnd = onEnd;
     for (const bytes of this.#chunks.splice(0)) this.#consumed(bytes.length);
     if (this.#isComplete) onEnd();
   }
 
-  /** Like `skip`. Resolves at the end of the state, or when the transfer is given up. */
+  /** Like `skip`, but resolves when the last chunk has arrived or the transfer is abandoned. */
   skipRest(): Promise<void> {
     return new Promise((resolve) => {
       this.#onAbort = resolve;

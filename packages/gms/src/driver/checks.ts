@@ -1,4 +1,6 @@
-// What a program may pass to a member.
+// Validates what an application passes to a member: the options of `createGroup`, `openGroup` and `join`, and the
+// messages that it sends. This file also creates the default member id, which must obey the same length limit as a
+// given id.
 import type { Address, Clock, Codec } from '@grp/core';
 import {
   callNow,
@@ -16,7 +18,7 @@ import { gmsError } from '../errors.ts';
 import type { GroupMachine } from '../protocol/machine.ts';
 import { hashText } from '../multicast/order-hash.ts';
 
-/** Other members drop messages with an id or a name of more than 512 characters. */
+/** Checks an id or a name. `max` must not exceed 512, because other members drop messages with longer ids or names. */
 function textCheck(max: number): Check {
   return is.such(
     `a string of 1 to ${max} characters`,
@@ -26,7 +28,10 @@ function textCheck(max: number): Check {
 
 export const idLengthMax = 510;
 
-/** The default id. Two members can have the same name and start, but not also the same address. */
+/**
+ * Returns the default id of a member: its name, the current time, and a hash of its address. The hash distinguishes two
+ * members that have the same name and start in the same millisecond.
+ */
 export function newMemberId(name: string, address: Address, clock: Clock): string {
   const suffix = `#${Math.round(clock.wallMs())}-${(hashText(address) >>> 0).toString(36)}`;
   return name.slice(0, idLengthMax - suffix.length) + suffix;
@@ -37,6 +42,7 @@ export const codecCheck: Check = is.objectWith('encode', 'decode');
 export const addressesCheck: Check = is.listOf(is.string);
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 
+/** The options that `createGroup` and `openGroup` have in common. */
 export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
   name: textCheck(496),
   id: idCheck,
@@ -50,6 +56,7 @@ export const memberChecks: OptionChecks<Omit<TypedGroupOptions, 'onError'>> = {
   codec: codecCheck,
 };
 
+/** The options of `createGroup`. It cannot encrypt, so it rejects `keys` rather than silently sending plain text. */
 export const optionChecks: OptionChecks<TypedGroupOptions & { readonly keys?: never }> = {
   ...memberChecks,
   onError: openChecks.onError,
@@ -78,7 +85,10 @@ export const joinChecks: OptionChecks<JoinOptions> = {
 
 const bytesCheck = { ...is.bytes, wanted: 'a Uint8Array or Buffer, because the group has no codec' };
 
-/** The bytes of a message. @throws GrpError ARGUMENT_INVALID, and what the codec throws */
+/**
+ * Returns the bytes of a message, which it encodes if the group has a codec.
+ * @throws GrpError ARGUMENT_INVALID, and what the codec throws
+ */
 export function payloadOf(message: unknown, codec: Codec | undefined): Uint8Array {
   const payload = codec === undefined ? message : callNow('codec.encode', () => codec.encode(message));
   if (payload instanceof Uint8Array) return payload;
@@ -88,8 +98,8 @@ export function payloadOf(message: unknown, codec: Codec | undefined): Uint8Arra
 }
 
 /**
- * Checks that the member is in a group that accepts messages.
- * @param mayWait whether the call can wait for the other nodes of a new group
+ * Throws unless the member is in a group that accepts messages.
+ * @param mayWait whether to accept the call while a newly created group still waits for its `expect` members
  * @throws GrpError GMS_NOT_JOINED, GMS_NO_QUORUM, GMS_TOO_FEW
  */
 export function checkMembership(machine: GroupMachine, mayWait: boolean): void {

@@ -1,4 +1,13 @@
-// `verify` of a member, and the digests that it calculates for others. The rules of the machine are in `marks.ts`.
+// Implements `group.verify()`, which checks that all members have the same application state.
+//
+// 1. The member on which `verify` is called (the "asker") begins a round, and sends a request to the leader.
+// 2. The leader sends all members a "mark", which names the last message that it has ordered.
+// 3. Each member immediately responds with `pending`, or with `unable` if it cannot take part.
+// 4. When it has delivered the marked message, it calculates a digest of its state, and responds with `done` and the
+// digest, or with `unable`.
+//
+// The messages are sent by transfer/marks.ts. This file has the asker's bookkeeping and the calculation of the digest,
+// which needs the application's `capture`.
 import { causeText, sleep, type Cancel, type Clock, type GrpError, type Millis, type NodeId } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { checkValue, within } from '@grp/core/edge';
@@ -17,30 +26,36 @@ import type { DigestResponse, Mark } from '../protocol/messages.ts';
 interface ComparisonPorts extends TransferPorts {
   readonly self: NodeId;
   readonly clock: Clock;
-  /** How long a member may be silent, and how long the readers may take to reach a mark. */
+  /**
+   * How long a round waits for a member's first response, and how long a digest waits for the application's iterators
+   * to reach the mark.
+   */
   readonly timeoutMs: Millis;
 }
 
-/** One request to the members of a view. */
+/** One attempt to collect the digests of all members of a view. */
 interface Round {
   readonly number: number;
   readonly view: View;
+  /** The latest response of each member. */
   readonly responses: Map<NodeId, DigestResponse>;
+  /** Cancels the timer that sets `isLate`. */
   readonly cancel: Cancel;
-  /** Members that have not responded are no longer waited for. */
+  /** `timeoutMs` has passed, so the round no longer waits for members that have not responded at all. */
   isLate: boolean;
 }
 
+/** The default timeout of `verify`. */
 const verifyMs: Millis = 60_000;
-/** After this much work, the member rests as long, so that messages and heartbeats are not delayed. */
+/** After hashing for this long, the member sleeps equally long, so that messages and heartbeats are not delayed. */
 const workMs: Millis = 2;
 
 /** Compares the states of all members. */
 export class Comparisons {
   readonly #ports: ComparisonPorts;
-  /** Calls at the same time share one comparison. */
+  /** The pending calls of `verify`. Concurrent calls share one round. */
   readonly #calls = new Set<Resolvers<GroupVerification>>();
-  /** Ends the calculation of a digest, by the member that has asked for it. */
+  /** Aborts the calculation of a digest, by the id of its asker. Each asker has at most one calculation. */
   readonly #calculations = new Map<NodeId, AbortController>();
   #round: Round | undefined;
   #roundCount = 0;
@@ -57,7 +72,7 @@ export class Comparisons {
     try {
       return await within({ timeoutMs, ...rest }, { clock, timedOut }, () => {
         this.#calls.add(call);
-        if (this.#round === undefined) this.#ask(view);
+        if (this.#round === undefined) this.#beginRound(view);
         return call.promise;
       });
     } finally {
@@ -70,22 +85,26 @@ export class Comparisons {
     const round = this.#round;
     if (round?.number !== response.round) return;
     round.responses.set(member, response);
-    this.#review(round);
+    this.#finishIfComplete(round);
   }
 
-  /** Marks end with their view, so the members are asked again. */
+  /** A view change discards all marks, so this aborts their calculations and restarts this member's round. */
   onView(view: View): void {
     this.#endCalculations();
-    if (this.#round !== undefined) this.#ask(view);
+    if (this.#round !== undefined) this.#beginRound(view);
   }
 
-  /** The link may have lost the request or a response. */
+  /** Restarts the round if the link to a member was reset, because the request or a response may have been lost. */
   onReset(peer: string): void {
     const view = this.#round?.view;
-    if (view?.members.some(({ address }) => address === peer)) this.#ask(view);
+    if (view?.members.some(({ address }) => address === peer)) this.#beginRound(view);
   }
 
-  /** Called between two deliveries. The application has the state at this position when its readers get there. */
+  /**
+   * Calculates the digest for a mark, and passes it to the protocol machine. Called right after the marked message was
+   * delivered. If the application reads messages from an iterator, its state reaches the mark only when the iterator
+   * does, so the calculation waits for that.
+   */
   digest(mark: Mark): void {
     const { state, listeners, clock, timeoutMs, push, report, self } = this.#ports;
     if (state === undefined) return push({ type: 'digested', mark, digest: undefined });
@@ -100,6 +119,7 @@ export class Comparisons {
     };
     const fail = (error: GrpError): void => {
       if (signal.aborted) return;
+      // If this member is the asker, its `verify` fails. Otherwise no call is waiting, so the error goes to `onError`.
       const isAwaited = mark.asker === self && mark.round === this.#round?.number;
       if (isAwaited) this.#fail(notVerified(causeText(error).replace(/\.$/, ''), error.cause ?? error));
       else report(error);
@@ -108,6 +128,7 @@ export class Comparisons {
     const cancelTimer = clock.wakeAt(clock.now() + timeoutMs, () => fail(gmsError('GMS_READER_BUSY')));
     const cancelWait = listeners.whenRead((isInStep) => {
       cancelTimer();
+      // `isInStep` is false if a listener received later messages during the wait, so the state may be past the mark.
       if (isInStep) digestOfState(state, clock, signal).then(end, (cause: unknown) => fail(captureError(cause)));
       else fail(gmsError('GMS_READER_BUSY'));
     });
@@ -119,19 +140,23 @@ export class Comparisons {
     this.#fail(gmsError('GMS_CLOSED'));
   }
 
-  #ask(view: View): void {
+  #beginRound(view: View): void {
     const { clock, timeoutMs, push } = this.#ports;
     this.#endRound();
     const cancel = clock.wakeAt(clock.now() + timeoutMs, () => {
       round.isLate = true;
-      this.#review(round);
+      this.#finishIfComplete(round);
     });
     const round: Round = { number: ++this.#roundCount, view, responses: new Map(), cancel, isLate: false };
     this.#round = round;
     push({ type: 'verify', round: round.number });
   }
 
-  #review({ view: { members }, responses, isLate }: Round): void {
+  /**
+   * Resolves the calls if the round is complete. A member that has responded with `pending` is waited for even in a
+   * late round, because hashing a large state takes time.
+   */
+  #finishIfComplete({ view: { members }, responses, isLate }: Round): void {
     const all = [...responses.values()];
     if (all.some(({ status }) => status === 'pending') || (all.length < members.length && !isLate)) return;
     const sequence = all[0]?.sequence;
@@ -162,12 +187,16 @@ export class Comparisons {
   }
 }
 
-/** It does not depend on the sizes of the chunks. */
+/**
+ * Returns the state's own digest if it has one (see `valueState`). Otherwise returns the CRC-32 of the captured bytes,
+ * which does not depend on how they are split into chunks.
+ */
 async function digestOfState(state: DigestedState, clock: Clock, signal: AbortSignal): Promise<number> {
   const own = state[stateDigest];
   if (own !== undefined) return own();
   const chunks = capturedChunks(state);
-  let [digest, restedAt] = [0, clock.now()];
+  let digest = 0;
+  let restedAt = clock.now();
   try {
     for (let next = await chunks.next(); next.done !== true && !signal.aborted; next = await chunks.next()) {
       checkValue('state', 'a chunk of capture', next.value, chunkCheck);
