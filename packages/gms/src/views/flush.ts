@@ -10,6 +10,8 @@
 //   member → proposer   accepted   a vote for the proposal
 //   proposer → all      install    the view is decided
 //
+// `propose` and `promise` are phase 1 of Paxos, and `sync` and `accepted` are phase 2. A "ballot" numbers one attempt.
+//
 // The proposer is normally the coordinator, which is the first member of the view that is not "out" (suspected, marked
 // as failed or declared dead). Any member can take over with a higher ballot. It must then adopt the accepted proposal
 // with the highest ballot, because that proposal may already have been decided.
@@ -261,7 +263,7 @@ export function onNeed(group: GroupState, from: Address, epoch: number, received
   const { table } = group;
   if (table === undefined) return;
   // A leaver that has dropped its backlog must not build up a new one. Unless the proposer asks, it sends only the
-  // messages before the cut that it has accepted.
+  // messages up to the cut of the proposal that it has accepted.
   const upTo = group.leave.stage === 'backlog-dropped' ? (group.flush.accepted?.proposal.cut ?? 0) : Infinity;
   const isProposer = table.rankAt(from) === group.flush.promised?.rank;
   if (epoch === table.view.id) return sendMissing(group, from, { epoch, received }, isProposer ? Infinity : upTo);
@@ -580,9 +582,9 @@ function sendSync(group: GroupState, ballot: Ballot, proposal: Proposal, to: Add
 /** Phase 2 at the proposer. Announces and installs the view once a quorum has accepted it. */
 function decide(group: GroupState, table: ViewTable, own: Proposing, proposal: Proposal): void {
   if (!isQuorum(group, table, own.accepts.size)) return;
-  // A quorum is not enough: every member that stays must also have accepted, which proves that it has the messages
-  // before the cut. Members deliver these on `install`, and `safe` delivery promises that the others have a message
-  // even if the first member to deliver it crashes.
+  // A quorum is not enough: every member that stays and is not out must also have accepted, which proves that it has
+  // the messages before the cut. Members deliver these on `install`, and `safe` delivery promises that the others have
+  // a message even if the first member to deliver it crashes.
   const isAwaitingMember = proposal.members.some(({ id, isJoiner }) => {
     const rank = isJoiner ? undefined : table.rankOf(id);
     return rank !== undefined && !own.accepts.has(rank) && !isOut(group, id);

@@ -80,7 +80,7 @@ export function learnSeeds(group: GroupState, seeds: readonly Address[]): void {
   group.search.seeds = seeds.filter((seed) => seed !== group.self.address);
 }
 
-/** Restarts the search after this node has lost its view. Asks `first`, the former members, and then the seeds. */
+/** Restarts the search after this node has lost its view. Asks `first`, then the former members, then the seeds. */
 export function searchAgain(group: GroupState, former: readonly Address[], first?: Address): void {
   group.search.former = first === undefined ? former : [first, ...former.filter((address) => address !== first)];
   startSearch(group, group.now + returnTimeoutMs);
@@ -288,7 +288,7 @@ export function learnContacts(group: GroupState, contacts: readonly Address[]): 
 }
 
 /**
- * Stops contacting a former member, because an unrelated deployment may reuse its address, and the two groups would
+ * Stops contacting a former member, because an unrelated deployment may reuse its address, and the two groups could
  * then merge. An address that is also a seed is still contacted. Does nothing if the member is in the view.
  */
 export function forgetMember(
@@ -390,8 +390,8 @@ export function resetOpening(group: GroupState): void {
  * Called before the first view of a group that has just been created. Its candidates have seen each other, so the
  * missing members are about to join. For `foundersMs`, messages are therefore queued instead of refused.
  *
- * This applies only to a node that has never been in a view. While the deadline is set, it has not sent any message, so
- * `onFoundersDeadline` can safely discard queued ones.
+ * This applies only to a node that has never been in a view. While the deadline is set, none of its queued messages has
+ * been sent, so `onFoundersDeadline` can safely discard them.
  */
 export function awaitFounders(group: GroupState): void {
   if (group.lastEpoch === 0) group.deadlines.set('founders', group.now + foundersMs);

@@ -13,7 +13,7 @@ import type { PresenceBody, PresenceState, StatePosition } from '../protocol/mes
 
 /** A group is "young" for this long, which is enough time to hear of any older group that it can reach. */
 const youthMs = 10_000;
-/** Ages that differ by less than this may differ only because of the network delay. */
+/** If two ages differ by less than this, the difference may be nothing but network delay. */
 const delayMaxMs = 1_000;
 
 interface Past {
@@ -32,9 +32,7 @@ export interface GroupStrength extends Past {
   readonly lineage: number;
 }
 
-/**
- * An `open` group accepts messages, a `waiting` one has too few members, and a `minority` is stuck in a view change.
- */
+/** An `open` group accepts messages, a `waiting` one does not yet, and a `minority` is blocked in a view change. */
 const stateRank: Readonly<Record<PresenceState, number>> = { open: 2, waiting: 1, minority: 0 };
 
 /**

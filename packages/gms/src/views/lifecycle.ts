@@ -94,7 +94,7 @@ const lineagesMax = 64;
 export const lastVoteMs = 1_000;
 /** How long the vote of an overdue leaver may be queued behind other messages before `dropBacklog` runs. */
 const backlogMs = 300;
-/** A smaller backlog is not worth dropping, because resetting the links would delay the vote more than it does. */
+/** A smaller backlog is not worth dropping, because it delays the vote less than a reset of the links would. */
 const backlogBytesMin = 16_384;
 const nobodyLeft = 'nobody is left who has the state';
 
@@ -448,7 +448,7 @@ function markOver(group: GroupState, epoch: number): void {
   if (group.over.size > lineagesMax) group.over.delete(group.over.keys().next().value as number);
 }
 
-/** Remembers the position of the application's state, so that it can continue if no other copy survives. */
+/** Remembers the position of the application's state, in case no other copy of the state survives. */
 function keepOwnState(group: GroupState): void {
   const { log, stateSince, foundedAt } = group;
   keepState(group, new Log(log.delivered, log.counts, log.hash.state), stateSince ?? foundedAt);

@@ -154,8 +154,8 @@ function acceptEnd(group: GroupState, table: ViewTable, message: Presence): void
 }
 
 /**
- * Any group that is in a view change reports itself as a `minority`. If the change takes long, the majority is lost
- * even though the failure detector may not have noticed. `minorityTimeoutMs` keeps a short one from ending the group.
+ * Any group that is in a view change reports itself as a `minority`, because it may have lost its majority without the
+ * failure detector noticing. `minorityTimeoutMs` prevents a brief view change from ending the group.
  */
 function presenceState(group: GroupState): PresenceState {
   if (group.blockedAt !== undefined) return 'minority';
@@ -216,16 +216,16 @@ export function continueAfterLoss(group: GroupState): void {
   const dueAt = unknown === 0 ? now : meeting.lostSince + config.recoverMs;
   if (now < dueAt) return deadlines.set('recover', dueAt);
   if (meeting.passedAt === undefined && passRecovery(group, table)) meeting.passedAt = now;
-  // Members up to release 0.6.0 ignore `recover`, so continue without the state if nobody else has done so in time.
+  // Members up to release 0.6.0 ignore `recover`. If no other survivor takes over in time, continue without the state.
   const ownTurnAt = meeting.passedAt === undefined ? now : meeting.passedAt + config.flushTimeoutMs;
   if (now < ownTurnAt) return deadlines.set('recover', ownTurnAt);
   continueAlone(group);
 }
 
 /**
- * If this survivor has no state, asks the next survivor (in a ring) to continue the group. Returns whether it did. If
- * it continued the group itself, restarted nodes could join and apply messages to their empty states before the
- * survivor with the state had joined.
+ * If this survivor has no state, asks the next survivor (in a ring) to continue the group. Returns whether it has sent
+ * that request. If a survivor without the state continued the group, restarted nodes could join and apply messages to
+ * their empty states before the survivor with the state had joined.
  */
 function passRecovery(group: GroupState, table: ViewTable): boolean {
   if (hasState(group)) return false;

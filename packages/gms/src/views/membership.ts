@@ -184,7 +184,7 @@ function holderOfName(group: GroupState, { id, name }: GroupMember): GroupMember
   return group.table?.view.members.find((other) => other.name === name && other.id !== id && !isOut(group, other.id));
 }
 
-/** Refuses the node if `holder` is proven to be running. Until then, its requests get no response. */
+/** Refuses the node if `holder` is proven to be running. Until then, the node is neither admitted nor refused. */
 function refuseNamesake(group: GroupState, holder: GroupMember, { id, address }: GroupMember): void {
   const { namesakes } = group.membership;
   const namesake = namesakes.get(holder.id);

@@ -13,8 +13,9 @@
 //   idle       undefined            does not measure            a message is pending for 1 s ("late") → measuring
 //   measuring  without `probe`      pings the leader, and       two quick responses, or 6 s with nothing late → idle
 //                                   counts the link's bytes     a late message and a low throughput → probing
-//   probing    with `probe`         sends rounds of test data   an early round fails → idle; the last → measuring
-//                                   to the other followers      a majority is fast → view change
+//   probing    with `probe`         sends rounds of test data   an early round fails → idle
+//                                   to the other followers      the last round fails → measuring
+//                                                               a majority is fast → view change
 //
 // A leader is excluded for its speed only if the others keep a quorum and the state, and have just moved data among
 // themselves much faster than the leader's saturated link does.
@@ -200,9 +201,10 @@ export function excludeLaggards(group: GroupState): void {
 }
 
 /**
- * Whether to exclude the slowest follower. With `safe` delivery, everyone waits for it long before the log is full. It
- * is excluded when it lags by `slowExcludeMs`, or as soon as it falls behind again after a recent cooldown. It stays if
- * the leader is stalled, because then all links may be slow, or if there is no state to replace what it would miss.
+ * Whether to exclude the slowest follower. With `safe` delivery, everyone waits for it long before the log is full. The
+ * follower is excluded when it lags by `slowExcludeMs`, or as soon as it falls behind again after a recent cooldown. It
+ * stays if flow control has stalled the leader, because then all links may be slow. It also stays if the leader has no
+ * state to replace the messages that the follower would miss.
  */
 function delaysSafeDelivery(group: GroupState, table: ViewTable): boolean {
   const { options, multicast, config } = group;
@@ -221,7 +223,7 @@ function lagMs({ speed, log, now }: GroupState): number {
 
 /**
  * Runs every `slowHintMs` while the leader is stalled, which means that flow control keeps it from ordering messages.
- * First has the failure detector check the slowest follower, and eventually excludes it.
+ * Asks the failure detector to check the slowest follower, and excludes that follower if the stall goes on.
  */
 export function onSlow(group: GroupState): void {
   const { table, deadlines, now, config, log } = group;
@@ -336,7 +338,7 @@ export function onCounted(group: GroupState, counts: LinkCounts): void {
   check.traffic = [...check.traffic, sample].slice(-trafficSamplesMax);
 
   const bytesPerSecond = Math.max(throughputOf(check.traffic), bytesPerSecondMin);
-  // If the leader's link speeds up during the probe, as it does after a packet loss, compare against the higher rate.
+  // The leader's link may recover from packet loss during the probe. If it speeds up, compare against the higher rate.
   if (check.probe !== undefined) check.probe.bytesPerSecond = Math.max(check.probe.bytesPerSecond, bytesPerSecond);
   const isSlow = check.onTime === 0 && check.traffic.length >= 2 && bytesPerSecond <= bytesPerSecondMax;
   if (isSlow && !check.wasQuick && check.probe === undefined) beginProbe(group, table, check, bytesPerSecond);
@@ -420,8 +422,8 @@ export function onEcho(group: GroupState, rank: number, echo: Echo): void {
 }
 
 /**
- * A round has timed out. An early round ends the whole check. The last round was a near miss, so the measurement
- * continues, and the next probe has a more accurate rate to compare against.
+ * A round has timed out. If it was an early round, the whole check ends. If it was the last round, the probe was a near
+ * miss, so the measurement continues and gives the next probe a more accurate rate to compare against.
  */
 export function onProbeDeadline({ speed }: GroupState): void {
   if (speed.leaderCheck?.probe === undefined) return;

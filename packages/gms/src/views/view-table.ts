@@ -10,7 +10,7 @@ import { hashText } from '../multicast/order-hash.ts';
  */
 export class ViewTable {
   readonly view: View;
-  /** The proposal that was decided as this view. It also says who joined, and which message ended the last view. */
+  /** The proposal that was decided as this view. It also says who joined, and which message ended the previous view. */
   readonly proposal: Proposal;
   /** Identifies the group and the view in each message that is sent in this view. */
   readonly stamp: Stamp;
