@@ -1,15 +1,17 @@
-// The promises of `join()` and `leave()`, with their timeouts, signals and seed lookups. The machine does the joining
-// (`lifecycle.ts`). This file turns calls into its inputs, and its effects into results.
+// Manages the promises of `join()` and `leave()`, with their timeouts, abort signals and seed lookups. The protocol
+// itself runs in the member's state machine (views/lifecycle.ts). `GroupNode` (group.ts) passes the application's calls
+// to this file, which turns them into inputs for the machine, and settles them when the machine reports an outcome.
 //
-// States of a join
+// A join is in one of three states:
+// - Pending (`#pendingJoin`): the member is looking for the group or receiving its state. Further calls of `join()`
+//   share this attempt. `onJoined` resolves it, and `failJoin` fails it.
+// - Failing (`#delayedRejections`): the join has failed, but the group may already have added this member, so the
+//   member leaves before the call rejects. The call rejects at `onOutside`, or after `leaveTimeoutMs` at the latest. A
+//   join that has nothing to leave skips this state.
+// - Resolved (`#firstJoin`): the caller has its view, although the seed lookup may still be running.
 //
-//   state     field                 the call                                 next
-//   pending   `#pendingJoin`        has begun a join that later calls share  `onJoined` → resolved; `failJoin` → failing
-//   failing   `#delayedRejections`  has failed, but the member leaves first  `onOutside`, `leaveTimeoutMs` → rejected
-//   resolved  `#firstJoin`          has its view; its lookup may still run
-//
-// At most one join is pending, and it can begin while earlier ones are failing. A failed join that no view can count is
-// rejected at once. An excluded member joins again by itself, so a call then only waits for that (`#rejoinWaiters`).
+// At most one join is pending, but it can begin while earlier ones are still failing. A member that the group has
+// excluded rejoins by itself, so a call of `join()` during that time only waits for the result (`#rejoinWaiters`).
 import type { Address, Clock, GrpError, Millis } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
@@ -22,10 +24,13 @@ import type { JoinDelay } from '../protocol/status.ts';
 interface JoiningOptions {
   readonly clock: Clock;
   readonly config: GmsConfig;
+  /** Passes an input to the state machine. */
   readonly push: (input: Input) => void;
   readonly network: { readonly resolve?: SeedResolver; readonly links: { readonly self: Address } };
   readonly machine: { readonly status: GroupStatus; mustLeaveAt(now: Millis): boolean };
+  /** Returns the last view that the application has seen. */
   readonly view: () => View | undefined;
+  /** Describes the step at which the join is stuck, for the timeout error. */
   readonly delay: () => JoinDelay;
 }
 
@@ -36,13 +41,16 @@ interface Deadline {
   readonly onTimeout: () => void;
 }
 
-/** Whom a member asks, and whether it may create the group. */
+/** The addresses that a joining member contacts, and the conditions under which it may create the group itself. */
 export interface JoinPlan {
   readonly seeds: readonly Address[];
   readonly founding: Founding | undefined;
 }
 
-/** Looks up the seeds. While that is slow, `onEarly` gets the plan with all addresses that are known so far. */
+/**
+ * Resolves the seeds to addresses. If that is slow, it calls `onEarly` in the meantime, each time with a plan that has
+ * all the addresses found so far.
+ */
 export type SeedLookup = (onEarly: (plan: JoinPlan) => void) => JoinPlan | Promise<JoinPlan>;
 
 const refusalTexts = {
@@ -53,7 +61,7 @@ const refusalTexts = {
   'name-taken': 'a running member already has its name',
 } as const;
 
-/** The running calls of `join()` and `leave()`, with their deadlines. */
+/** Tracks one member's unfinished calls of `join()` and `leave()`. */
 export class Joining {
   readonly #options: JoiningOptions;
   #pendingJoin: Resolvers<View> | undefined;
@@ -61,7 +69,10 @@ export class Joining {
   /** The first join that has resolved. Seeds that its lookup finds later still reach the machine. */
   #firstJoin: Resolvers<View> | undefined;
   readonly #rejoinWaiters = new Set<Resolvers<View>>();
-  /** Numbers the lists of seeds, so that a slow lookup does not replace a newer list. */
+  /**
+   * Each call of `learn` and each new join takes the next version (`given`). `applied` is the newest version in use.
+   * This prevents a slow lookup in `learn` from overwriting a newer list of seeds.
+   */
   readonly #seedVersions = { given: 0, applied: 0 };
   #pendingLeave: Resolvers<void> | undefined;
 
@@ -77,11 +88,14 @@ export class Joining {
     return this.#pendingLeave !== undefined;
   }
 
+  /** Starts a join, or waits for the join that is in progress. If the member has already joined, returns its view. */
   join(seeds: readonly string[], options: JoinOptions, lookUp = this.#lookupOf(seeds, options)): Promise<View> {
     const { signal, timeoutMs = this.#options.config.joinTimeoutMs } = options;
     const view = this.#options.view();
+    // The pending join has a deadline of its own, so a second caller does not need the default timeout.
     if (this.#pendingJoin !== undefined) return this.#awaitJoin(seeds, signal, options.timeoutMs ?? Infinity);
     if (this.#options.machine.status === 'excluded') return this.#awaitJoin(seeds, signal, timeoutMs);
+    // While an earlier join is failing, the member is about to leave, so its view is not a valid result.
     if (view !== undefined && this.#delayedRejections.size === 0) return Promise.resolve(view);
 
     const waiting = withResolvers<View>();
@@ -103,7 +117,7 @@ export class Joining {
     return waiting.promise;
   }
 
-  /** Waits for a join that this call has not begun. If the call gives up, that join continues. */
+  /** Waits for a join that this call did not start. A timeout or an abort rejects only this call, not the join. */
   #awaitJoin(seeds: readonly string[], signal: AbortSignal | undefined, timeoutMs: number): Promise<View> {
     const waiting = withResolvers<View>();
     const onTimeout = (): void => waiting.reject(this.#timeoutError(seeds, timeoutMs));
@@ -120,7 +134,10 @@ export class Joining {
     return gmsError('GMS_JOIN_TIMEOUT', { context: { timeoutMs, seeds: seeds.join(', '), step }, hint });
   }
 
-  /** Replaces the seeds. @throws GrpError GMS_SEEDS_INVALID */
+  /**
+   * Looks up new seeds and replaces the current ones with them.
+   * @throws GrpError GMS_SEEDS_INVALID
+   */
   async learn(seeds: readonly string[]): Promise<void> {
     const version = ++this.#seedVersions.given;
     const apply = ({ seeds: addresses }: JoinPlan): void => {
@@ -134,8 +151,9 @@ export class Joining {
   }
 
   /**
-   * While a lookup is slow, the member asks the seeds that it has, with all its options. It only creates no group meanwhile,
-   * because the late seeds may have one.
+   * Runs the seed lookup and starts the join. If the lookup is slow, the join starts early with the addresses found so
+   * far, and is updated as more arrive. An early plan keeps options such as `expect`, but does not let the member
+   * create the group, because a seed that is still unresolved may already belong to one.
    */
   async #joinWithLookup(lookUp: SeedLookup, waiting: Resolvers<View>): Promise<void> {
     const { push, network } = this.#options;
@@ -150,14 +168,17 @@ export class Joining {
       if (seeds.every((seed) => seed === network.links.self)) return;
       apply({ seeds, founding: founding && { ...founding, joinOnly: true, foundWith: undefined } });
     });
-    apply('seeds' in found ? found : await found); // without a lookup, the join begins in this tick
+    // Avoid `await` if the plan is already there, so that the join starts synchronously.
+    apply('seeds' in found ? found : await found);
   }
 
+  /** Creates the default lookup, which uses the `resolve` port. Without that port, the seeds are used as addresses. */
   #lookupOf(seeds: readonly string[], options: JoinOptions): SeedLookup {
     const { expect, nodes: given, joinOnly } = options;
     const foundWith = options.foundWith?.slice() as Address[] | undefined;
     const { clock } = this.#options;
     const { resolve, links } = this.#options.network;
+    // `unknownCount` is the number of seeds that have no address, or none yet. Each is assumed to be one more node.
     const planOf = (addresses: readonly Address[], unknownCount: number): JoinPlan => {
       const nodes = given ?? unknownCount + countNodes(links.self, addresses, new Set(seeds).size - unknownCount);
       // oxlint-disable-next-line typescript/no-unnecessary-type-conversion -- the checks accept numeric strings
@@ -179,7 +200,10 @@ export class Joining {
     };
   }
 
-  /** Always resolves. If nobody confirms the leave, the member ends as with `close()`. */
+  /**
+   * Starts a graceful leave. The promise never rejects. A timeout or an abort tells the machine that the leave is
+   * overdue, and the member then ends even if the others don't confirm the leave.
+   */
   leave({ signal, timeoutMs = 0 }: MulticastOptions): Promise<void> {
     if (this.#pendingLeave !== undefined) return this.#pendingLeave.promise;
     const waiting = withResolvers<void>();
@@ -190,6 +214,7 @@ export class Joining {
     return waiting.promise;
   }
 
+  /** Called when the member has joined or rejoined. Resolves all waiting calls of `join()`. */
   onJoined(): void {
     const view = this.#options.view();
     if (view !== undefined) for (const call of [this.#pendingJoin, ...this.#rejoinWaiters]) call?.resolve(view);
@@ -198,8 +223,11 @@ export class Joining {
   }
 
   /**
-   * Rejects the running `join`; false if there is none. A member that the group has already added leaves first, because
-   * the program may end at the rejection. It would then count as crashed, and block a group of two.
+   * Fails the pending join. Returns false if there is none.
+   *
+   * If the group may already have added this member, the rejection is delayed until the member has left. The
+   * application may exit as soon as `join()` rejects. The others would treat that as a crash, and in a group of two,
+   * the survivor would be blocked without a majority.
    */
   failJoin(cause: unknown): boolean {
     const { clock, config, machine } = this.#options;
@@ -218,12 +246,12 @@ export class Joining {
     return true;
   }
 
-  /** This member is in no view any more, so failed joins can reject. */
+  /** Called when there is no group left to leave. Rejects the joins that were waiting for that. */
   onOutside(): void {
     for (const reject of this.#delayedRejections) reject();
   }
 
-  /** The member has ended. */
+  /** Called when the member has left or was closed. Rejects every `join()`, and resolves a waiting `leave()`. */
   failAll(cause: GrpError): void {
     this.failJoin(cause);
     this.onOutside();
@@ -247,7 +275,13 @@ export class Joining {
   }
 }
 
-/** How many nodes this one and the addresses of so many seeds are. A name can give one node an IPv4 and an IPv6 address. */
+/**
+ * Estimates the number of nodes, including this one, from the `addresses` that `seedCount` seeds resolved to.
+ *
+ * Counting addresses would overestimate, because a host name can resolve to both an IPv4 and an IPv6 address of the
+ * same node. Counting seeds would underestimate, because one name can stand for many nodes. So this takes the largest
+ * of three counts: the nodes that the seeds name, the IPv4 addresses, and the IPv6 addresses.
+ */
 function countNodes(self: Address, addresses: readonly Address[], seedCount: number): number {
   const all = [...new Set([self, ...addresses])];
   const ipv6Count = all.filter((address) => address.startsWith('[')).length;
@@ -255,7 +289,10 @@ function countNodes(self: Address, addresses: readonly Address[], seedCount: num
   return Math.max(namedCount, ipv6Count, all.length - ipv6Count);
 }
 
-/** @param cause what the application threw when it refused the state */
+/**
+ * Converts the machine's reason for a failed join into the error for the application.
+ * @param cause what the application threw, if it refused to restore the group's state
+ */
 export function failureOf(failure: JoinFailure, cause: unknown): GrpError {
   if (failure.kind === 'state') return gmsError('GMS_STATE_REFUSED', { context: { reason: failure.reason }, cause });
   const advice = failure.reason === 'name-taken' && {

@@ -1,4 +1,14 @@
-// How the events of a member reach the program: listeners get them at once, and readers of an iterator later.
+// Passes a member's events to the application, which can consume them in two ways:
+// - A "listener" is a callback, registered with `on()` or `onBatch()`. It runs as soon as the event is emitted.
+// - A "reader" is an async iterator from `messages()` or `events()`. It has a buffer, so it can lag behind.
+//
+// Readers complicate state transfer. The application's state has to be captured, compared or restored at an exact
+// position in the stream of messages, but a reader may not have applied all messages up to that position yet. So
+// application-state.ts and comparisons.ts call `whenRead`, which sets a "stop": a barrier at the current position.
+// Readers that arrive at the stop wait there. When the last one arrives, the callback runs and they all continue.
+//
+// An iterator that the application has abandoned would block a stop forever. `#dropIdleReaders` ends such a reader if
+// the state cannot depend on it.
 import { Events, type Cancel, type Clock, type GrpError, type IterateOptions, type Millis } from '@grp/core';
 import { callbackError, checkOptions, checkValue, is, type Report, stoppable } from '@grp/core/edge';
 import type { DeliveredBatch, GroupEvent, GroupEvents } from '../api.ts';
@@ -18,18 +28,25 @@ const names: readonly (keyof GroupEvents)[] = [
 ];
 
 interface Reader {
-  /** The number of the last message that its loop has finished with. */
+  /**
+   * The position of the last message that the application has finished processing, which it shows by asking for the
+   * next event. Infinity once the reader has lost an event.
+   */
   position: number;
-  /** The number of the last message that it has got. */
+  /** The position of the last message that was yielded to the application. */
   given: number;
-  /** Messages that it has lost, if it must fail then. */
+  /** How many events were lost because the buffer overflowed. Stays 0 if the reader tolerates losses. */
   behind: number;
-  /** A `for await` loop reads it. However slow that is, it may keep the state. */
+  /**
+   * Whether a `for await` loop consumes this reader. A loop may be what maintains the state, so it is never dropped,
+   * however slow it is.
+   */
   isLoop: boolean;
-  /** Since when the program has not asked for the next event. */
+  /** Since when the reader has been waiting for the application to call `next()`. Ignored for loops. */
   idleSince: Millis | undefined;
+  /** Set by `#dropIdleReaders`. The next read then throws GMS_READER_DROPPED. */
   isDropped: boolean;
-  /** Frees the events that wait for it. */
+  /** Ends the underlying iterator, which frees its buffered events. */
   readonly end: () => void;
 }
 
@@ -37,21 +54,24 @@ interface ListenerPorts {
   readonly report: Report;
   readonly warn: (warning: GrpError) => void;
   readonly clock: Clock;
-  /** A reader that is not read for this time may be dropped. */
+  /** How long a reader must go unread before it may be dropped. */
   readonly idleMs: Millis;
 }
 
-/** A place between two messages, at which the readers wait for each other. */
+/** A barrier after the message at `position`. No reader passes it until all readers have reached it. */
 interface Stop {
   readonly position: number;
   readonly onReached: () => void;
-  /** Lets the waiting readers continue. */
+  /** One function for each reader that waits at this stop. Calling it lets that reader continue. */
   readonly releases: (() => void)[];
 }
 
 /** The listeners and readers of one member. */
 export class Listeners {
-  /** The only reader was a loop, and has lost messages. So the state lacks them until it is restored. */
+  /**
+   * Set when a `for await` loop has lost messages that no listener or other reader received. The application's state
+   * then lacks these messages, and must not be given to new members. A successful restore clears the flag.
+   */
   isStateIncomplete = false;
   readonly batches: Events<DeliveredBatch>;
   readonly #ports: ListenerPorts;
@@ -61,11 +81,14 @@ export class Listeners {
   readonly #eventReaders: Events<Event>;
   readonly #readers = new Set<Reader>();
   readonly #stops = new Set<Stop>();
-  /** Counts the messages for the program. Sequence numbers would not do, because they can fall after an exclusion. */
+  /**
+   * The number of messages emitted so far. All positions in this file use this count. Sequence numbers would not work,
+   * because they can go backwards when the member rejoins after an exclusion.
+   */
   #position = 0;
-  /** The last message that a listener has got, and not only a reader. */
+  /** The position of the last message that a listener received. */
   #heardPosition = 0;
-  /** The last message that neither a listener nor a loop has got. */
+  /** The position of the last message that was emitted while there was neither a listener nor a loop. */
   #unheardPosition = 0;
   #cancelIdleCheck: Cancel | undefined;
 
@@ -84,17 +107,20 @@ export class Listeners {
     this.batches = events();
   }
 
-  /** Whether anybody needs an object for each message. */
+  /** Whether any listener or reader needs an event for each message. Batch listeners do not. */
   get wantsMessages(): boolean {
     return this.#byName.message.listenerCount + this.#all.listenerCount + this.#readers.size > 0;
   }
 
-  /** Whether all readers have finished with all messages. */
+  /** Whether every reader has finished processing all messages emitted so far. */
   get areReadersDone(): boolean {
     return this.#haveReached(this.#position);
   }
 
-  /** @throws GrpError GMS_EVENT_UNKNOWN, ARGUMENT_INVALID */
+  /**
+   * Implements both `on(listener)`, which receives all events, and `on(name, listener)`.
+   * @throws GrpError GMS_EVENT_UNKNOWN, ARGUMENT_INVALID
+   */
   on(first: unknown, second: unknown): Cancel {
     if (typeof first === 'function') return this.#all.on(first as (event: Event) => void);
     if (!names.includes(first as keyof GroupEvents)) {
@@ -118,42 +144,43 @@ export class Listeners {
     if (this.#all.listenerCount > 0) this.#all.emit(event);
   }
 
-  /** Messages from now on. A reader that has missed one gets an error instead of the next one. */
+  /** Returns a reader of all future messages. If its buffer overflows, its next read throws GMS_READER_BEHIND. */
   messages(options: IterateOptions | undefined): AsyncIterableIterator<MessageEvent> {
-    return this.#read(this.#messageReaders, options, true);
+    return this.#read(this.#messageReaders, options, { failsAfterLoss: true });
   }
 
-  /** The same for all events, unless the program has said with `onDropped` that it can bear a loss. */
+  /** Like `messages`, but for all events. If the application passes `onDropped`, an overflow is not an error. */
   events(options: IterateOptions | undefined): AsyncIterableIterator<Event> {
-    return this.#read(this.#eventReaders, options, options?.onDropped === undefined);
+    return this.#read(this.#eventReaders, options, { failsAfterLoss: options?.onDropped === undefined });
   }
 
   /**
-   * Calls back when all readers have finished with the messages up to now, and before they get a later one. That may be
-   * at once.
-   * @param onReached gets false if a listener has had later messages meanwhile
+   * Calls `onReached` when all readers have finished with the messages emitted so far, and before any reader receives a
+   * later message. The call is synchronous if they have already finished. Returns a function that cancels the wait.
+   * @param onReached is passed false if a listener has received later messages in the meantime, in which case the state
+   * may already be past this position
    */
   whenRead(onReached: (isInStep: boolean) => void): Cancel {
     const position = this.#position;
     const stop: Stop = { position, onReached: () => onReached(this.#heardPosition <= position), releases: [] };
     this.#stops.add(stop);
     this.#dropIdleReaders();
-    return () => this.#lift(stop);
+    return () => this.#removeStop(stop);
   }
 
-  /** Readers still get the events that wait for them. */
+  /** Removes all listeners and stops. Readers still receive their buffered events, and then end. */
   close(): void {
     const lists = [this.#all, this.#messageReaders, this.#eventReaders, this.batches, ...Object.values(this.#byName)];
     for (const events of lists) events.close();
-    for (const stop of this.#stops) this.#lift(stop);
+    for (const stop of this.#stops) this.#removeStop(stop);
   }
 
   #read<Value extends Event>(
     events: Events<Value>,
     given: IterateOptions | undefined,
-    failsAfterLoss: boolean,
+    { failsAfterLoss }: { readonly failsAfterLoss: boolean },
   ): AsyncIterableIterator<Value> {
-    // `iterate` checks the others.
+    // `iterate` validates `bufferMax` and `signal`.
     const options = checkOptions('events', given, {
       onDropped: is.function,
       bufferMax: is.anything,
@@ -169,16 +196,18 @@ export class Listeners {
       end: () => void source.return(),
     };
     const onDropped = (count: number): void => {
-      const isOnlyOne = this.#readers.size === 1 && this.#heardPosition <= reader.given;
-      if (failsAfterLoss && reader.isLoop && isOnlyOne) this.isStateIncomplete = true;
-      // After a loss, its position is unknown, and so is any state that it keeps.
+      const isOnlyConsumer = this.#readers.size === 1 && this.#heardPosition <= reader.given;
+      if (failsAfterLoss && reader.isLoop && isOnlyConsumer) this.isStateIncomplete = true;
+      // After a loss, the reader's position is unknown, so stops no longer wait for it.
       reader.position = Infinity;
       if (failsAfterLoss) reader.behind += count;
       return options.onDropped?.(count);
     };
     const source = events.iterate({ ...options, onDropped });
     const iteration = this.#follow(reader, source, options.signal);
-    void iteration.next(); // starts the generator, so that `return` before the first event cleans up, too
+    // Start the generator now. Otherwise, calling `return()` before the first read would skip its `finally` block.
+    void iteration.next();
+    // `for await` calls this method, whereas code that calls `next()` by hand does not.
     iteration[Symbol.asyncIterator] = () => {
       reader.isLoop = true;
       return iteration;
@@ -186,7 +215,10 @@ export class Listeners {
     return stoppable(iteration, reader.end);
   }
 
-  /** The first value has no meaning. */
+  /**
+   * Yields the events of `source`, while it tracks the reader's position and waits at stops. The first value is a
+   * dummy, which `#read` consumes to start the generator.
+   */
   async *#follow<Value extends Event>(
     reader: Reader,
     source: AsyncGenerator<Value, void, void>,
@@ -194,7 +226,7 @@ export class Listeners {
   ): AsyncGenerator<Value, void, void> {
     const forget = (): void => {
       this.#readers.delete(reader);
-      this.#review();
+      this.#completeReachedStops();
     };
     const resume = (): void => {
       if (reader.isDropped) throw gmsError('GMS_READER_DROPPED');
@@ -216,7 +248,7 @@ export class Listeners {
         yield event;
         resume();
         if (isMessage) reader.position++;
-        this.#review();
+        this.#completeReachedStops();
       }
     } finally {
       signal?.removeEventListener('abort', forget);
@@ -231,8 +263,9 @@ export class Listeners {
   }
 
   /**
-   * Drops readers that hold up a stop because nobody reads them. The program has got their messages in another way, so
-   * the state does not depend on them. Repeats this while a stop waits.
+   * Drops each reader that blocks a stop because the application has not read it for `idleMs`. This is safe only if all
+   * its unread messages also went to a listener or a loop, so that the state does not depend on this reader. The check
+   * repeats on a timer for as long as there is a stop.
    */
   #dropIdleReaders(): void {
     const { clock, idleMs, warn } = this.#ports;
@@ -240,21 +273,22 @@ export class Listeners {
     for (const reader of this.#readers) {
       const isIdle = !reader.isLoop && now - (reader.idleSince ?? now) >= idleMs;
       const isInTheWay = [...this.#stops].some(({ position }) => reader.position < position);
-      if (!isIdle || !isInTheWay || this.#unheardPosition > reader.given) continue;
+      const mayHoldOnlyCopy = this.#unheardPosition > reader.given;
+      if (!isIdle || !isInTheWay || mayHoldOnlyCopy) continue;
       reader.isDropped = true;
       reader.end();
       this.#readers.delete(reader);
       warn(gmsError('GMS_READER_DROPPED'));
     }
-    this.#review();
+    this.#completeReachedStops();
     this.#cancelIdleCheck?.();
     if (this.#stops.size > 0) this.#cancelIdleCheck = clock.wakeAt(now + idleMs / 10, () => this.#dropIdleReaders());
   }
 
-  #review(): void {
+  #completeReachedStops(): void {
     for (const stop of this.#stops) {
       if (!this.#haveReached(stop.position)) continue;
-      this.#lift(stop);
+      this.#removeStop(stop);
       stop.onReached();
     }
   }
@@ -263,7 +297,7 @@ export class Listeners {
     return [...this.#readers].every((reader) => reader.position >= position);
   }
 
-  #lift(stop: Stop): void {
+  #removeStop(stop: Stop): void {
     this.#stops.delete(stop);
     if (this.#stops.size === 0) this.#cancelIdleCheck?.();
     for (const release of stop.releases.splice(0)) release();

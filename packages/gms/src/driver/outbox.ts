@@ -1,6 +1,7 @@
 import type { Address } from '@grp/core';
 import type { Links } from '../api.ts';
 
+/** The queue for one peer. It exists only while messages are waiting. */
 interface Box {
   readonly waiting: Uint8Array[];
   bytes: number;
@@ -10,13 +11,15 @@ interface OutboxOptions {
   readonly links: Links;
   /** The most bytes that may wait for one peer. */
   readonly bytesMax: number;
-  /** Called when too many bytes waited for a peer. All its messages were dropped, as if the links had a new session. */
+  /** Called after a peer's queue has exceeded `bytesMax` and was discarded. Treat this like a reset of the link. */
   readonly onOverflow: (peer: Address) => void;
 }
 
 /**
- * Messages for which the links have no room yet, in order, for each peer. They share memory with the log, and flow
- * control limits them. The limit here is for a peer that accepts no messages at all.
+ * Queues outgoing messages, in order for each peer, while the links have no room for them.
+ *
+ * The queues are normally cheap: the messages share their memory with the log, and the protocol's flow control limits
+ * their number. `bytesMax` is a safeguard against a peer that accepts no messages at all.
  */
 export class Outbox {
   readonly #options: OutboxOptions;
@@ -26,7 +29,10 @@ export class Outbox {
     this.#options = options;
   }
 
-  /** `isRetry`: dropped if older messages wait, because it repeats one of them. */
+  /**
+   * Sends a message, or queues it if the link is full or older messages are waiting. A retransmission (`isRetry`) is
+   * dropped if older messages are waiting, because the original is probably among them.
+   */
   send(to: Address, bytes: Uint8Array, isRetry: boolean): void {
     const box = this.#boxes.get(to);
     if (box === undefined) {
@@ -41,7 +47,7 @@ export class Outbox {
     this.#options.onOverflow(to);
   }
 
-  /** The links have room for this peer again. */
+  /** Called when the link to this peer has room again. Sends as many waiting messages as it accepts. */
   drain(peer: Address): void {
     const box = this.#boxes.get(peer);
     if (box === undefined) return;

@@ -1,3 +1,9 @@
+// Holds the promises of `multicast()` calls until this member delivers their messages. `GroupNode` (group.ts) registers
+// each call with `wait`, and reports the deliveries.
+//
+// A member numbers its outgoing messages ("requests") consecutively, and they are delivered in that order. So the
+// promises form a queue that is settled from the front. The numbers in it can have gaps, because `post()` uses a
+// request number without waiting for a receipt.
 import type { Cancel, Clock, GrpError } from '@grp/core';
 import type { MulticastOptions, Receipt } from '../api.ts';
 import { gmsError } from '../errors.ts';
@@ -9,18 +15,19 @@ interface Pending {
   readonly cleanUp: () => void;
 }
 
-/** Multicasts that wait for their delivery, in the order of their request numbers. */
 export class Receipts {
   readonly #clock: Clock;
+  /** The queue, which starts at `#head`. A call that has settled or given up leaves an undefined slot. */
   #pending: (Pending | undefined)[] = [];
   #head = 0;
+  /** The number of calls that are still waiting. */
   count = 0;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
-  /** Resolves when request `number` is delivered here. */
+  /** Resolves when this member delivers request `number`. A timeout or an abort ends the wait, but not the send. */
   wait(number: number, { signal, timeoutMs }: MulticastOptions = {}): Promise<Receipt> {
     return new Promise((resolve, reject) => {
       let cancelTimer: Cancel = () => {};
@@ -41,7 +48,11 @@ export class Receipts {
     });
   }
 
-  /** Own requests `first` … `first + count − 1` were delivered, the first of them as message `sequence`. */
+  /**
+   * Called when `count` of this member's requests, starting with number `first`, have been delivered. The first of them
+   * has the position `sequence` in the group's order. An older request that is still waiting was delivered while this
+   * member was out of the group, so its position is unknown and its call is rejected.
+   */
   delivered(first: number, count: number, sequence: number, view: number): void {
     for (let entry = this.#peek(); entry !== undefined && entry.number < first + count; entry = this.#peek()) {
       this.#take(entry);
@@ -50,7 +61,10 @@ export class Receipts {
     }
   }
 
-  /** Rejects requests before `next`. The received state may contain them, but their position in the order is unknown. */
+  /**
+   * Rejects the requests with numbers below `next`. The state that this member has received from another one may
+   * include them, but their positions in the order are unknown.
+   */
   covered(next: number, cause: GrpError): void {
     for (let entry = this.#peek(); entry !== undefined && entry.number < next; entry = this.#peek()) {
       this.#take(entry);
@@ -62,9 +76,10 @@ export class Receipts {
     this.covered(Infinity, cause);
   }
 
+  /** Returns the oldest call that is still waiting. */
   #peek(): Pending | undefined {
     while (this.#head < this.#pending.length && this.#pending[this.#head] === undefined) this.#head++;
-    // Compacts the list, which never becomes empty if a multicast is always in flight.
+    // Compact once half of the array is unused. Under constant load, the queue never becomes empty.
     if (this.#head * 2 > this.#pending.length) {
       this.#pending = this.#pending.slice(this.#head);
       this.#head = 0;

@@ -1,43 +1,51 @@
+// A member's in-memory copy of the group's totally ordered messages. The leader gives each message a sequence number,
+// which keeps rising across views, and sends the messages in frames. multicast.ts appends these frames to the `Log` and
+// delivers them from there. A view change (views/flush.ts) uses the log to retransmit what other members have missed.
+//
+// Three sequence numbers describe the log:
+// - `received`: this member has all messages up to here.
+// - `delivered`: it has passed all messages up to here to the application.
+// - `stable`: it knows that every member has received all messages up to here.
+//
+// Neither `delivered` nor `stable` exceeds `received`, but either can be ahead of the other. A frame is kept until it
+// is both delivered and stable. Delivering a frame also updates the `OrderHash`, with which members compare their
+// histories, and the `RequestCounts`, which prevent duplicate deliveries.
 import { invariant, type NodeId } from '@grp/core';
 import type { RequestCount } from '../protocol/messages.ts';
 import { eachPayload, segmentsOf, type OrderedMessage, type Segment } from '../protocol/frames.ts';
 import { OrderHash, type HashState } from './order-hash.ts';
 import type { ViewTable } from '../views/view-table.ts';
 
-/** The list of batches is compacted when this many slots, and half of all, are free. */
+/** The array of batches is compacted once at least this many slots, and at least half of all slots, are free. */
 const freeSlotsMin = 64;
 
-/** One ordered frame of the log, and the view in which its messages are delivered. */
+/** One frame from the leader. Its messages have the sequence numbers `first` to `last`, inclusive. */
 export interface Batch {
+  /** The view in which the messages are delivered. */
   readonly table: ViewTable;
   readonly first: number;
   readonly last: number;
   readonly message: OrderedMessage;
+  /** The parts of the frame. Each segment holds consecutive messages of one sender. */
   readonly segments: readonly Segment[];
 }
 
-/**
- * The log: all messages of the group in their order, numbered across all views. This member has the messages up to
- * `received`, has delivered those up to `delivered`, and knows that all members have those up to `stable`. It keeps
- * messages until they are both delivered and stable.
- */
 export class Log {
-  /** The last message that this member has received. */
   received: number;
   delivered: number;
   stable: number;
   /** For each sender, which requests have been delivered. */
   readonly counts: RequestCounts;
   hash: OrderHash;
-  /** Bytes of the batches that are kept. */
+  /** The total size of the frames in the log. */
   bytes = 0;
-  // A deque: from `#head` on, in order. Batches before it are free.
+  /** The batches in order, starting at index `#head`. The slots before it have been released. */
   #batches: (Batch | undefined)[] = [];
   #head = 0;
-  /** Index of the first batch that was not delivered. */
+  /** The index of the first batch that has not been delivered. */
   #next = 0;
 
-  /** A log that begins after `start`. */
+  /** Creates an empty log whose first message will have the sequence number `start + 1`. */
   constructor(start: number, counts: RequestCounts = new RequestCounts(), hash?: HashState) {
     this.received = start;
     this.delivered = start;
@@ -50,7 +58,7 @@ export class Log {
     return this.hash.hex;
   }
 
-  /** Adds the next frame. */
+  /** Adds a frame, which must directly follow the last received message. */
   append(table: ViewTable, message: OrderedMessage): Batch {
     invariant(message.first === this.received + 1, 'the log has no gaps');
     const last = message.first + message.count - 1;
@@ -61,17 +69,17 @@ export class Log {
     return batch;
   }
 
-  /** The next batch to deliver if it ends at or before `limit`; from then on it counts as delivered. */
+  /** Marks the next batch as delivered and returns it. Returns undefined if there is none that ends by `limit`. */
   deliverNext(limit: number): Batch | undefined {
     const batch = this.#batches[this.#next];
     if (batch === undefined || batch.last > limit) return undefined;
     this.#next++;
     this.delivered = batch.last;
-    this.#takeIn(batch);
+    this.#recordDelivery(batch);
     return batch;
   }
 
-  /** Drops the batches that all members hold and that were delivered here. Returns their frames. */
+  /** Advances `stable`, and removes the batches that are both stable and delivered. Returns their frames. */
   release(stable: number): readonly Uint8Array[] {
     this.stable = Math.max(this.stable, stable);
     const limit = Math.min(this.stable, this.delivered);
@@ -91,7 +99,7 @@ export class Log {
     return frames;
   }
 
-  /** The kept batches after `sequence`, in order. */
+  /** Yields the batches in the log that begin after `sequence`, in order. */
   *after(sequence: number): Generator<Batch> {
     for (let index = this.#head; index < this.#batches.length; index++) {
       const batch = this.#batches[index] as Batch;
@@ -99,13 +107,16 @@ export class Log {
     }
   }
 
-  /** Whether all messages after `sequence` are still kept. */
+  /** Whether none of the messages after `sequence` has been released, so that they can still be retransmitted. */
   holdsAfter(sequence: number): boolean {
     const first = this.#batches[this.#head]?.first ?? this.received + 1;
     return first <= sequence + 1;
   }
 
-  /** Drops the messages after the cut. They were never delivered and will be sent again. */
+  /**
+   * Removes the messages after `cut`, the last message that the members have agreed to deliver in the old view. Their
+   * senders send them again in the next view.
+   */
   truncate(cut: number): void {
     invariant(this.delivered <= cut, 'nothing behind the cut was delivered');
     while (this.received > cut) {
@@ -116,13 +127,18 @@ export class Log {
     this.stable = Math.min(this.stable, this.received);
   }
 
-  /** The counts after exactly the messages up to `cut` have been delivered. It must not be below `stable`. */
+  /**
+   * Returns the request counts as they would be if exactly the messages up to `cut` had been delivered. `cut` must not
+   * be below `stable`, because the batches that are needed may then have been released.
+   */
   countsAt(cut: number): RequestCounts {
     const counts = this.counts.copy();
+    // If `cut` is ahead of `delivered`, add the batches in between.
     for (let index = this.#next; index < this.#batches.length; index++) {
       const batch = this.#batches[index] as Batch;
-      if (batch.last <= cut) countIn(counts, batch);
+      if (batch.last <= cut) addToCounts(counts, batch);
     }
+    // If `cut` is behind `delivered`, undo the batches in between, newest first.
     for (const { table, last, segments } of [...this.after(cut)].toReversed()) {
       if (last > this.delivered) continue;
       for (const { rank, first } of segments.toReversed()) counts.set(table.memberAt(rank).id, first);
@@ -130,7 +146,10 @@ export class Log {
     return counts;
   }
 
-  /** Continues after the state of another member, which contains all messages up to `sequence`. */
+  /**
+   * Skips ahead after a state transfer. The received state already reflects all messages up to `sequence`, so they are
+   * marked as delivered, and the hash and the counts are replaced by those that came with the state.
+   */
   begin(sequence: number, hash: HashState, counts: RequestCounts): void {
     invariant(sequence <= this.received, 'a state is taken over when the log reaches as far');
     while ((this.#batches[this.#next]?.last ?? Infinity) <= sequence) this.#next++;
@@ -140,7 +159,8 @@ export class Log {
     this.release(this.stable);
   }
 
-  #takeIn(batch: Batch): void {
+  /** Adds a delivered batch to the order hash and to the request counts. */
+  #recordDelivery(batch: Batch): void {
     const { message, segments, table } = batch;
     const { frame } = message;
     const view = new DataView(frame.buffer, frame.byteOffset, frame.length);
@@ -150,11 +170,11 @@ export class Log {
       const sender = table.hashes[segment.rank] ?? 0;
       eachPayload(frame, segment, (start, end) => hash.add(sequence++, sender, view, start, end));
     }
-    countIn(this.counts, batch);
+    addToCounts(this.counts, batch);
   }
 }
 
-function countIn(counts: RequestCounts, { table, segments }: Batch): void {
+function addToCounts(counts: RequestCounts, { table, segments }: Batch): void {
   for (const { rank, first, count } of segments) {
     const member = table.view.members[rank];
     if (member !== undefined) counts.set(member.id, first + count);
@@ -162,10 +182,12 @@ function countIn(counts: RequestCounts, { table, segments }: Batch): void {
 }
 
 /**
- * For each member, the number of its next request that was not delivered. With it, a request that is sent again is
- * delivered only once, even after a change of the leader, an exclusion or a state transfer. Former members stay known
- * for a while, because an excluded one comes back with its unsent messages. All members forget the same former ones, in
- * the order of the views.
+ * For each member, the number of its next undelivered request. A "request" is a message on its way to the leader, and
+ * each sender numbers its requests consecutively. The counts ensure that a retransmitted request is delivered only
+ * once, even across a change of leader, an exclusion or a state transfer.
+ *
+ * The counts of former members are kept for a while, because an excluded member rejoins and retransmits its requests.
+ * All members evict the same former members, in the order in which these left the view.
  */
 export class RequestCounts {
   readonly #next: Map<NodeId, number>;
@@ -189,11 +211,15 @@ export class RequestCounts {
     this.#next.set(id, next);
   }
 
-  /** A view was installed. Its members continue with at least these numbers. Former members may be forgotten. */
+  /**
+   * Called when a view is installed. Raises each member's count to at least its `nextRequest`, and evicts the oldest
+   * former members if there are more than `goneMax`.
+   */
   install(members: readonly { readonly id: NodeId; readonly nextRequest: number }[], goneMax: number): void {
     const ids = new Set(members.map(({ id }) => id));
     const left = [...this.#next.keys()].filter((id) => !ids.has(id) && !this.#gone.has(id));
-    for (const id of left.toSorted()) this.#gone.add(id); // sorted, because members may know them in different orders
+    // Sort, because the order of `#next` can differ between members, and all must evict in the same order.
+    for (const id of left.toSorted()) this.#gone.add(id);
     for (const { id, nextRequest } of members) {
       this.#gone.delete(id);
       this.#next.set(id, Math.max(this.#next.get(id) ?? 0, nextRequest));
@@ -205,7 +231,7 @@ export class RequestCounts {
     }
   }
 
-  /** Former members first, in their order, then the present ones. */
+  /** Serializes the counts: first the former members, oldest first, and then the current members. */
   list(): RequestCount[] {
     const entry = (id: NodeId): RequestCount => ({ id, next: this.#next.get(id) as number });
     const members = [...this.#next.keys()].filter((id) => !this.#gone.has(id));
@@ -219,7 +245,7 @@ export class RequestCounts {
     for (const id of other.#gone) this.#gone.add(id);
   }
 
-  /** From the list of another member. `members` are those of the view. */
+  /** Rebuilds the counts from another member's `list()`. Any id that is not in `members` is a former member. */
   static from(list: readonly RequestCount[], members: ReadonlySet<NodeId>): RequestCounts {
     const gone = list.filter(({ id }) => !members.has(id)).map(({ id }) => id);
     return new RequestCounts(new Map(list.map(({ id, next }) => [id, next])), gone);

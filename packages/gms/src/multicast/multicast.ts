@@ -1,3 +1,18 @@
+// Totally ordered multicast within one view, with the leader as the sequencer (PROTOCOL.md, "Within a view"). The state
+// machine (protocol/machine.ts) calls the `on…` handlers for each input, and `orderAndDeliver` at the end of each step.
+//
+// A message normally takes this path:
+// 1. Its sender sends it to the leader in a `request` (`sendOwn`).
+// 2. The leader queues it (`onRequest`), numbers it, and sends it to all members in an `ordered` frame (`order`).
+// 3. Each member appends the frame to its log (`onOrdered`), and sends the leader an `ack` (`acknowledge`).
+// 4. Once all members have the message, it is "stable". The leader announces that, and all members free it (`release`).
+//
+// With the delivery level `agreed`, a member delivers the message after step 3. With `safe`, it waits for step 4. After
+// a loss, a member asks for missing frames with `need`, and the leader asks for missing requests with `resend`.
+//
+// A member's "rank" is its index in the view, and the leader has rank 0. While the members agree on the next view
+// (views/flush.ts), `group.blockedAt` is set, and no new messages are ordered or delivered. They also agree on the
+// "cut", the last message of the old view. `deliver` reports the new view to the application right after that message.
 import type { Address } from '@grp/core';
 import type { ViewChange } from '../api.ts';
 import type { GroupMessage } from '../protocol/messages.ts';
@@ -15,42 +30,46 @@ import { requestMessage } from './send-queue.ts';
 import { Pace, Sequencer } from './sequencer.ts';
 import { drop, emit, logEvent, tryRepeat, send, type GroupState } from '../protocol/state.ts';
 
-// Messages within a view: requests to the leader, ordered messages from the leader, acknowledgements, stability and
-// deliveries. Installs each view at its position between the deliveries.
-
 /**
- * Up to this many members, the leader orders messages at once. Waiting for fuller frames would cost more than it saves.
+ * In a view of up to this many members, the leader does not hold requests back to fill its frames (`Pace.isDue`). The
+ * delay would cost more than it saves.
  */
 const fewMembers = 8;
 
-/** The rank of the member that has confirmed the fewest messages. */
+/** Returns the rank of the follower that has acknowledged the fewest messages. Only the leader knows this. */
 export function slowest(group: GroupState): number {
   const { multicast } = group;
   const least = Math.min(...multicast.acks.filter((_, rank) => rank !== 0));
   return multicast.acks.indexOf(least, 1);
 }
 
+/** Queues a member's request at the leader. A request also carries its sender's acknowledgement. */
 export function onRequest(group: GroupState, rank: number, from: Address, message: RequestMessage): void {
   const { multicast } = group;
   noteAck(group, rank, message.received);
-  if (multicast.sequencer === undefined || group.blockedAt !== undefined) return; // the sender repeats it
+  // It is safe to ignore the request, because the sender retransmits it in the next view.
+  if (multicast.sequencer === undefined || group.blockedAt !== undefined) return;
   const { first, count, frame } = message;
   const acceptance = multicast.sequencer.accept({ rank, first, count, body: bodyOf(message), received: frame });
   if (acceptance !== 'gap') return;
 
-  // All requests that are under way show the same gap, and each `resend` costs a whole window.
+  // Every request in flight behind the lost one reveals the same gap. Rate-limit the response, because each `resend`
+  // makes the sender retransmit its whole send window.
   const nextRequest = multicast.sequencer.expected(rank);
   if (tryRepeat(group, `resend ${from} ${message.epoch} ${nextRequest}`, group.config.flushTimeoutMs)) {
     send(group, from, { kind: 'resend', nextRequest });
   }
 }
 
-/** From the leader, or from another member that fills a gap. The frames are the same. */
+/**
+ * Appends a frame to the log. It comes from the leader, or from another member that retransmits it. A duplicate is
+ * ignored. A frame that follows a gap is dropped, and the missing messages are requested.
+ */
 export function onOrdered(group: GroupState, from: Address, message: OrderedMessage): void {
   const { log, table } = group;
   if (message.first + message.count - 1 <= log.received) return;
   if (table === undefined || message.first !== log.received + 1) return need(group, from);
-  hold(group, table, message);
+  appendToLog(group, table, message);
   group.multicast.unackedBytes += message.frame.length;
   if (group.blockedAt === undefined) learnStable(group, message.stable);
 }
@@ -59,23 +78,27 @@ export function onAck(group: GroupState, rank: number, { received }: AckMessage)
   noteAck(group, rank, received);
 }
 
+/** Handles the leader's `stable` message. It also names the leader's last message, which reveals a lost final frame. */
 export function onStable(group: GroupState, from: Address, { stable, last }: StableMessage): void {
   if (group.blockedAt !== undefined) return;
   learnStable(group, stable);
   if (last > group.log.received) need(group, from);
 }
 
-/** Requests the messages after the last received one. */
+/** Asks a peer to retransmit everything after the last message in the log. The request is rate-limited. */
 export function need(group: GroupState, from: Address): void {
+  // A member whose leave is overdue may have reset its links so that its vote gets through (`dropBacklog` in
+  // views/lifecycle.ts). It must not fill them up again, unless it leads the view change itself.
   if (group.leave.stage === 'backlog-dropped' && group.flush.proposing === undefined) return;
   if (tryRepeat(group, `need ${from}`)) send(group, from, { kind: 'need', received: group.log.received });
 }
 
-/** The links to this peer have a new session, so each side may lack the last messages of the other. */
+/** Called when the link to a peer was reset, which may have lost the latest messages in both directions. */
 export function onMemberReset(group: GroupState, peer: Address): void {
   const { table } = group;
   if (table?.rankAt(peer) === undefined) return;
-  confirmView(group, table, peer); // a peer that has continued without this member responds with `excluded`
+  // Repeat the last `ack`. If the peer has moved on to a view without this member, it responds with `excluded`.
+  confirmView(group, table, peer);
   if (peer !== table.leader.address) return;
 
   need(group, peer);
@@ -89,7 +112,8 @@ export function orderAndDeliver(group: GroupState): void {
   multicast.hasRequested = false;
   if (group.table !== undefined && group.blockedAt === undefined) {
     updateStable(group);
-    release(group); // before ordering, because the memory in use limits it
+    release(group); // first, because `order` stops when the log is full
+    // A group is open when it has enough members to accept messages. A member is settled when it has the state.
     const { isOpen } = group.opening;
     if (group.isSettled && isOpen) sendOwn(group, group.table);
     if (multicast.sequencer !== undefined && isOpen) order(group, group.table, multicast.sequencer);
@@ -100,12 +124,18 @@ export function orderAndDeliver(group: GroupState): void {
   watchQueue(group);
 }
 
-/** One round orders at most a window. An acknowledgement starts the next round, but a member that is alone gets none. */
+/**
+ * Whether `orderAndDeliver` must run again in this step. One run orders at most a send window of messages. Normally, an
+ * acknowledgement triggers the next run, but a member that is alone in its view never receives one.
+ */
 export function hasMoreToOrder({ table, multicast, own }: GroupState): boolean {
   return table?.size === 1 && multicast.hasOrdered && !own.isDrained;
 }
 
-/** A comparison of the states needs the same place between two deliveries on all members. */
+/**
+ * Delivers up to each pending mark, and requests a digest of the application's state there. A mark is the position at
+ * which `verify()` compares the states, so every member must take its digest after exactly that message.
+ */
 function deliverToMarks(group: GroupState): void {
   const { marks } = group.multicast;
   for (let mark = marks[0]; mark !== undefined; mark = marks[0]) {
@@ -116,14 +146,16 @@ function deliverToMarks(group: GroupState): void {
   }
 }
 
-/** Delivers all messages that may be delivered, and installs the views between them. */
+/** Delivers the messages that are ready, up to `upTo`, and reports each queued view at its position among them. */
 export function deliver(group: GroupState, upTo = Infinity): void {
   const { log, options, multicast } = group;
   if (!group.isSettled) return;
   for (;;) {
     const install = multicast.installs[0];
-    const open = options.delivery === 'agreed' ? (group.blockedAt ?? log.received) : log.stable;
-    const limit = install?.table.proposal.cut ?? Math.min(open, upTo);
+    const deliverable = options.delivery === 'agreed' ? (group.blockedAt ?? log.received) : log.stable;
+    // If a view is queued, first deliver everything up to its cut. This is correct with `safe` too, because a view is
+    // decided only when all remaining members have these messages.
+    const limit = install?.table.proposal.cut ?? Math.min(deliverable, upTo);
     for (let batch = log.deliverNext(limit); batch !== undefined; batch = log.deliverNext(limit)) {
       emit(group, { type: 'deliver', batch });
     }
@@ -135,7 +167,10 @@ export function deliver(group: GroupState, upTo = Infinity): void {
   release(group);
 }
 
-/** A view was decided. It is installed after all earlier messages have been delivered. */
+/**
+ * Called when this member enters a view. Resets the multicast state for it, and queues the view for `deliver`, which
+ * reports it to the application after all earlier messages.
+ */
 export function queueView(group: GroupState, table: ViewTable, change: ViewChange): void {
   const { multicast } = group;
   multicast.installs.push({ table, change });
@@ -155,7 +190,10 @@ export function queueView(group: GroupState, table: ViewTable, change: ViewChang
   for (const key of ['ack', 'stable', 'slow'] as const) group.deadlines.delete(key);
 }
 
-/** Notifies the leader, and the sender of the view, that it is installed. */
+/**
+ * Sends an `ack` to the leader and to `broughtBy`, the peer that sent the view. It shows them that this member has
+ * installed the view, and which messages it has.
+ */
 export function confirmView(group: GroupState, table: ViewTable, broughtBy: Address | undefined): void {
   const { log } = group;
   const message: AckMessage = { kind: 'ack', ...table.stamp, received: log.received };
@@ -165,14 +203,19 @@ export function confirmView(group: GroupState, table: ViewTable, broughtBy: Addr
 }
 
 /**
- * A member of any release responds to its own view with `ack`. That response arrives after all messages that are under way
- * between the two. A node that has dropped out responds with `leave`.
+ * Pings a member by sending it the current view again, to which members of every release respond with `ack`. Links are
+ * FIFO, so the response arrives after all messages that are already in flight between the two. A node that has dropped
+ * out of the group responds with `leave`.
  */
 export function ping(group: GroupState, table: ViewTable, to: Address): void {
-  send(group, to, { kind: 'install', proposal: table.proposal }, true);
+  const isRetry = true;
+  send(group, to, { kind: 'install', proposal: table.proposal }, isRetry);
 }
 
-/** The state is complete. The newest view before it becomes the first one that the application sees. */
+/**
+ * Called when a joining member has restored a state that includes all messages up to `sequence`. Of the views that were
+ * queued up to that position, only the newest is kept. It becomes the first view that the application sees.
+ */
 export function beginDeliveries(group: GroupState, sequence: number): void {
   const { multicast } = group;
   const before = multicast.installs.filter(({ table }) => table.proposal.cut <= sequence);
@@ -184,7 +227,7 @@ export function beginDeliveries(group: GroupState, sequence: number): void {
   multicast.emittedStable = sequence;
 }
 
-/** Forgets the view, because this member is no longer in the group. */
+/** Clears the multicast state and its timers when this member is no longer in the view. */
 export function stopMulticast(group: GroupState): void {
   const { multicast } = group;
   multicast.sequencer = undefined;
@@ -195,6 +238,7 @@ export function stopMulticast(group: GroupState): void {
   for (const key of ['ack', 'stable', 'heartbeat', 'slow'] as const) group.deadlines.delete(key);
 }
 
+/** Sends a delayed `ack` or `stable` message. The leader's heartbeat is a periodic `stable` message. */
 export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | 'heartbeat'): void {
   const { table, blockedAt, deadlines, now, config } = group;
   if (table === undefined || blockedAt !== undefined) return;
@@ -203,8 +247,10 @@ export function onMulticastDeadline(group: GroupState, key: 'ack' | 'stable' | '
   if (key === 'heartbeat') deadlines.set('heartbeat', now + config.heartbeatMs);
 }
 
+/** Sends this member's queued messages to the leader. The leader passes its own directly to the sequencer. */
 function sendOwn(group: GroupState, table: ViewTable): void {
   const { own, log, multicast } = group;
+  // Send nothing if an overdue leave has given up these messages, or if this member's state is about to be replaced.
   if (group.leave.stage === 'backlog-dropped' || group.outdated !== undefined) return;
   for (let batch = own.take(); batch !== undefined; batch = own.take()) {
     if (multicast.sequencer !== undefined) {
@@ -220,6 +266,10 @@ function sendOwn(group: GroupState, table: ViewTable): void {
   if (multicast.hasRequested) noteAcknowledged(group);
 }
 
+/**
+ * At the leader, turns queued requests into frames and sends them to the followers. Two limits apply: the log may hold
+ * `unstableBytesMax`, which bounds the lead over the slowest member, and `Pace` bounds the lead over the majority.
+ */
 function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void {
   const { log, config, multicast } = group;
   multicast.pace.acked(multicast.acks);
@@ -229,7 +279,7 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
     const message = sequencer.next(log.received + 1, log.stable);
     if (message === undefined) break;
     if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
-    hold(group, table, message);
+    appendToLog(group, table, message);
     if (table.others.length > 0) multicast.pace.sent(log.received, message.frame.length);
     multicast.hasOrdered = true;
   }
@@ -243,7 +293,8 @@ function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void 
   watchStall(group, sequencer.waitingBytes > 0);
 }
 
-function hold(group: GroupState, table: ViewTable, message: OrderedMessage): void {
+/** Appends a frame to the log, and tells the send queue which of this member's own messages are now ordered. */
+function appendToLog(group: GroupState, table: ViewTable, message: OrderedMessage): void {
   const { log, own } = group;
   const batch: Batch = log.append(table, message);
   for (const { rank, first } of batch.segments) {
@@ -258,7 +309,7 @@ function noteAck(group: GroupState, rank: number, received: number): void {
   if (received > (multicast.acks[rank] ?? Infinity)) multicast.acks[rank] = received;
 }
 
-// All members have the messages that the slowest member has.
+/** At the leader, advances `stable` to the lowest acknowledgement of any member. */
 function updateStable(group: GroupState): void {
   const { multicast } = group;
   if (multicast.sequencer === undefined) return;
@@ -274,6 +325,11 @@ function learnStable(group: GroupState, stable: number): void {
   if (stable > log.stable) log.stable = Math.min(stable, log.received);
 }
 
+/**
+ * Reports progress: a follower acknowledges what it has received, and the leader announces what is stable. With `safe`,
+ * deliveries wait for these reports, so they are sent immediately. With `agreed`, they are delayed, because the next
+ * `request` or `ordered` frame usually carries the same information.
+ */
 function acknowledge(group: GroupState, table: ViewTable): void {
   const { log, options, config, deadlines, now, multicast } = group;
   const isSafe = options.delivery === 'safe';
@@ -310,6 +366,7 @@ function sendStable(group: GroupState, table: ViewTable): void {
   if (table.others.length > 0) emit(group, { type: 'fan-out', to: table.others, message });
 }
 
+/** Frees the messages that are both stable and delivered, and emits the `stable` event for them. */
 function release(group: GroupState): void {
   const { log, own, multicast } = group;
   const sequence = Math.min(log.stable, log.delivered);
@@ -325,10 +382,14 @@ function free(group: GroupState, frames: readonly Uint8Array[]): void {
 }
 
 /**
- * Invariant: a member counts as slow only while requests wait for it, and it lacks a message from before that wait.
+ * At the leader, measures how long requests have been held up by a slow member (a "stall"). `onSlow` in
+ * views/slow-members.ts excludes the slowest member when a stall has lasted for `slowExcludeMs`.
  *
- * Example: under full load, requests always wait, but each frame that the pace allows restarts the time. If eve falls
- * `unstableBytesMax` behind, she sets the speed of all. Then she has `slowExcludeMs` to acknowledge these bytes.
+ * Waiting requests alone don't prove that a member is slow, because under full load there always are some. So the
+ * stall's clock restarts whenever the leader orders a frame and the log still has room. It also restarts when all
+ * members have acknowledged everything that was in the log when the clock last started. For example, if a member falls
+ * 16 MiB (the default `unstableBytesMax`) behind, the log is full and that member sets the speed of the whole group. It
+ * then has at most `slowExcludeMs` to acknowledge those 16 MiB.
  */
 function watchStall(group: GroupState, isWaiting: boolean): void {
   const { deadlines, now, config, multicast, log } = group;
@@ -346,14 +407,18 @@ function watchStall(group: GroupState, isWaiting: boolean): void {
   }
 }
 
-/** Data to or from this peer advances. While the log has room, the leader waits for its majority, and not for one member. */
+/**
+ * Called when a transfer to or from `peer` makes progress. If that peer is the slowest member and the log still has
+ * room, restarts the stall's clock. In that case, the leader is waiting for the majority, and one member is not to
+ * blame.
+ */
 export function excuseStall(group: GroupState, peer: Address): void {
   const { table, multicast, log, config, now } = group;
   if (multicast.stall === undefined || log.bytes >= config.unstableBytesMax) return;
   if (table?.rankAt(peer) === slowest(group)) multicast.stall = { since: now, last: log.received };
 }
 
-/** Flow control: reports when the send queue is full, and again when it is half empty. */
+/** Signals backpressure: emits `blocked` when the send queue is full, and `unblocked` when it is below half again. */
 export function watchQueue(group: GroupState): void {
   const { own, config, multicast } = group;
   if (!multicast.isFlowBlocked && own.isFull) {
@@ -365,8 +430,9 @@ export function watchQueue(group: GroupState): void {
   }
 }
 
-// Keeps messages of the next view that arrive before this member has installed that view. The buffer has a limit. Members
-// ask again for messages that were dropped.
+// Early messages. Members install a view at slightly different times, so a message of the next view can arrive before
+// this member has that view. Such messages are buffered, and processed once the view is installed. If the buffer is
+// full, they are dropped and have to be retransmitted.
 
 /** How long early messages wait before this member requests their view. */
 const earlyTimeoutMs = 50;
@@ -383,7 +449,7 @@ export function holdEarly(group: GroupState, from: Address, message: GroupMessag
   early.bytes += size;
 }
 
-/** Whether the view of the early messages is installed. */
+/** Whether there are early messages whose view has now been installed. */
 export function isEarlyDue(group: GroupState): boolean {
   const { early } = group;
   return early.held.length > 0 && group.table !== undefined && group.table.view.id >= early.epoch;
@@ -402,7 +468,7 @@ export function clearEarly(group: GroupState): void {
   group.deadlines.delete('early');
 }
 
-/** Early messages have waited too long, so this member requests the view from their senders. */
+/** Called when early messages have waited too long. Asks their senders for the missing view, and keeps retrying. */
 export function onEarlyDeadline(group: GroupState): void {
   const { deadlines, now } = group;
   if (group.early.held.length === 0) return;

@@ -7,9 +7,12 @@ export type HashState = readonly [high: number, low: number];
 export const emptyHash: HashState = [0x6a09e667, 0xbb67ae85 | 0];
 
 /**
- * A 64-bit hash over sequence, sender and payload of all messages. It uses four bytes per step, in turn for each of the
- * two lanes, and mixes the lanes after each message. It finds differences between members, but an attacker could forge
- * it.
+ * A running 64-bit hash over the sequence number, sender and payload of every delivered message. Members compare it to
+ * check that they have delivered the same messages in the same order. It is not cryptographic, so it detects accidental
+ * differences only.
+ *
+ * The hash has two 32-bit halves ("lanes"). The payload's 4-byte words go to the two lanes alternately, and the lanes
+ * are mixed with each other after each message.
  */
 export class OrderHash {
   #high: number;
@@ -29,7 +32,7 @@ export class OrderHash {
     return hex(this.#high) + hex(this.#low);
   }
 
-  /** Adds a message. Its payload is in `view` from `start` to `end`. */
+  /** Adds a message whose payload is in `view` from `start` to `end`. `sender` is the `hashText` of the sender's id. */
   add(sequence: number, sender: number, view: DataView, start: number, end: number): void {
     let high = stir(this.#high, (sequence % 0x1_0000_0000) | 0);
     let low = stir(this.#low, sender ^ (sequence / 0x1_0000_0000));
@@ -42,7 +45,8 @@ export class OrderHash {
       high = stir(high, view.getInt32(at, true));
       at += 4;
     }
-    let tail = end - start; // the length, so that bytes cannot move from one message to the next
+    // Hash the last 0 to 3 bytes together with the length, so that the boundaries between messages affect the hash.
+    let tail = end - start;
     for (; at < end; at++) tail = (tail << 8) ^ view.getUint8(at) ^ (tail >>> 24);
     low = stir(low, tail);
     this.#high = (high + low) | 0;
@@ -55,7 +59,10 @@ function stir(lane: number, word: number): number {
   return mixed ^ (mixed >>> 15);
 }
 
-/** 32 bits of a name (FNV-1a over UTF-16 units, then mixed), for hashes and group lineages. */
+/**
+ * Hashes a string to 32 bits (FNV-1a over its UTF-16 code units, then mixed). It is used for member ids, and for a
+ * group's lineage, the number that tells apart groups with the same name.
+ */
 export function hashText(text: string | NodeId): number {
   return stir(fnv1a(text), text.length) >>> 0;
 }

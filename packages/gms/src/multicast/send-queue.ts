@@ -1,3 +1,17 @@
+// The sender's side of a multicast: holds a member's outgoing messages until every member has received them. They can
+// then be retransmitted after a link reset, to a new leader, or after this member was excluded and has rejoined.
+// multicast.ts drives the queue, and the leader's side is in sequencer.ts.
+//
+// Each message gets a consecutive request number, and is copied straight into a batch, which avoids allocating an
+// object per message. A batch goes through these stages:
+// 1. Open: `append` is still adding messages to it.
+// 2. Unsent: it is closed, and waits for room in the send window.
+// 3. In flight: `take` has handed it out to be sent to the leader.
+// 4. Ordered: it has come back from the leader and is in this member's log (`ordered`).
+// 5. Stable: every member has it, and `release` removes it.
+//
+// `#batches` holds stages 2 to 4, oldest first. Its first `#orderedCount` entries are ordered, and its last `#unsent`
+// entries are unsent. `resend` and `rewind` move batches back to stage 2.
 import {
   countMax,
   eachPayload,
@@ -12,50 +26,46 @@ import {
   type Stamp,
 } from '../protocol/frames.ts';
 
-// The sender's side of a multicast. The leader's side is in `sequencer.ts`.
-
-/** Many batches share a piece of memory of this size. */
+/** The size of a slab, a buffer from which many batches are allocated. */
 const slabBytes = 65_536;
 
-/** Own messages that are sent together. */
+/** Consecutive messages of this member that are sent to the leader in one frame. */
 interface OwnBatch {
+  /** The request number of the first message. */
   readonly first: number;
   readonly count: number;
-  /** Room for a header, then lengths and payloads. Never changes once it has been sent. */
+  /** Space for a header, followed by the length and payload of each message. Sent bytes are never modified. */
   frame: Uint8Array;
-  /** Sequence of its last message, once the leader has put it into the log. */
+  /** Once the batch is ordered, the last sequence number of the log frame that contains it. */
   sequence: number | undefined;
 }
 
 interface SendQueueOptions {
-  /** Messages are collected in frames of this size. */
+  /** The target size of a frame. A message that is larger gets a frame of its own. */
   readonly frameBytes: number;
-  /** The most bytes that may wait to be put into the log. */
+  /** The queue refuses new messages while at least this many bytes are waiting to be ordered. */
   readonly queueBytesMax: number;
-  /** The most bytes that may be on their way to the leader. */
+  /** The send window. No further batch is sent while at least this many bytes are in flight to the leader. */
   readonly windowBytes: number;
 }
 
-/**
- * The messages of this member, in order, from `append` until all members have them. They are written into frames
- * without an object for each. Messages that were not delivered are sent again to a new leader, and after an exclusion.
- */
 export class SendQueue {
   readonly #options: SendQueueOptions;
+  /** The space for messages in one batch. It leaves room for the headers of the leader's frame. */
   readonly #capacity: number;
   #batches: OwnBatch[] = [];
   /** The number that the next message will get. */
   nextNumber = 1;
-  // The batch under construction: from `#start` to `#used` in the slab.
+  // The open batch occupies `#slab` from `#start` to `#used`, and has `#openCount` messages.
   #slab = new Uint8Array(0);
   #start = 0;
   #used = 0;
   #openCount = 0;
-  /** Bytes of messages that are not in the log. */
+  /** The size of all messages that are not ordered yet, whether or not they have been sent. */
   waitingBytes = 0;
+  /** The size of the batches in flight. */
   #sentBytes = 0;
   #unsent = 0;
-  /** How many of the first batches are in the log. */
   #orderedCount = 0;
 
   constructor(options: SendQueueOptions) {
@@ -63,7 +73,7 @@ export class SendQueue {
     this.#capacity = Math.max(64, options.frameBytes - overheadBytes);
   }
 
-  /** The number of the oldest message that is kept. */
+  /** The number of the oldest message in the queue, or `nextNumber` if the queue is empty. */
   get firstKept(): number {
     return this.#batches[0]?.first ?? this.nextNumber - this.#openCount;
   }
@@ -82,12 +92,12 @@ export class SendQueue {
     return this.waitingBytes >= this.#options.queueBytesMax;
   }
 
-  /** Everything has been put into the log. */
+  /** Whether all messages have been ordered. They may not be stable yet. */
   get isDrained(): boolean {
     return this.waitingBytes === 0 && this.#openCount === 0;
   }
 
-  /** Adds a copy of a message and returns its number. Undefined: the queue is full. */
+  /** Copies a message into the queue and returns its request number. Returns undefined if the queue is full. */
   append(payload: Uint8Array): number | undefined {
     if (this.isFull) return undefined;
     const needed = lengthBytes(payload.length) + payload.length;
@@ -103,11 +113,15 @@ export class SendQueue {
     return this.nextNumber++;
   }
 
+  /** Whether the open batch has as many messages as a frame's header can count. */
   get #isCrowded(): boolean {
     return this.#openCount === countMax;
   }
 
-  /** The next batch to send, as far as the window allows. */
+  /**
+   * Returns the next batch to send and marks it as in flight. Returns undefined if there is none, or if the send window
+   * is full. The open batch is closed only when no older batch is unsent, so that it keeps filling up.
+   */
   take(): OwnBatch | undefined {
     if (this.#unsent === 0) this.#closeBatch();
     if (this.#unsent === 0 || this.#sentBytes >= this.#options.windowBytes) return undefined;
@@ -117,7 +131,10 @@ export class SendQueue {
     return batch;
   }
 
-  /** An own segment has arrived in the log. Own segments arrive in the order of their numbers. */
+  /**
+   * Called when the batch that starts with request `first` arrives in the log. Batches arrive in the order of their
+   * numbers, so the call is ignored unless it is for the oldest unordered batch.
+   */
   ordered(first: number, sequence: number): void {
     const batch = this.#batches[this.#orderedCount];
     if (batch?.first !== first) return;
@@ -127,7 +144,7 @@ export class SendQueue {
     this.#sentBytes -= batch.frame.length;
   }
 
-  /** Frees the messages that all members have. */
+  /** Removes the batches that are ordered at or before the sequence number `stable`. */
   release(stable: number): void {
     let count = 0;
     while ((this.#batches[count]?.sequence ?? Infinity) <= stable) count++;
@@ -136,7 +153,10 @@ export class SendQueue {
     this.#orderedCount -= count;
   }
 
-  /** Requests before `next` have been delivered. The others have to be sent again. */
+  /**
+   * Called when the view changes or is lost. The requests before `next` have been delivered, and stay ordered. All
+   * others become unsent, even if they were in the log, because the next view gives them new sequence numbers.
+   */
   rewind(next: number): void {
     this.#closeBatch();
     this.#orderedCount = 0;
@@ -154,22 +174,22 @@ export class SendQueue {
     }
   }
 
-  /** Sends the messages again that were on their way to the leader, because they may be lost. */
+  /** Marks the batches in flight as unsent, because they may have been lost on the way to the leader. */
   resend(): void {
     this.#closeBatch();
     this.#unsent = this.#batches.length - this.#orderedCount;
     this.#sentBytes = 0;
   }
 
-  /** Forgets the requests before `next`, because a received state contains them. */
+  /** Removes the requests before `next`, which a received state already includes, and marks the rest as unsent. */
   forget(next: number): void {
     this.#batches = this.#batches.filter(({ first }) => first >= next);
     this.rewind(next);
   }
 
   /**
-   * Drops the messages with these numbers. Call it only if no message in the queue has ever been sent. The remaining
-   * messages keep their order and are numbered again, because the leader would wait for a missing number.
+   * Removes the messages with these numbers. Call it only if no message in the queue has ever been sent. The remaining
+   * messages keep their order but are renumbered, because the leader would wait forever for a missing number.
    */
   discard(numbers: ReadonlySet<number>): void {
     const { firstKept } = this;
@@ -188,7 +208,7 @@ export class SendQueue {
 
   #openBatch(needed: number): void {
     const room = headerBytes + Math.max(this.#capacity, needed) + lengthBytesMax;
-    // Many frames share a long piece of memory, because a typed array for each would cost more than the message.
+    // Batches share a slab, because allocating a typed array for each would cost more than the message itself.
     if (this.#used + room > this.#slab.length) {
       this.#slab = new Uint8Array(Math.max(slabBytes, room));
       this.#used = 0;
@@ -208,8 +228,9 @@ export class SendQueue {
 }
 
 /**
- * The message that carries a batch. A frame that was sent before is copied, because the links may still send those very
- * bytes again.
+ * Writes the header into a batch's frame, and returns the request for the leader. If the frame already has a header, it
+ * was sent before and is copied first, because the links may still retransmit the original bytes.
+ * @param received the last message in this member's log, which the request acknowledges
  */
 export function requestMessage(batch: OwnBatch, stamp: Stamp, received: number): RequestMessage {
   const { first, count } = batch;

@@ -1,3 +1,9 @@
+// The leader's side of a multicast. Members send their messages to the leader as "requests", which each sender numbers
+// consecutively (send-queue.ts). The `Sequencer` queues the requests as they arrive, and packs them into frames for the
+// log. That order is the total order in which all members deliver the messages.
+//
+// `Pace` is the leader's flow control: it keeps the leader from getting too far ahead of the majority. multicast.ts
+// creates a new instance of each class for every view, and drives them in `order`.
 import {
   countMax,
   headerBytes,
@@ -9,27 +15,27 @@ import {
 } from '../protocol/frames.ts';
 import type { ViewTable } from '../views/view-table.ts';
 
-/** Requests of one member that wait to be put into the log. */
+/** `count` consecutive requests of one member, starting with number `first`, that wait to be ordered. */
 interface Waiting {
+  /** The sender's index in the view. */
   readonly rank: number;
   readonly first: number;
   readonly count: number;
   readonly body: Uint8Array;
-  /** The received message that the body is a part of; undefined for the leader's own requests. */
+  /** The network message that `body` points into, to be freed later. Undefined for the leader's own requests. */
   readonly received: Uint8Array | undefined;
 }
 
 type Acceptance = 'taken' | 'duplicate' | 'gap';
 
-/** Many frames share a piece of memory of this size. */
+/** The size of a slab, a buffer from which many small frames are allocated. */
 const slabBytes = 65_536;
-/** Frames of at least this size have their own memory, which can be freed as soon as all members have the frame. */
+/** A frame of at least this size gets its own buffer, which can be freed as soon as all members have the frame. */
 const ownMemoryBytes = 4_096;
 
 /**
- * Orders the messages of one view, at the leader. Accepts the requests of each sender once and in the order of their numbers,
- * and puts as many as fit into each frame. The leader's own requests use the same queue, so that they do not delay the
- * others.
+ * Orders the messages of one view. The leader's own requests go through the same queue as everyone else's, so that they
+ * cannot starve the other senders.
  */
 export class Sequencer {
   readonly #table: ViewTable;
@@ -40,8 +46,9 @@ export class Sequencer {
   #head = 0;
   #slab = new Uint8Array(0);
   #used = 0;
-  /** Bytes that wait to be put into the log. */
+  /** The total size of the queued requests. */
   waitingBytes = 0;
+  /** The buffers that the next call of `takeOrdered` returns. */
   #ordered: Uint8Array[] = [];
 
   constructor(table: ViewTable, frameBytes: number) {
@@ -54,6 +61,11 @@ export class Sequencer {
     return this.#expected[rank] ?? 0;
   }
 
+  /**
+   * Queues the requests if they are the next ones expected from their sender. Otherwise, ignores them and returns
+   * `duplicate` for a retransmission, or `gap` if earlier requests are missing. This keeps each sender's messages in
+   * order, and orders each of them only once.
+   */
   accept(request: Waiting): Acceptance {
     const { rank, first, count, body } = request;
     const expected = this.expected(rank);
@@ -64,14 +76,18 @@ export class Sequencer {
     return 'taken';
   }
 
-  /** Returns the next frame of the log, whose first message gets this sequence. Undefined: no requests wait. */
+  /**
+   * Packs queued requests into the next frame of the log, or returns undefined if the queue is empty.
+   * @param sequence the sequence number for the frame's first message
+   * @param stable the last message that all members have, which the frame's header announces
+   */
   next(sequence: number, stable: number): OrderedMessage | undefined {
     if (this.#head === this.#queue.length) return undefined;
-    const { last, size } = this.#fit();
-    const frame = this.#room(size);
+    const { end, size } = this.#fit();
+    const frame = this.#allocateFrame(size);
     let offset = headerBytes;
     let count = 0;
-    for (; this.#head < last; this.#head++) {
+    for (; this.#head < end; this.#head++) {
       const { rank, first, count: inSegment, body, received } = this.#queue[this.#head] as Waiting;
       writeSegmentHeader(frame, offset, { rank, count: inSegment, bodyBytes: body.length, first });
       frame.set(body, offset + segmentHeaderBytes);
@@ -80,7 +96,7 @@ export class Sequencer {
       this.waitingBytes -= body.length;
       if (received !== undefined) this.#ordered.push(received);
     }
-    // Under full load, the queue is never empty.
+    // Compact once half of the array is consumed. Under full load, the queue never becomes empty.
     if (this.#head * 2 >= this.#queue.length) {
       this.#queue = this.#queue.slice(this.#head);
       this.#head = 0;
@@ -90,15 +106,18 @@ export class Sequencer {
     return { kind: 'ordered', ...stamp, stable, first: sequence, count, frame };
   }
 
-  /** The received requests whose content has been copied into frames since the last call. */
+  /** Returns the network messages that were copied into frames since the last call, so that they can be freed. */
   takeOrdered(): readonly Uint8Array[] {
     const ordered = this.#ordered;
     if (ordered.length > 0) this.#ordered = [];
     return ordered;
   }
 
-  // As many segments as fit, but at least one.
-  #fit(): { readonly last: number; readonly size: number } {
+  /**
+   * Finds the queue entries that fit into one frame, and always takes at least one. Returns the index after the last of
+   * them, and the size of the frame.
+   */
+  #fit(): { readonly end: number; readonly size: number } {
     let size = headerBytes;
     let count = 0;
     let index = this.#head;
@@ -109,10 +128,10 @@ export class Sequencer {
       size += needed;
       count += waiting.count;
     }
-    return { last: index, size };
+    return { end: index, size };
   }
 
-  #room(size: number): Uint8Array {
+  #allocateFrame(size: number): Uint8Array {
     if (size >= ownMemoryBytes) return new Uint8Array(size);
     if (this.#used + size > this.#slab.length) {
       this.#slab = new Uint8Array(Math.max(slabBytes, size));
@@ -125,13 +144,14 @@ export class Sequencer {
 }
 
 /**
- * Limits how many bytes the leader sends before a majority has them. It does not wait for the slowest member, so that a
- * short pause of one member does not delay the others.
+ * Limits the bytes in flight, meaning those that the leader has sent but a majority has not acknowledged. It does not
+ * wait for the slowest member, so that a short pause of one member does not delay the others.
  */
 export class Pace {
-  /** The size of all frames so far. */
+  /** The total size of all frames sent in this view. */
   sentBytes = 0;
   readonly #bytesMax: number;
+  /** The frames in flight, starting at index `#head`. `#bytes` is their total size. */
   #frames: { readonly last: number; readonly size: number }[] = [];
   #head = 0;
   #bytes = 0;
@@ -140,27 +160,28 @@ export class Pace {
     this.#bytesMax = bytesMax;
   }
 
+  /** Whether the leader may send another frame. */
   get isOpen(): boolean {
     return this.#bytes < this.#bytesMax;
   }
 
   /**
-   * Whether to send so many waiting bytes now. While much is on its way, a few bytes wait for more, or for an
-   * acknowledgement, because to wake all members costs more than some messages.
+   * Whether it is worth sending `waitingBytes` now. While half of the limit or more is in flight, a small amount waits
+   * for more requests or for an acknowledgement. Every frame wakes up all members, so fewer, fuller frames are cheaper.
    */
   isDue(waitingBytes: number): boolean {
     const muchBytes = this.#bytesMax / 2;
     return this.#bytes < muchBytes || waitingBytes >= muchBytes;
   }
 
-  /** A frame that ends with message `last` was sent. */
+  /** Records that a frame was sent. `last` is the sequence number of its last message. */
   sent(last: number, size: number): void {
     this.#frames.push({ last, size });
     this.sentBytes += size;
     this.#bytes += size;
   }
 
-  /** The last message that each member has, including the leader. */
+  /** Removes the frames that a majority has. `acks` holds the last message of each member, including the leader. */
   acked(acks: readonly number[]): void {
     if (this.#bytes === 0) return;
     const held = ofMajority(acks);
@@ -175,7 +196,7 @@ export class Pace {
   }
 }
 
-/** The last message that a majority has, from the last one of each member. */
+/** Given the last message of each member, returns the last one that a majority has. For [9, 4, 7], that is 7. */
 export function ofMajority(acks: readonly number[]): number {
   return acks.toSorted((a, b) => b - a)[Math.floor(acks.length / 2)] ?? 0;
 }

@@ -17,22 +17,22 @@ import type { GroupOptions, LocalGroup, TypedGroupOptions } from '../api.ts';
 
 export type { LocalGroup, OpenedGroup } from '../api.ts';
 
-/** The port of the role `gms`, for seeds without one. */
+/** The port for seeds that do not name one. It is the default port of a node with the role `gms`. */
 const defaultPort = 7_947;
 
 /** Options of `openGroup`. All except `bind` have a default. */
 export interface OpenGroupOptions extends Omit<OpenLinksOptions, 'config' | 'streams'>, GroupOptions {
-  /** Settings of the failure detector (`heartbeatConfig`), such as `suspectMs`. Give all members the same. */
+  /** Settings of the failure detector (`heartbeatConfig`), such as `suspectMs`. Use the same values on all members. */
   readonly heartbeat?: Partial<HeartbeatConfig> | undefined;
 }
 
-/** The same, for a group whose messages are values. */
+/** Options of `openGroup` for a group with a `codec`, whose messages are values instead of bytes. */
 export interface OpenTypedGroupOptions extends OpenGroupOptions, TypedGroupOptions {}
 
 /**
- * Opens a socket and creates a member of a group on it, with a failure detector by heartbeats. Nothing is sent before
- * `join()`. `leave()` and `close()` release the socket, and the process can end.
- * @throws GrpError as `openLinks` and `createGroup`
+ * Opens a socket and creates a group member on it, which uses heartbeats to detect failures. The member sends nothing
+ * until you call `join()`. `leave()` and `close()` release the socket, so that the process can exit.
+ * @throws GrpError the errors of `openLinks` and `createGroup`
  * @example
  * const group = await openGroup<{ item: string }>({ name: 'ann', bind: '127.0.0.1:0', codec: jsonCodec });
  * group.on('message', ({ payload }) => console.log(payload));
@@ -41,7 +41,7 @@ export interface OpenTypedGroupOptions extends OpenGroupOptions, TypedGroupOptio
  * await group.leave();
  */
 export async function openGroup(options: OpenGroupOptions): Promise<LocalGroup>;
-/** With a codec, messages are values. */
+/** Opens a group member whose messages are values, which `options.codec` converts to and from bytes. */
 export async function openGroup<Message>(options: OpenTypedGroupOptions): Promise<LocalGroup<Message>>;
 export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGroupOptions>): Promise<LocalGroup> {
   const checks = {
@@ -51,7 +51,7 @@ export async function openGroup(options: OpenGroupOptions & Partial<OpenTypedGro
     oldHandshake: secret(is.anything),
   };
   const { heartbeat, ...checked } = checkOpenOptions('openGroup', options, checks);
-  const timings = heartbeatConfig.resolve(heartbeat); // before a socket is open
+  const timings = heartbeatConfig.resolve(heartbeat); // may throw, so do it before opening the socket
   const { name, group, label, delivery, quorum, state, hasUniqueNames, config, codec, id: givenId, ...given } = checked;
   const { clock = systemClock(), onError } = given;
   const own = await openLinks({ ...given, streams: true, config: { announcesAddress: true } });

@@ -1,14 +1,16 @@
-// The adapter of one Socket.IO namespace on one server. Its base class sends requests such as `fetchSockets()`, and waits
+// The adapter for one Socket.IO namespace on one server. `Connection` (index.ts) creates it and connects it to the
+// group. The base class from socket.io-adapter does most of the work. For a request such as `fetchSockets()`, it waits
 // for a response from each server that it knows to have the namespace.
 //
-// A new adapter knows no such server yet. So it presumes that the other servers have the namespace, and registers a
-// placeholder for each of them with the base class. Requests go out immediately and in order, and wait for the
-// placeholders, too. A roll call then settles each placeholder within one round trip:
+// A new adapter doesn't know any such server yet, so its first requests would silently return only local results. To
+// prevent that, it presumes that the other servers have the namespace, and registers a "placeholder" for each of them
+// with the base class. Requests still go out immediately and in order, but they also wait for the placeholders. A "roll
+// call" then confirms or removes each placeholder within one round trip:
 //
 // 1. The adapter announces itself. Each server that has the namespace responds with a heartbeat, and takes the place of
 //    its placeholder. The other servers ignore the announcement.
-// 2. The adapter sends a probe, which is an empty query in the main namespace. Servers of all releases respond to that.
-// 3. The messages of a server arrive in order. If its response to the probe comes without a heartbeat before it, the
+// 2. The adapter sends a probe, which is an empty query in the main namespace. Servers of all releases respond to it.
+// 3. A server's messages arrive in order. So if its response to the probe arrives without a heartbeat before it, that
 //    server lacks the namespace, and its placeholder is dismissed.
 import type { NodeId } from '@grp/core';
 import {
@@ -21,7 +23,10 @@ import {
 } from 'socket.io-adapter';
 import { isCounted } from './gaps.ts';
 
-/** The base class needs heartbeats to notice crashes. The group's view reports them, so this is the longest time of a timer. */
+/**
+ * The base class sends periodic heartbeats to detect crashed servers. The group's views already report crashes, so this
+ * is set to the longest delay that a timer supports, which in effect turns them off.
+ */
 const heartbeatInterval = 2 ** 31 - 1;
 
 const mainNamespace = '/';
@@ -32,7 +37,7 @@ interface AdapterPorts {
   readonly close: () => Promise<void>;
 }
 
-/** The part of a namespace of Socket.IO that leads to the transports of its clients. */
+/** The part of a Socket.IO namespace that gives access to its clients' transports. */
 interface Clients {
   readonly sockets: ReadonlyMap<string, { readonly conn: { close(): void } }>;
 }
@@ -42,11 +47,13 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
   readonly #ports: AdapterPorts;
   readonly #namespace: string;
   /**
-   * The other servers that have this namespace, with their members of the group. `alias` is the id by which the base class
-   * knows a server. For a server that has replaced a placeholder, this is the id of its member.
+   * The other servers that have this namespace, by the id of their adapter. `member` is the server's id in the group,
+   * and `alias` is the id by which the base class knows it. Placeholders are registered under the member id, so a
+   * server that has replaced one keeps that id as its alias. Requests that were waiting for the placeholder then accept
+   * the server's responses.
    */
   readonly #servers = new Map<ServerId, { readonly member: NodeId; readonly alias: ServerId }>();
-  /** The members with a placeholder. Each has the callbacks of the broadcasts that wait for its number of clients. */
+  /** The members that have a placeholder, each with the callbacks of the broadcasts that wait for its client count. */
   readonly #presumed = new Map<NodeId, Set<() => void>>();
   #closing: Promise<void> | undefined;
   isClosed = false;
@@ -57,7 +64,7 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     this.#ports = ports;
   }
 
-  /** Socket.IO 4.8.1 never calls this, so `Connection.add` announces the server. */
+  /** Does nothing. Socket.IO 4.8.1 never calls this method, so `Connection.add` calls `announce` instead. */
   override init(): void {}
 
   /** Whether this is the adapter of the namespace `/`, which every Socket.IO server has. */
@@ -75,11 +82,12 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     return [...this.#presumed.keys()];
   }
 
+  /** Sends an initial heartbeat. Every server that has this namespace responds with a heartbeat of its own. */
   announce(): void {
     super.init();
   }
 
-  /** Lets requests wait for these members until it is known whether they have this namespace. */
+  /** Registers a placeholder for each member that is not known yet, by faking a heartbeat from it. */
   presume(members: readonly NodeId[]): void {
     const known = new Set(this.members);
     for (const member of members) {
@@ -89,7 +97,10 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     }
   }
 
-  /** Sends the probe for a new adapter. Call it on the main adapter. It asks for a room that no client is in. */
+  /**
+   * Sends the roll call's probe on behalf of another adapter. Call it on the main adapter. The probe is a
+   * `fetchSockets` request for a room without clients, and its request id is the other adapter's id.
+   */
   probeFor({ uid }: GmsAdapter): void {
     const data = { requestId: uid, opts: { rooms: [uid], except: [], flags: {} } };
     this.publish({ type: MessageType.FETCH_SOCKETS, data });
@@ -104,6 +115,10 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     for (const countNoClients of broadcasts) countNoClients();
   }
 
+  /**
+   * Called for the messages of all namespaces, including those from this server. Updates the roll call, and passes the
+   * messages of other servers in this namespace to the base class.
+   */
   receive(sender: NodeId, message: ClusterMessage | ClusterResponse): void {
     const { type, uid, nsp } = message;
     if (endsRollCall(message, this.uid)) this.dismiss(sender);
@@ -119,7 +134,10 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     if (!this.isClosed) this.onMessage({ ...message, uid: alias ?? uid } as ClusterMessage, '');
   }
 
-  /** Stops waiting for responses of servers whose members have left the group, and returns these members. */
+  /**
+   * Forgets the servers and placeholders that are not in `members`, so that requests stop waiting for them. Returns the
+   * member ids of the forgotten servers, which have left the group without closing their adapter.
+   */
   retain(members: ReadonlySet<NodeId>): NodeId[] {
     for (const member of this.presumedMembers) if (!members.has(member)) this.dismiss(member);
     const lost = [...this.#servers].filter(([, { member }]) => !members.has(member));
@@ -130,19 +148,22 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
     return lost.map(([, { member }]) => member);
   }
 
-  /** After `socket.disconnect()`, a client would not reconnect. */
+  /** Makes all clients reconnect by closing their transports. After `socket.disconnect()`, they would not reconnect. */
   closeTransports(): void {
     for (const { conn } of (this.nsp as Clients).sockets.values()) conn.close();
   }
 
-  /** Socket.IO ignores this promise, so a value that it cannot encode would end the process. */
+  /**
+   * Socket.IO ignores the returned promise, so a value that it cannot encode would crash the process with an unhandled
+   * rejection. This reports the error instead.
+   */
   override broadcast(packet: unknown, options: BroadcastOptions): Promise<void> {
     return super.broadcast(packet, options).catch(this.#ports.report);
   }
 
   /**
-   * Socket.IO expects a number of clients from each server in `serverCount()`, which includes the placeholders. So a
-   * placeholder that is dismissed before the broadcast's timeout reports zero clients.
+   * Socket.IO waits for a client count from each server in `serverCount()`, which includes the placeholders. So if a
+   * placeholder is dismissed before the broadcast times out, a count of zero is reported on its behalf.
    */
   override broadcastWithAck(
     packet: unknown,
@@ -161,22 +182,24 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
   // oxlint-disable-next-line typescript/no-misused-promises -- `Adapter` allows a promise, and `io.close()` waits for it
   override close(): Promise<void> {
     if (!this.isClosed) super.close();
-    // A later response would tell the others that this server is back.
+    // Stop responding from here on. Any later response would make the other servers think that this one is back.
     this.isClosed = true;
-    return (this.#closing ??= this.#ports.close());
+    this.#closing ??= this.#ports.close();
+    return this.#closing;
   }
 
   protected override doPublish(message: ClusterMessage): Promise<string> {
     if (!this.isClosed) this.#ports.send(message);
     else if (isCounted(message)) {
-      // Listeners of `disconnect` can run after the namespace has closed. The others must not think that it is back.
+      // A `disconnect` listener can still broadcast after the namespace has closed. Send its message, and then repeat
+      // ADAPTER_CLOSE, because any message makes the other servers register this adapter again.
       this.#ports.send(message);
       this.#ports.send({ type: MessageType.ADAPTER_CLOSE, uid: this.uid, nsp: this.#namespace });
     }
     return Promise.resolve('');
   }
 
-  /** All members receive it. Only the server that asked knows the number of the request. */
+  /** Multicasts the response to all servers. All but the requester ignore it, since they do not know the request id. */
   protected override doPublishResponse(_requester: ServerId, response: ClusterResponse): Promise<void> {
     if (!this.isClosed) this.#ports.send(response);
     return Promise.resolve();
@@ -184,8 +207,9 @@ export class GmsAdapter extends ClusterAdapterWithHeartbeat {
 }
 
 /**
- * Whether the adapter `uid` can expect no heartbeat from the sender of this message. Besides a response to the probe, this
- * is true of a server that stops, and of one that has only just started, because it may have missed the roll call.
+ * Whether this message shows that the adapter `uid` should stop waiting for a heartbeat from its sender. That is the
+ * case if the sender has responded to the adapter's probe, is shutting down, or has only just started and so may have
+ * missed the roll call.
  */
 function endsRollCall(message: ClusterMessage | ClusterResponse, uid: ServerId): boolean {
   if (message.nsp !== mainNamespace) return false;

@@ -1,16 +1,28 @@
+// The wire format of the Socket.IO adapter, in two layers.
+//
+// `encodeValue` and `decodeValue` convert an adapter message to and from MessagePack. A client should receive the same
+// data whether it is connected to the sending server or to another one. Socket.IO serializes for its clients with
+// `JSON.stringify`, so the encoder follows the same rules (such as calling `toJSON`), and uses extension types for
+// values that MessagePack would change or reject.
+//
+// An encoded message can be larger than the group's limit for a payload. `Splitter` cuts it into parts on the sending
+// server, and `Joiner` reassembles them on the receiving servers.
 import { randomBytes } from 'node:crypto';
 import { types } from 'node:util';
 import type { NodeId } from '@grp/core';
 import { decode, encode, ExtData, ExtensionCodec } from '@msgpack/msgpack';
 
-/** How deep objects and arrays can be nested. It also ends the encoding of an object that contains itself. */
+/** The maximum nesting of objects and arrays. The limit also stops the encoding of a circular structure. */
 const depthMax = 1_000;
 
-/** The extension types for values that MessagePack does not have. Release 0.3.0 reads those up to `omitted`. */
+/**
+ * The MessagePack extension types. Release 0.3.0 can read only those up to `omitted`, which stands for a function or a
+ * symbol. The later ones are called "exact" types here, because they preserve values that 0.3.0 can only approximate.
+ */
 const tags = { set: 0, map: 1, bigint: 2, arrayBuffer: 3, toJson: 4, omitted: 5, text: 6, entries: 7, rawJson: 8 };
 type Kind = keyof typeof tags;
 
-/** Node.js 20 has neither. */
+/** `JSON`, with two functions that Node.js 20 does not have. */
 const json = JSON as { readonly rawJSON?: (text: string) => unknown; readonly isRawJSON?: (value: unknown) => boolean };
 
 const readers: Readonly<Record<Kind, (plain: never) => unknown>> = {
@@ -31,23 +43,23 @@ const encoding = { ignoreUndefined: true, maxDepth: Infinity }; // `toPlain` lim
 for (const [kind, read] of Object.entries(readers)) {
   extensionCodec.register({
     type: tags[kind as Kind],
-    encode: () => null,
+    encode: () => null, // unused, because `tagged` creates the extension values
     decode: (bytes) => read(decode(bytes, { extensionCodec }) as never),
   });
 }
 
-/** One pass over a message. */
+/** The state of one traversal of a message by `toPlain`. */
 interface Pass {
-  /** Whether to use the extension types that release 0.3.0 cannot read. */
+  /** Whether to write the exact extension types, which release 0.3.0 cannot read. */
   readonly isExact: boolean;
-  /** The message has a value that needs them. */
+  /** Set when the traversal finds a value that only an exact type can preserve. */
   needsExact: boolean;
 }
 
 /**
- * Encodes a message so that the clients of other servers get the same as those of this one. If it has a value that
- * servers up to 0.3.0 cannot read, they get the nearest one, and the field `exact` has the message a second time.
- * @throws Error if the message is nested too deeply, and what its getters and `toJSON` throw
+ * Encodes an adapter message. If it contains a value that needs an exact type, the message is encoded twice. The top
+ * level holds an approximation for servers up to 0.3.0, and the extra field `exact` holds the faithful copy.
+ * @throws Error if the message is nested too deeply, and whatever its getters and `toJSON` methods throw
  */
 export function encodeValue(message: unknown): Uint8Array {
   const pass = { isExact: false, needsExact: false };
@@ -58,7 +70,7 @@ export function encodeValue(message: unknown): Uint8Array {
   return encode({ ...(plain as object), exact }, encoding);
 }
 
-/** Binary data becomes a `Buffer`, as Socket.IO's users expect. */
+/** Decodes a message, and prefers its exact copy. Binary data becomes a `Buffer`, as Socket.IO's users expect. */
 export function decodeValue(bytes: Uint8Array): unknown {
   const message = decode(Buffer.from(bytes.buffer, bytes.byteOffset, bytes.byteLength), { extensionCodec });
   return (message as { readonly exact?: unknown } | null)?.exact ?? message;
@@ -68,22 +80,25 @@ function tagged(kind: Kind, plain: unknown): ExtData {
   return new ExtData(tags[kind], encode(plain, encoding));
 }
 
-/** Notes a value that needs a newer extension type, and returns whether this pass writes it. */
-function writesExact(pass: Pass): boolean {
+/** Records that the message needs an exact type. Returns whether the current pass may write one. */
+function requestExact(pass: Pass): boolean {
   pass.needsExact = true;
   return pass.isExact;
 }
 
-/** UTF-8 decoders drop a leading byte order mark, and UTF-8 has no code for half of a surrogate pair. */
+/**
+ * Matches the strings that would not survive a round trip through UTF-8. Decoders drop a leading byte order mark, and
+ * UTF-8 cannot represent half of a surrogate pair.
+ */
 const changedByUtf8 = /^\ufeff|\p{Surrogate}/u;
 
-/** A copy that has only the types of MessagePack. */
+/** Returns a copy of a value that uses only MessagePack types. `key` is its key in its parent, for `toJSON`. */
 function toPlain(given: unknown, key: string | number, depth: number, pass: Pass): unknown {
   if (depth > depthMax) throw new Error(`Too deep: a value has more than ${depthMax} levels, or contains itself.`);
-  const value = replaced(given, key);
+  const value = applyToJson(given, key);
 
   if (typeof value === 'string') {
-    return changedByUtf8.test(value) && writesExact(pass) ? tagged('text', JSON.stringify(value)) : value;
+    return changedByUtf8.test(value) && requestExact(pass) ? tagged('text', JSON.stringify(value)) : value;
   }
   if (typeof value === 'bigint') return tagged('bigint', String(value));
   if (typeof value === 'function' || typeof value === 'symbol') return tagged('omitted', null);
@@ -99,46 +114,59 @@ function toPlainObject(value: object, depth: number, pass: Pass): unknown {
   if (value instanceof Map) return tagged('map', Array.from(value, inner));
   if (value instanceof ArrayBuffer) return tagged('arrayBuffer', new Uint8Array(value));
   if (json.isRawJSON?.(value) === true) {
-    return writesExact(pass) ? tagged('rawJson', JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
+    return requestExact(pass) ? tagged('rawJson', JSON.stringify(value)) : JSON.parse(JSON.stringify(value));
   }
 
-  // The decoder of MessagePack refuses the key `__proto__`.
+  // MessagePack's decoder rejects the key `__proto__`, and UTF-8 changes some other keys. The exact copy stores an
+  // object with such a key as a list of pairs. The approximation leaves out `__proto__`.
   const entries = Object.entries(value).map(([key, item]) => [key, inner(item, key)] as const);
   const hasOddKey = entries.some(([key]) => key === '__proto__' || changedByUtf8.test(key));
   if (!hasOddKey) return Object.fromEntries(entries);
-  if (!writesExact(pass)) return Object.fromEntries(entries.filter(([key]) => key !== '__proto__'));
+  if (!requestExact(pass)) return Object.fromEntries(entries.filter(([key]) => key !== '__proto__'));
   const pairs = entries.flatMap(([key, item]) => (item === undefined ? [] : [[inner(key, ''), item]]));
   return tagged('entries', pairs);
 }
 
-/** These arrive as what they are, so the receiving server applies the `toJSON` of their class. */
+/**
+ * Instances of these classes are decoded as the same class. So their class's `toJSON` is not called here, but left to
+ * the receiving server.
+ */
 const keptClasses = [Date, Set, Map];
 
-/** The first steps of `JSON.stringify`, with which Socket.IO writes to its clients: calls `toJSON`, and unboxes. */
-function replaced(value: unknown, key: string | number): unknown {
+/**
+ * Performs the first steps of `JSON.stringify`: calls `toJSON`, and unwraps a boxed primitive such as `new Number(1)`.
+ * Binary data is returned unchanged, although `Buffer` has a `toJSON` method.
+ */
+function applyToJson(value: unknown, key: string | number): unknown {
   if (value === null || (typeof value !== 'object' && typeof value !== 'function') || ArrayBuffer.isView(value)) {
     return value;
   }
 
   const { toJSON } = value as { readonly toJSON?: unknown };
-  const isCalled =
+  const shouldCall =
     typeof toJSON === 'function' &&
     !keptClasses.some((kept) => value instanceof kept && toJSON === Reflect.get(kept.prototype, 'toJSON'));
-  const result: unknown = isCalled ? toJSON.call(value, String(key)) : value;
+  const result: unknown = shouldCall ? toJSON.call(value, String(key)) : value;
   return types.isBoxedPrimitive(result) ? (result as object).valueOf() : result;
 }
 
-/** Longest message, and all messages that wait for the group. A list of 50,000 sockets has about this size. */
+/**
+ * The limit for one encoded message, and also for the total of all messages that wait in the `Publisher`. A list of
+ * 50,000 sockets has about this size.
+ */
 export const messageBytesMax = 67_108_864;
-/** Far below `payloadBytesMax`, so that other messages of the group do not wait long. */
+/** The data in one part. It is far below `payloadBytesMax`, so that a part does not hold up other messages for long. */
 const partBytes = 65_536;
 const headerBytes = 5;
-const isFirst = 1;
-const isLast = 2;
+const firstPartFlag = 1;
+const lastPartFlag = 2;
 
-/** Splits messages into parts that fit into messages of a group. A part is: flags (1 byte), stream (4 bytes), data. */
+/**
+ * Splits a message into parts, each of which is multicast separately. A part consists of flags (1 byte), a stream id (4
+ * bytes) and data.
+ */
 export class Splitter {
-  /** Several adapters of one process can use the same group. */
+  /** A random id that keeps the parts of different splitters apart, because several servers can share one member. */
   readonly #stream = randomBytes(headerBytes - 1);
 
   split(message: Uint8Array): Uint8Array[] {
@@ -146,7 +174,7 @@ export class Splitter {
     for (let start = 0; start < message.length; start += partBytes) {
       const data = message.subarray(start, start + partBytes);
       const part = new Uint8Array(headerBytes + data.length);
-      part[0] = (start === 0 ? isFirst : 0) | (start + partBytes >= message.length ? isLast : 0);
+      part[0] = (start === 0 ? firstPartFlag : 0) | (start + partBytes >= message.length ? lastPartFlag : 0);
       part.set(this.#stream, 1);
       part.set(data, headerBytes);
       parts.push(part);
@@ -161,29 +189,33 @@ interface Unfinished {
   bytes: number;
 }
 
+/** Whether a payload looks like a part: it has a header with valid flags, and at least one byte of data. */
 export const isPart = (payload: unknown): payload is Uint8Array =>
-  payload instanceof Uint8Array && payload.length > headerBytes && (payload[0] ?? 0) <= (isFirst | isLast);
+  payload instanceof Uint8Array && payload.length > headerBytes && (payload[0] ?? 0) <= (firstPartFlag | lastPartFlag);
 
-/** Joins the parts of each sender. Their order is the order in which they were sent. */
+/** Reassembles messages from their parts. It relies on the group to deliver each sender's parts in order. */
 export class Joiner {
   readonly #unfinished = new Map<string, Unfinished>();
 
-  /** Returns the message if this is its last part. Without the first part, the others are dropped. */
+  /**
+   * Adds a part, and returns the whole message if that was its last part. A message is dropped if its first part was
+   * missed, or if it exceeds `messageBytesMax` before its last part.
+   */
   add(sender: NodeId, part: Uint8Array): Uint8Array | undefined {
     const flags = part[0] ?? 0;
     const data = part.subarray(headerBytes);
-    if (flags === (isFirst | isLast)) return data;
+    if (flags === (firstPartFlag | lastPartFlag)) return data;
     const stream = `${Buffer.from(part.subarray(1, headerBytes)).toString('hex')} ${sender}`;
-    if ((flags & isFirst) !== 0) this.#unfinished.set(stream, { sender, parts: [], bytes: 0 });
+    if ((flags & firstPartFlag) !== 0) this.#unfinished.set(stream, { sender, parts: [], bytes: 0 });
     const message = this.#unfinished.get(stream);
     if (message === undefined) return undefined;
     message.parts.push(data);
     message.bytes += data.length;
-    if ((flags & isLast) !== 0 || message.bytes > messageBytesMax) this.#unfinished.delete(stream);
-    return (flags & isLast) === 0 ? undefined : Buffer.concat(message.parts);
+    if ((flags & lastPartFlag) !== 0 || message.bytes > messageBytesMax) this.#unfinished.delete(stream);
+    return (flags & lastPartFlag) === 0 ? undefined : Buffer.concat(message.parts);
   }
 
-  /** Drops the parts of members that have left. */
+  /** Drops the unfinished messages of all senders that are not in `members`. */
   retain(members: ReadonlySet<NodeId>): void {
     for (const [stream, { sender }] of this.#unfinished) if (!members.has(sender)) this.#unfinished.delete(stream);
   }

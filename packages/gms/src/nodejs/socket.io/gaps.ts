@@ -1,16 +1,22 @@
-// Finds out whether this server has missed messages of another one.
+// Detects whether this Socket.IO server has missed messages from another server, which is called a "gap". After a gap,
+// `Connection` (index.ts) makes the clients reconnect.
 //
-// The group tells an excluded member, but not the side of a partition that continues. So each server counts its messages,
-// and every message carries that count. Example: ann has message 7 of bob when the network splits. Bob broadcasts 8 and 9 on
-// his side, rejoins, and announces himself with the count 9. Ann expects 7, so she has a gap. If bob was only paused, his
-// count is still 7, and ann's clients stay connected.
+// A member that was excluded from the group is told so. But the side of a partition that continues never learns what
+// the other side sent in the meantime. So each server counts its messages, and includes the count in every message.
+//
+// For example, Ann has received Bob's message 7 when the network splits. Bob broadcasts messages 8 and 9 on his side,
+// rejoins, and announces himself with the count 9. Ann expects 7, so she has a gap. If Bob was only paused, his count
+// is still 7, and Ann's clients stay connected.
 import type { NodeId } from '@grp/core';
 import { MessageType, type ClusterMessage, type ClusterResponse } from 'socket.io-adapter';
 import type { ViewChange } from '../../api.ts';
 
 /** The field that a server adds to its messages. Servers up to 0.3.0 neither send nor read it. */
 export interface Numbered {
-  /** A random number for each call of `gmsAdapter`, and its count of messages before and after this one. */
+  /**
+   * `source` is a random id for each call of `gmsAdapter`. `before` and `after` are that source's message count before
+   * and after this message. They are equal if the message is not counted (see `isCounted`).
+   */
   readonly position?: readonly [source: number, before: number, after: number];
 }
 
@@ -22,28 +28,41 @@ const countedTypes: ReadonlySet<MessageType> = new Set([
   MessageType.SERVER_SIDE_EMIT,
 ]);
 
-/** Whether the loss of this message is a gap. Queries have their own timeout, and volatile broadcasts may be lost. */
+/**
+ * Whether a message increases the count, so that losing it is a gap. Queries do not, because they have their own
+ * timeout. Neither do volatile broadcasts, which Socket.IO allows to be lost.
+ */
 export function isCounted(message: ClusterMessage | ClusterResponse): boolean {
   if (message.type === MessageType.BROADCAST && message.data.opts.flags?.volatile === true) return false;
   return countedTypes.has(message.type);
 }
 
-/** Former members that are remembered. One that returns later counts as new, so its earlier messages are a gap. */
+/**
+ * How many former members are remembered. A member that returns after it was forgotten is treated as new, so any
+ * messages that it sent before appear as a gap.
+ */
 const goneMax = 1_024;
 
 interface Sender {
   /** By source, the highest count that has arrived. */
   readonly counts: Map<number, number>;
-  /** Set if it was in the group before this server: the sources heard since. The first count of each can be any number. */
+  /**
+   * Set if the member was in the group before this server joined or began to listen. It holds the sources that this
+   * server has heard from since then. A source's first count is accepted whatever its value, because this server was
+   * not there to receive the earlier messages.
+   */
   heard: Set<number> | undefined;
-  /** It has rejoined, and has sent nothing since. */
+  /**
+   * Whether the member has rejoined and sent nothing since. If it is an old server that sends no counts, a gap is
+   * assumed.
+   */
   isBack: boolean;
 }
 
-/** What this server has received from each member. */
+/** Tracks the message counts that this server has received from each member. */
 export class Gaps {
   readonly #self: NodeId;
-  /** Those that were last in a view come last. */
+  /** Ordered by when each member was last in a view, so that the longest-gone members are evicted first. */
   readonly #senders = new Map<NodeId, Sender>();
 
   constructor(self: NodeId) {
@@ -59,6 +78,7 @@ export class Gaps {
       sender.heard = isOwnJoin ? new Set() : undefined;
     }
 
+    // Move the current members to the end of the map, and then evict former members from its front.
     for (const { id } of view.members) {
       const sender = this.#senderOf(id);
       this.#senders.delete(id);
@@ -67,7 +87,11 @@ export class Gaps {
     for (const id of [...this.#senders.keys()].slice(0, -(goneMax + view.members.length))) this.#senders.delete(id);
   }
 
-  /** `duplicate`: a member that rejoins sends its last messages again, and its side of the partition may have them. */
+  /**
+   * Records a message's count, and classifies the message. It is `next` if nothing is missing, and `gap` if earlier
+   * messages are. It is a `duplicate` if it has arrived before. That happens when a member rejoins and retransmits its
+   * last messages, which the servers on its side of the partition may already have.
+   */
   check(member: NodeId, { position }: Numbered): 'next' | 'gap' | 'duplicate' {
     const sender = this.#senderOf(member);
     const { counts, heard, isBack } = sender;

@@ -5,6 +5,13 @@
  *
  * @module
  */
+// Socket.IO creates one adapter for each namespace (adapter.ts). All adapters of a server share one `Connection`,
+// defined below, which multiplexes their messages over a single group member:
+// - Outgoing messages go to the `Publisher` (publisher.ts), which numbers, encodes and multicasts them.
+// - Incoming messages are reassembled and decoded (codec.ts), checked for missed messages (gaps.ts), and then offered
+//   to every adapter.
+//
+// The connection also starts each "roll call", by which a new adapter finds out which other servers have its namespace.
 import type { Cancel, NodeId } from '@grp/core';
 import { checkOptions, checkValue, guarded, is, openChecks, warn } from '@grp/core/edge';
 import type { Adapter, ClusterMessage } from 'socket.io-adapter';
@@ -18,14 +25,17 @@ import { Publisher } from './publisher.ts';
 
 /** Settings of `gmsAdapter`. */
 export interface GmsAdapterOptions {
-  /** Learns of each message that may be lost, in either direction. Default: `process.emitWarning`. */
+  /** Called whenever an incoming or outgoing message may have been lost. Default: `process.emitWarning`. */
   readonly onError?: (error: Error) => void;
 }
 
 /**
- * Connects Socket.IO servers: `io.emit()`, rooms, `fetchSockets()` and `serverSideEmit()` reach all servers whose groups have
- * the same name. The group must have no codec and carry no other messages. It can join before or after this call.
- * If this server has missed messages, `onError` gets GMS_ADAPTER_GAP, and its clients have to reconnect.
+ * Returns an adapter for `io.adapter()`, with which `io.emit()`, rooms, `fetchSockets()` and `serverSideEmit()` reach
+ * all Socket.IO servers in the group. The group must have no codec and carry no other messages. You can join it before
+ * or after this call.
+ *
+ * If this server misses messages, `onError` receives GMS_ADAPTER_GAP, and the server closes its clients' transports so
+ * that they reconnect.
  * @example
  * const group = await openGroup({ bind: '10.0.0.1:7947', quorum: 'none' });
  * await group.join(['10.0.0.1:7947', '10.0.0.2:7947'], { expect: 1 });
@@ -49,8 +59,9 @@ export function gmsAdapter(
 }
 
 /**
- * A member without an adapter never responds to a roll call. So a new server waits only this long for the members that it
- * has never heard from. The time is between the default `suspectMs` (2 s) and Socket.IO's timeout for requests (5 s).
+ * How long a new server waits for members that it has never heard from. A limit is needed because a member without an
+ * adapter never responds to a roll call. The value lies between the default `suspectMs` (2 s) and Socket.IO's request
+ * timeout (5 s).
  */
 const firstRollCallMs = 3_000;
 
@@ -65,8 +76,9 @@ class Connection {
   readonly #adapters = new Set<GmsAdapter>();
   /** The adapter of the namespace `/`. It knows which members are Socket.IO servers. */
   #main: GmsAdapter | undefined;
-  /** Set once the first roll call has begun. It cancels the time limit of that call. */
+  /** Cancels the first roll call's timer. It stays set afterwards, and so also shows that this roll call has begun. */
   #cancelFirstRollCall: Cancel | undefined;
+  /** Whether the group has excluded this member, and it has not rejoined yet. */
   #isExcluded = false;
 
   constructor(group: Group, report: (cause: unknown) => void) {
@@ -82,6 +94,7 @@ class Connection {
     group.on('view', (change) => this.#onView(change));
     group.on('unblocked', () => this.#beginFirstRollCall());
     group.on('stable', () => {
+      // The other servers notice dropped messages only from the count in a later message, so make sure there is one.
       if (this.#publisher.hasUnreportedDrops) this.#announce();
     });
     group.on('excluded', () => {
@@ -91,13 +104,14 @@ class Connection {
     });
   }
 
+  /** Creates the adapter for a namespace, announces it to the other servers, and starts its roll call. */
   add(namespace: { readonly name: string }): Adapter {
     const adapter: GmsAdapter = new GmsAdapter(namespace, {
       send: (message) => this.#attempt(() => this.#publisher.send(message)),
       report: this.#report,
       close: async () => {
         if (adapter === this.#main) this.#cancelFirstRollCall?.();
-        // Socket.IO also closes single namespaces. The server stops with its last one.
+        // Socket.IO can close a single namespace. Wait for outgoing messages only when the last one has closed.
         if ([...this.#adapters].every(({ isClosed }) => isClosed)) await this.#publisher.drain();
         this.#adapters.delete(adapter);
       },
@@ -110,7 +124,10 @@ class Connection {
     return adapter;
   }
 
-  /** Finds out which members are servers, as soon as this one has joined. Until then, requests wait for nobody. */
+  /**
+   * Starts the roll call that finds out which members are Socket.IO servers. It runs once, as soon as this member has
+   * joined and the main adapter exists. Until then, there are no placeholders for requests to wait for.
+   */
   #beginFirstRollCall(): void {
     const main = this.#main;
     const { status, view } = this.#group;
@@ -145,7 +162,7 @@ class Connection {
     for (const adapter of this.#adapters) {
       if (adapter.isClosed) continue;
       adapter.announce();
-      this.#probe(adapter); // an earlier probe or its responses may be lost
+      this.#probe(adapter); // an earlier probe or its responses may have been lost
     }
   }
 
@@ -175,13 +192,15 @@ class Connection {
     this.#joiner.retain(members);
     const lost = new Set([...this.#adapters].flatMap((adapter) => adapter.retain(members)));
 
-    // Only now, because a client that reconnected during the exclusion would miss further messages.
+    // After an exclusion, disconnect the clients only now that this member has rejoined. A client that reconnected
+    // during the exclusion would miss further messages.
     if (this.#isExcluded) this.#onGap('it was outside the group');
     else for (const member of lost) this.#report(gmsError('GMS_ADAPTER_SERVER_LOST', { context: { member } }));
     this.#isExcluded = false;
     this.#beginFirstRollCall();
   }
 
+  /** Reports that this server may have missed messages, and makes all its clients reconnect. */
   #onGap(reason: string): void {
     if (this.#adapters.size === 0) return;
     this.#report(gmsError('GMS_ADAPTER_GAP', { context: { reason } }));

@@ -1,3 +1,19 @@
+// The sending half of the Socket.IO adapter. It numbers, encodes and multicasts one server's messages, in order.
+//
+// Socket.IO has no backpressure, so messages are queued here while the group does not accept them: before the member
+// has joined, while it has no majority, or while its send queue is full. The publisher then tracks each message until
+// it is "stable", which means that all members have received it. That lets `io.close()` wait for the last messages, and
+// lets the publisher report those that may have been lost.
+//
+// The publisher is in one of these states:
+// - `open`: the queue is empty, and a new message is posted immediately.
+// - `posting`: `#resume` is passing the queue to the group. It ends in `open` or `blocked`.
+// - `blocked`: the group has refused a message. The next `unblocked`, `view` or `stable` event triggers a retry.
+// - `ended`: the member has left or was closed. The next counted message is reported as unsent, which leads to
+//   `silent`.
+// - `silent`: all further messages are dropped without a report.
+//
+// A "counted" message is one whose loss matters to other servers, such as a broadcast (`isCounted` in gaps.ts).
 import { randomInt } from 'node:crypto';
 import { GrpError, plural } from '@grp/core';
 import { settlesWithin } from '@grp/core/edge';
@@ -8,33 +24,37 @@ import { environmentOf } from '../../group.ts';
 import { encodeValue, messageBytesMax, Splitter } from './codec.ts';
 import { isCounted, type Numbered } from './gaps.ts';
 
-/** The member accepts nothing now. Either that passes, or the member ends, and the waiting messages are reported. */
+/**
+ * The errors with which the group refuses any message for now. The message stays queued until the group recovers, or
+ * until the member ends and the message is reported as unsent.
+ */
 const notAccepting = new Set(['GMS_NOT_JOINED', 'GMS_NO_QUORUM', 'GMS_TOO_FEW', 'GMS_CLOSED']);
 
-/**
- * Sends the messages of one server in order, and follows them until they are stable. They wait here while the group
- * accepts none: before it is joined, without a majority, or if its queue is full.
- */
 export class Publisher {
   readonly #group: Group;
   readonly #report: (cause: unknown) => void;
+  /** Identifies this publisher's messages, because several servers can share one member. */
   readonly #source = randomInt(2 ** 32);
   readonly #splitter = new Splitter();
+  /** The queue: parts of encoded messages that the group has not accepted yet. */
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** `ended`: the member has ended. `silent`: a later message was reported, too. */
   #state: 'open' | 'posting' | 'blocked' | 'ended' | 'silent' = 'open';
-  // Positions among the counted messages (`isCounted`). Always: settled ≤ queued ≤ count.
-  /** The last message, even if the queue was full. */
+  // The next three fields are numbers of counted messages, with `#settled` ≤ `#queued` ≤ `#count`.
+  /** The number of the latest counted message, even if it was dropped because the queue was full. */
   #count = 0;
-  /** The last message that the queue has taken. */
+  /** The number of the latest counted message that the queue has accepted. */
   #queued = 0;
-  /** All messages up to this one are stable, or were reported. */
+  /** All messages up to this number are stable, or have been reported as unsent. */
   #settled = 0;
-  /** Own messages that were delivered here, but are not stable. The group's `unstableBytesMax` limits them. */
+  /**
+   * This publisher's messages that were delivered locally but are not stable yet, each with its sequence number in the
+   * group and its count. The group's `unstableBytesMax` bounds the length of this list.
+   */
   readonly #unstable: { readonly sequence: number; readonly count: number }[] = [];
   #hasDropped = false;
   #wasJoined = false;
+  /** Resolves the waiting calls of `drain`. */
   readonly #drains = new Set<() => void>();
 
   constructor(group: Group, report: (cause: unknown) => void) {
@@ -44,20 +64,28 @@ export class Publisher {
     group.on('unblocked', () => this.#resume());
     group.on('view', () => this.#resume());
     group.on('stable', ({ sequence }) => this.#onStable(sequence));
-    group.on('excluded', () => void this.#unstable.splice(0)); // the group may give their sequences to other messages
+    // After an exclusion, the group may have assigned the same sequence numbers to other messages.
+    group.on('excluded', () => void this.#unstable.splice(0));
     void (group as Partial<OpenedGroup>).closed?.then(() => this.#end('ended'));
   }
 
-  /** The queue has dropped messages and is empty again, and nothing was sent since. */
+  /**
+   * Whether messages were dropped that the other servers may not know about: the queue has overflowed and is empty
+   * again, but no message has been sent since then to reveal the jump in the count.
+   */
   get hasUnreportedDrops(): boolean {
     return this.#hasDropped && this.#waiting.length === 0;
   }
 
-  /** @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_BUSY, and as `encodeValue` */
+  /**
+   * Encodes a message and queues it for the group.
+   * @throws GrpError GMS_PAYLOAD_TOO_LARGE, GMS_BUSY if the queue is full, and the errors of `encodeValue`
+   */
   send(message: ClusterMessage | ClusterResponse): void {
     if (this.#state === 'silent') return;
 
-    // A message that cannot be encoded is not counted, so it is no gap for the other servers.
+    // `#count` advances only after encoding, so a message that is invalid or too large causes no gap on other servers.
+    // It does advance if the queue is full, so that they notice the loss.
     const count = this.#count + Number(isCounted(message));
     const encoded = encodeValue({ ...message, position: [this.#source, this.#count, count] });
     const { length: bytes } = encoded;
@@ -74,7 +102,8 @@ export class Publisher {
     if (this.#waiting.length === 0) this.#hasDropped = false;
     this.#queued = count;
 
-    // After leave() or close(), the server continues alone. That is reported once.
+    // After `leave()` or `close()`, the server keeps running on its own. Report the first message that is lost this
+    // way.
     if (this.#state === 'ended') return isCounted(message) ? this.#end('silent') : undefined;
 
     for (const part of this.#splitter.split(encoded)) {
@@ -84,12 +113,12 @@ export class Publisher {
     if (this.#state === 'open') this.#resume();
   }
 
-  /** Call it for each message that the group delivers. */
+  /** Call this for each message that the group delivers. It records the sequence numbers of this publisher's own. */
   noteDelivered({ position }: Numbered, sequence: number): void {
     if (position?.[0] === this.#source) this.#unstable.push({ sequence, count: position[2] });
   }
 
-  /** Waits until all members have all messages, for at most `leaveTimeoutMs`. Then it reports the rest. */
+  /** Waits up to `leaveTimeoutMs` for all queued messages to become stable, and reports any others as unsent. */
   async drain(): Promise<void> {
     if (this.#settled === this.#queued) return;
 
@@ -99,7 +128,10 @@ export class Publisher {
     if (!(await settlesWithin(clock, drained, { ms }))) this.#reportRest(`no acknowledgement came within ${ms} ms`);
   }
 
-  /** Without the port `defer`, `post` calls listeners, which can call this function and `send`. */
+  /**
+   * Posts queued parts until the group refuses one. The state `posting` guards against re-entry: in a group without the
+   * `defer` port, `post` runs listeners synchronously, and they can call this method or `send`.
+   */
   #resume(): void {
     if (this.#state !== 'open' && this.#state !== 'blocked') return;
     this.#state = 'posting';
@@ -114,11 +146,12 @@ export class Publisher {
     this.#state = this.#waiting.length === 0 ? 'open' : 'blocked';
   }
 
-  /** False: the part must wait. */
+  /** Offers a part to the group. Returns false if it must stay queued. An unexpected error is reported and drops it. */
   #post(part: Uint8Array): boolean {
     const { status } = this.#group;
     this.#wasJoined ||= status === 'joined';
-    // Parts wait here until a new group opens. In the group's queue, they would delay `leave()` if it never does.
+    // A new group accepts posts while it still waits for its expected members. Keep the parts here instead, because if
+    // those members never come, messages in the group's queue would delay `leave()`.
     if (status === 'blocked' && !this.#wasJoined) return false;
 
     try {
@@ -144,6 +177,7 @@ export class Publisher {
     this.#reportRest('its member of the group has left or was closed');
   }
 
+  /** Gives up on the messages that are not stable yet, and reports how many there are. */
   #reportRest(reason: string): void {
     const count = this.#queued - this.#settled;
     this.#settle(this.#queued);
