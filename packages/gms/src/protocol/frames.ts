@@ -75,11 +75,12 @@ const frameVersion = 1;
 
 export const headerBytes = 24;
 export const segmentHeaderBytes = 14;
-/** A request's body must be this much smaller than the frame size, so that it fits into one `ordered` frame. */
+/** Senders leave this much room when they batch payloads, so that a request's body fits into one `ordered` frame. */
 export const overheadBytes = headerBytes + segmentHeaderBytes;
 /**
- * The lower limit for the size up to which payloads are batched. Handling a frame costs each member about as much as
- * handling ten payloads, so large frames pay off even if the links have to split them into several datagrams.
+ * Payloads are batched into frames of this size, or of the links' frame size if that is larger. Handling a frame costs
+ * each member about as much as handling ten payloads, so large frames pay off even if the links have to split them into
+ * several datagrams.
  */
 export const frameBytesMin = 16_384;
 /** The most payloads that one frame can hold, because the count has 16 bits. */

@@ -659,7 +659,7 @@ function respondToUnknownPeer(group: GroupState, from: Address, lag: number, tab
 
 /**
  * Handles a message that a current member has sent in an earlier view. Most are stale and are ignored. If the message
- * shows that the sender is stuck in that view, it gets its missing messages and the current view.
+ * shows that the sender is stuck in that view, this member sends it the missing messages and the current view.
  */
 function receiveFromEarlierView(group: GroupState, from: Address, message: GroupMessage): void {
   const { kind } = message;
@@ -687,7 +687,7 @@ function onDecided(group: GroupState, from: Address, message: Extract<ControlMes
   const { table, self } = group;
   if (table === undefined) {
     becomeMember(group, lineage, proposal);
-    // If this node did not accept the view, it must say so, or the group would wait for it.
+    // If the view lists this node but the node has not entered it, the node must say so, or the group would wait.
     return group.phase === 'joining' ? declineMembership(group, from, message) : undefined;
   }
   if (lineage !== table.stamp.lineage) return receiveFromOtherGroup(group, from, message);

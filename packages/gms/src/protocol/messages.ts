@@ -155,7 +155,7 @@ export type RequestCount = ValueOf<typeof requestCount>;
 
 const formerMember = message({ id: id(1) });
 
-/** The first message of a state transfer. It says where in the message order the donor has captured the state. */
+/** The donor's first message in a state transfer. It says where in the message order the state was captured. */
 interface StateHead {
   /** The number of the `state-request` that this message answers. */
   readonly transfer: number;
@@ -169,7 +169,10 @@ interface StateHead {
   readonly isOpen?: boolean | undefined;
   /** How long ago the group was founded. */
   readonly ageMs?: number | undefined;
-  /** Whether the state is blank: it did not come from the group, and no message has changed it (kept-state.ts). */
+  /**
+   * Whether a state that a member has kept from an earlier view takes precedence over this one (kept-state.ts). Set if
+   * no message has been applied to this state since it started out blank, or if the donor knows that it is outdated.
+   */
   readonly isBlank?: boolean | undefined;
   /** The most recent members that have left or were declared dead. */
   readonly departed?: { readonly members: readonly { readonly id: NodeId }[] } | undefined;
@@ -243,8 +246,9 @@ export const controlBody = union({
        */
       position: optional(nested(10, statePosition)),
       /**
-       * Whether the sender answers `propose` with a `join` that carries the proposer's view, which release 0.1.0 may
-       * not do. If so, only such an answer confirms that it still wants to join. This is implied for candidates.
+       * Whether the sender answers `propose` with a `join` that carries the proposer's view. If it does, only such an
+       * answer confirms that it still wants to join. Candidates always answer this way, so they omit the field. Other
+       * nodes of release 0.1.0 answer with an ordinary `join`.
        */
       namesViews: optional(bool(11)),
     }),
@@ -310,8 +314,8 @@ export const controlBody = union({
   /** Allows the donor to send `bytes` more bytes of the state. With `isAbandoned`, cancels the transfer instead. */
   'state-credit': [25, message({ transfer: uint(1), bytes: counter(2), isAbandoned: optional(bool(3)) })],
   /**
-   * The donor refuses or aborts a transfer. `hasNone` means that it has no state to offer, so the receiver need not ask
-   * it again in this view. `isFinal` is set in that case and after a failed capture, but receivers ignore it.
+   * The donor refuses or aborts a transfer. `hasNone` means that it has no state to offer, so the receiver need not
+   * wait for it to get one. `isFinal` is set in that case and after a failed capture, but receivers ignore it.
    */
   'state-refused': [26, message({ transfer: uint(1), isFinal: choice(2, [false, true]), hasNone: optional(bool(3)) })],
   /**
@@ -349,7 +353,7 @@ export const controlBody = union({
   'verify-request': [28, message({ round: uint(1) })],
   'verify-mark': [29, mark],
   'verify-answer': [30, digestResponse],
-  /** Measures the bandwidth to a member, or asks whether it has the state. It returns both fields in an `echo`. */
+  /** Measures the bandwidth to a member, or asks whether it has the state. The member returns both fields in `echo`. */
   probe: [31, message({ number: uint(1), bytes: blob(2) })],
   /** The response to `probe`. `hasState` says whether the sender can give the state to others. */
   echo: [32, message({ number: uint(1), bytes: blob(2), hasState: bool(3) })],

@@ -112,8 +112,8 @@ export class GroupState {
   /** The latest retransmission of ordered messages to each member. */
   readonly fills = new Map<Address, Fill>();
   /**
-   * For each node outside the view, how many messages were sent to it since it was last heard from. This keeps retries
-   * from piling up in the queue to a node that never responds (`noteSending` in founding.ts).
+   * For each node outside the view, how many periodic messages were sent to it since it was last heard from. This keeps
+   * them from piling up in the queue to a node that never responds (`noteSending` in founding.ts).
    */
   readonly sentSinceHeard = new Map<Address, number>();
   /** When each rate-limited action was last taken, by subject. See `tryRepeat`. */
@@ -219,7 +219,7 @@ class MulticastState {
   pace: Pace;
   /** By rank, the last sequence number that each member has acknowledged. Only the leader uses it. */
   acks: number[] = [];
-  /** By rank, whether the member has sent a message in this view, which proves that it has installed the view. */
+  /** By rank, whether the member has been heard from in this view, which proves that it has installed the view. */
   heard: boolean[] = [];
   /** Decided views that the application has not seen yet. Each waits until the messages up to its cut are delivered. */
   installs: { readonly table: ViewTable; readonly change: ViewChange }[] = [];
@@ -294,7 +294,7 @@ class MembershipState {
   lastJoinAt: Millis = -Infinity;
 }
 
-/** A node that has the name of a member. It replaces that member only if the member no longer responds to pings. */
+/** A node that has the name of a member. It replaces a member that is considered failed or does not answer pings. */
 interface Namesake {
   readonly id: NodeId;
   /** When the node first appeared. */
@@ -372,7 +372,7 @@ class SearchState {
   readonly responded = new Set<Address>();
   /** The addresses in `responded` that belong to a group with a different name. */
   readonly foreign = new Set<Address>();
-  /** The time from which the wait before creating a group is measured. After an exclusion, it starts in the future. */
+  /** When the wait before creating a group begins. After an exclusion, this time is set in the future. */
   since: Millis = 0;
   groupHeardAt: Millis = -Infinity;
   /** The coordinator of the group that this node has most recently heard from. */
@@ -517,7 +517,7 @@ export interface BandwidthProbe {
   /** The throughput of the link to the leader. */
   bytesPerSecond: number;
   round: number;
-  /** The total bytes sent to each follower at the start of the rounds so far. */
+  /** The total size of the rounds so far, per follower. Excludes the echoed bytes that the last round sends again. */
   sentBytes: number;
   /** By rank, how many bytes each follower has echoed. */
   readonly returned: Map<number, number>;
@@ -533,7 +533,7 @@ export interface LinkCounts {
 
 /** The receiver's side of a state transfer (state-transfer.ts). */
 class IncomingTransfer {
-  /** The number of the current attempt. Messages and inputs of earlier attempts are recognized by it. */
+  /** The number of the current attempt. Messages and inputs with a different number are stale. */
   transfer = 0;
   donor: NodeId | undefined;
   head: Extract<ControlBody, { kind: 'state-head' }> | undefined;
@@ -583,7 +583,7 @@ export interface Donation {
   isDrawing: boolean;
 }
 
-/** The progress of a graceful leave. The overview of lifecycle.ts explains its stages. */
+/** The progress of a graceful leave. The stages are explained above `leaveGroup` in lifecycle.ts. */
 interface LeaveState {
   stage: 'none' | 'requested' | 'overdue' | 'backlog-dropped';
   /** Whether this member still has to pass on the state, because no remaining member has it yet. */

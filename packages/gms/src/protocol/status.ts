@@ -128,7 +128,7 @@ function remedyOf(group: GroupState): string {
   return `repair the network, or start the other member again at the same address, with the seed ${self.address}. Without a seed, it creates a second group, unless both members use the option expect`;
 }
 
-/** Says which members are missing from the majority and how to continue. This is the hint of GMS_NO_QUORUM. */
+/** Says which members do not respond, and how the group can continue. This is the hint of GMS_NO_QUORUM. */
 export function minorityAdvice(group: GroupState): string {
   return `${describeLostMembers(group)}. To continue, ${remedyOf(group)}. ${downAdvice(group)}.`;
 }
@@ -205,7 +205,8 @@ function memberStall(group: GroupState, table: ViewTable): Wait | undefined {
   }
   if (group.blockedAt !== undefined) {
     const { proposing } = flush;
-    // During a view change, the proposer waits for the members' promises, and everyone else waits for the proposer.
+    // During a view change, the proposer waits for the members' promises. Everyone else waits for the coordinator (the
+    // first member that is not considered failed), which is normally the proposer.
     const silent = others.filter(({ id }) =>
       proposing === undefined
         ? id === coordinatorOf(group, table)?.id

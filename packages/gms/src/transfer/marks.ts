@@ -4,7 +4,7 @@
 // 1. The asking member sends `verify-request` to the leader.
 // 2. The leader sends `verify-mark` to all members, with the sequence number of the last message that it has ordered.
 // 3. Each member immediately sends the asker a `verify-answer` with the status `pending` or `unable`.
-// 4. When a member has delivered up to the mark, it sends a second `verify-answer` with the digest of its state.
+// 4. A `pending` member delivers up to the mark, and then sends a second `verify-answer` with the digest of its state.
 //
 // A mark is not an entry in the log, so members of 0.1.0, which do not know marks, deliver nothing for it. A view
 // change discards all marks, and the asker (comparisons.ts) then starts again.

@@ -130,8 +130,8 @@ export function onTransferReset(group: GroupState, peer: Address): void {
 }
 
 /**
- * Called when data other than the state moves on the link to `peer`. Prevents a timeout of a donor whose next chunk is
- * only queued behind that data.
+ * Called when data moves on the link to `peer`. Prevents a timeout of a donor whose next chunk is merely queued behind
+ * other data.
  *
  * To tell a queued chunk from a donor that sends none, this member pings the donor after a fifth of the timeout. Links
  * keep messages in order, so other data is treated as progress until the response arrives, but not after that.
@@ -248,7 +248,7 @@ export function stopTransfer(group: GroupState): void {
   group.deadlines.delete('donor');
 }
 
-/** Cleans up after a successful transfer. The new state lacks no messages, so this member stops turning others away. */
+/** Cleans up after a successful transfer. This member also stops refusing to be a donor (see `turnAway`). */
 export function endTransfer(group: GroupState): void {
   group.donor.turnedAway = undefined;
   resetIncoming(group);
@@ -318,7 +318,7 @@ function resetIncoming({ incoming }: GroupState): void {
   incoming.isRestored = false;
 }
 
-/** Restarts the time after which the donor is considered silent. */
+/** Restarts the donor's timeout. */
 function noteDonorProgress(group: GroupState): void {
   group.incoming.heardAt = group.now;
   group.incoming.ping = undefined;
@@ -444,7 +444,7 @@ function donate(group: GroupState, to: Address, transfer: number, level: number)
   emit(group, { type: 'draw', donation: id });
 }
 
-/** Sends slices while there is credit. When none are left, asks the application for the next chunk (`draw`). */
+/** Sends slices while there is credit. When no slices are left, asks the application for the next chunk (`draw`). */
 function sendSlices(group: GroupState, donation: Donation): void {
   const { slices, to, transfer, id } = donation;
   while (donation.credit > 0) {
