@@ -106,11 +106,11 @@ export interface GroupEvents<Message = Uint8Array> {
   /** All members of the view have received all messages up to this one. */
   readonly stable: { readonly sequence: number };
   /**
-   * This member's messages cannot make progress for now. The reason is one of these:
+   * For now, this member's new messages have to wait or are refused. The reason is one of these:
    * - `flush`: the view is changing.
    * - `minority`: this member cannot reach a majority.
    * - `flow`: this member's send queue is full.
-   * - `too-few`: the group has too few members, or has only just got enough (see `JoinOptions.expect`).
+   * - `too-few`: the group needs more members, or has them and is about to start (see `JoinOptions.expect`).
    */
   readonly blocked: { readonly reason: 'flush' | 'minority' | 'flow' | 'too-few' };
   readonly unblocked: { readonly view: View };
@@ -131,7 +131,7 @@ export type GroupEvent<Message = Uint8Array> = {
 
 /**
  * Transfers the application's state to new members. An existing member captures the state, and the new member restores
- * it. Both calls wait until the readers of `messages()` and `events()` have caught up with the deliveries.
+ * it. Before either call, the group waits for the iterators of `messages()` and `events()` to catch up.
  */
 export interface StateTransfer {
   /**
@@ -139,7 +139,10 @@ export interface StateTransfer {
    * chunks are read while later messages are delivered, so copy a state that can change.
    */
   capture(): Iterable<Uint8Array> | AsyncIterable<Uint8Array>;
-  /** Replaces the application's state. Called before the first delivery, and again after an exclusion. */
+  /**
+   * Replaces the application's state. Called on a joining member before its first delivery, and again if the transfer
+   * restarts or the member rejoins after an exclusion.
+   */
   restore(chunks: AsyncIterable<Uint8Array>): Promise<void>;
   /**
    * A synchronous alternative to `restore`, which is called once for each chunk. A transfer can start again, so discard
@@ -396,8 +399,8 @@ export interface OpenedGroup<Message = Uint8Array> extends GroupHandle<Message>,
    */
   verify(options?: MulticastOptions): Promise<GroupVerification>;
   /**
-   * Resolves when this member has ended. The value is the error that ended it (GMS_STATE_REFUSED or GMS_BUG), or
-   * `undefined` if the application asked for the end.
+   * Resolves when this member has ended. The value is the error if GMS_STATE_REFUSED or GMS_BUG has ended it, and
+   * otherwise `undefined`.
    */
   readonly closed: Closable['closed'];
   /** Leaves the group and closes the member, at the end of a block with `await using`. */

@@ -41,7 +41,7 @@ export const gmsConfig = defineConfig(
     gatherMs: setting(10, 'ms', [0, 1_000]),
     /**
      * Replaces gatherMs if another member joined within the last second, so that a burst of joins causes few view
-     * changes. With the default, fifty new members need about three.
+     * changes. With the default, fifty members that start together need about three view changes.
      */
     gatherBusyMs: setting(200, 'ms', [0, 10_000]),
     /** How often the member that proposes a new view repeats its request to members that have not responded. */
@@ -57,8 +57,8 @@ export const gmsConfig = defineConfig(
     slowHintMs: setting(500, 'ms', [10, 60_000]),
     /**
      * How long a slow member may lag behind and delay all others before it is excluded. It then joins again and
-     * receives the current state. The followers watch a slow leader for three tenths of this time, and for at least 3
-     * s, before they try to replace it.
+     * receives the current state. If the leader is slow, the other members watch it for three tenths of this time, but
+     * for at least 3 s, before they try to replace it.
      */
     slowExcludeMs: setting(10_000, 'ms', [200, 3_600_000]),
     /** How long a joining member waits before it asks the next seed. */
@@ -94,7 +94,7 @@ export const gmsConfig = defineConfig(
     stateChunkBytes: setting(32_768, 'bytes', [1_024, 4 * mebibyte]),
     /** How many bytes of the state may be in flight to one joining member. The default allows 60 MB/s on loopback. */
     stateWindowBytes: setting(131_072, 'bytes', [1_024, 64 * mebibyte]),
-    /** To how many joining members one member sends the state concurrently. */
+    /** The maximum number of joining members to which one member sends the state concurrently. */
     stateDonationsMax: setting(4, 'joiners', [1, 1_024]),
     /**
      * How many bytes of messages a joining member buffers while it receives the state. If more arrive, the join starts
@@ -117,8 +117,8 @@ export const gmsConfig = defineConfig(
      */
     membersMax: setting(1_024, 'members', [1, 4_096]),
     /**
-     * For how many former members the group remembers which of their messages it has delivered. This prevents
-     * duplicates when such a member returns and sends its messages again.
+     * How many former members the group keeps track of. It remembers which of their messages it has delivered, which
+     * prevents duplicates when such a member returns and sends its messages again.
      */
     goneMax: setting(1_024, 'members', [0, 65_536]),
     /**

@@ -204,7 +204,7 @@ class GroupNode implements LocalGroup<unknown> {
   /** Why this member has dropped out of its view. Pending multicasts get it as the reason of GMS_OUTCOME_UNKNOWN. */
   #whyOut = leftOut;
   #isClosed = false;
-  /** The error that ends this member, if the application has not asked for the end. `closed` resolves with it. */
+  /** Set if a failed restore or a bug ends this member. `closed` resolves with this error. */
   #failure: GrpError | undefined;
   #view: View | undefined;
   /** Whether this member, as the leader, has sent something to all others since its last delivery. */
@@ -605,8 +605,8 @@ class GroupNode implements LocalGroup<unknown> {
         return this.#listeners.emit({ type: 'yielded', view, to });
       }
       case 'covered': {
-        // This member has its state again. Multicasts before `next` will not be delivered here, because the state may
-        // already contain them.
+        // After a rejoin, pending multicasts with request numbers below `next` will not be delivered here, because the
+        // state may already contain them.
         const context = { reason: this.#whyOut };
         this.#whyOut = leftOut;
         return this.#receipts.covered(effect.next, gmsError('GMS_OUTCOME_UNKNOWN', { context }));
@@ -626,8 +626,8 @@ class GroupNode implements LocalGroup<unknown> {
       case 'leave-unconfirmed':
         return this.#report(gmsError('GMS_LEAVE_UNCONFIRMED'));
       case 'left':
-        // Report unsent messages only if no promise does: a post is among them, or a multicast that has already
-        // resolved.
+        // Pending multicasts report their own loss by rejecting. So tell `onError` only if the unsent messages include
+        // a post, or a message that this member has already delivered (`isDropped`).
         if (effect.isDropped || this.#lastPosted >= effect.firstUnsent) {
           this.#report(gmsError('GMS_UNSENT', { context: { count: effect.unsentCount } }));
         }
@@ -684,8 +684,8 @@ class GroupNode implements LocalGroup<unknown> {
   }
 
   /**
-   * A new group has not got its `expect` members in time, so the machine has discarded the queued multicasts. It has
-   * kept the posts and renumbered them.
+   * Rejects the multicasts that the machine has discarded because a new group did not reach its `expect` members in
+   * time. The machine keeps the posts, but renumbers them.
    */
   #onDiscarded({ members, needed, lastPosted }: Extract<Effect, { type: 'discarded' }>): void {
     this.#lastPosted = lastPosted;
@@ -714,8 +714,8 @@ class GroupNode implements LocalGroup<unknown> {
   }
 
   #deliver(batch: Batch): void {
-    // The leader sends messages to the others before its own application sees them. The links would wait for the end of
-    // this turn of the event loop, and the process might crash before that.
+    // The leader sends messages to the others before its own application sees them. Without `flush`, the links would
+    // send them only at the end of this turn of the event loop, and the process might crash before that.
     if (this.#hasFannedOut) this.#ports.links.flush?.();
     this.#hasFannedOut = false;
     this.#stalls.progress();

@@ -5,8 +5,8 @@
 // links, so it can filter out the heartbeats and treat all other messages as signs of life, too.
 //
 // A heartbeat is the byte `tag`, a flag, and the sender's id. If the flag is set, the heartbeat is "asking", and the
-// receiver responds immediately. The detector asks when the group hints that a member has failed, and when a link was
-// reset.
+// receiver responds immediately. The detector asks when the group hints that a member's port is closed, and when a link
+// was reset.
 //
 // `HeartbeatMachine` has the rules, as a deterministic machine. `createHeartbeatDetector` connects it to the links and
 // the clock.
@@ -38,8 +38,8 @@ export const heartbeatConfig = defineConfig(
     /** How often a member sends a heartbeat to each other member. The default suits tens of members, not hundreds. */
     intervalMs: setting(250, 'ms', [5, 60_000]),
     /**
-     * How long a member may be silent before it is suspected of having crashed. It must be longer than a pause for
-     * garbage collection, and than the retransmission of a lost message.
+     * How long a member may be silent before it is suspected of having crashed. It should be long enough to cover a
+     * garbage collection pause and the retransmission of a lost message.
      */
     suspectMs: setting(2_000, 'ms', [20, 600_000]),
     /** How long a member has to respond when it is checked, because its port was closed or hint() was called. */
@@ -245,9 +245,9 @@ class HeartbeatMachine implements Machine<Input, Effect> {
   }
 
   /**
-   * Gives every member at least `hintMs` more, after this process was paused. Timers fire before the process reads the
-   * heartbeats that arrived during the pause, so it would otherwise suspect healthy members. Each silence is extended
-   * only once, so that a process that is always late still notices crashes.
+   * After this process was paused, moves the deadlines to at least `hintMs` from now. Timers fire before the process
+   * reads the heartbeats that arrived during the pause, so it would otherwise suspect healthy members. A deadline is
+   * extended only once until its member is heard again, so that a process that is always late still notices crashes.
    */
   #extendDeadlines(now: Millis): void {
     const deadline = now + this.#config.hintMs;

@@ -1,8 +1,8 @@
 // Connects state transfers to the application's `capture` and `restore` callbacks.
 //
-// A new member receives the application's state from an existing member, the "donor". The donor calls such a transfer a
-// "donation". transfer/state-transfer.ts runs the protocol, but it is deterministic and cannot call the application.
-// group.ts therefore passes its effects to the two classes in this file, which push the results back as inputs:
+// A new member receives the application's state from an existing member, the "donor". On the donor's side, a transfer
+// is called a "donation". transfer/state-transfer.ts runs the protocol, but it is deterministic and cannot call the
+// application. So group.ts passes its effects to the two classes in this file, which push the results back as inputs:
 // - `Captures` runs on the donor. It captures the state, and reads one chunk each time that the protocol asks.
 // - `Restores` runs on the new member. It passes the chunks to the application, and reports how many bytes were
 //   consumed, which allows the donor to send more.
@@ -230,7 +230,7 @@ export class Captures {
   /** Releases a donation, whether it is complete or not. */
   end(donation: number): void {
     this.#waiting.get(donation)?.cancel();
-    // If the donation was still waiting, the new member has given up before the readers caught up.
+    // The donation may end while it still waits for the readers, usually because the new member has given up.
     if (this.#waiting.delete(donation)) this.#report(gmsError('GMS_READER_BUSY'));
     const chunks = this.#open.get(donation);
     this.#open.delete(donation);
@@ -309,9 +309,9 @@ export function captureError(cause: unknown): GrpError {
 }
 
 /**
- * The new member's side of state transfers. If a transfer fails, the protocol begins another one with a higher transfer
- * number. Chunks go directly to `restoreChunk` if the application has that callback and no reader is behind. Otherwise
- * they are queued in a `Feed`.
+ * The new member's side of state transfers. If a transfer is interrupted, the protocol begins another one with a higher
+ * transfer number. Chunks go directly to `restoreChunk` if the application has that callback and no reader is behind.
+ * Otherwise they are queued in a `Feed`.
  */
 export class Restores {
   /** What the application threw when it last refused a state. */

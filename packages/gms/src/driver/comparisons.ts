@@ -4,7 +4,7 @@
 // 2. The leader sends all members a "mark", which names the last message that it has ordered.
 // 3. Each member immediately responds with `pending`, or with `unable` if it cannot take part.
 // 4. When it has delivered the marked message, it calculates a digest of its state, and responds with `done` and the
-// digest, or with `unable`.
+//    digest, or with `unable`.
 //
 // The messages are sent by transfer/marks.ts. This file has the asker's bookkeeping and the calculation of the digest,
 // which needs the application's `capture`.
@@ -55,7 +55,7 @@ export class Comparisons {
   readonly #ports: ComparisonPorts;
   /** The pending calls of `verify`. Concurrent calls share one round. */
   readonly #calls = new Set<Resolvers<GroupVerification>>();
-  /** Aborts the calculation of a digest, by the id of its asker. Each asker has at most one calculation. */
+  /** For each asker, the controller that aborts the latest calculation of a digest for it. */
   readonly #calculations = new Map<NodeId, AbortController>();
   #round: Round | undefined;
   #roundCount = 0;
