@@ -70,8 +70,8 @@ export class Joining {
   #firstJoin: Resolvers<View> | undefined;
   readonly #rejoinWaiters = new Set<Resolvers<View>>();
   /**
-   * Each call of `learn` and each new join takes the next version (`given`). `applied` is the newest version in use.
-   * This prevents a slow lookup in `learn` from overwriting a newer list of seeds.
+   * Prevents a slow lookup in `learn` from overwriting a newer list of seeds. Each call of `learn` and each new join
+   * gets a version number. `given` is the last version that was handed out, and `applied` is the newest one in use.
    */
   readonly #seedVersions = { given: 0, applied: 0 };
   #pendingLeave: Resolvers<void> | undefined;

@@ -29,8 +29,8 @@ const names: readonly (keyof GroupEvents)[] = [
 
 interface Reader {
   /**
-   * The position of the last message that the application has finished processing, which it shows by asking for the
-   * next event. Infinity once the reader has lost an event.
+   * The position of the last message that the application has finished processing. A message is finished when the
+   * application asks for the next event. The position is Infinity once the reader has lost an event.
    */
   position: number;
   /** The position of the last message that was yielded to the application. */
@@ -69,8 +69,9 @@ interface Stop {
 /** The listeners and readers of one member. */
 export class Listeners {
   /**
-   * Set when a `for await` loop has lost messages that no listener or other reader received. The application's state
-   * then lacks these messages, and must not be given to new members. A successful restore clears the flag.
+   * Set when the only reader is a `for await` loop that does not tolerate losses, and it loses messages that no
+   * listener received. The application's state then lacks these messages, and must not be given to new members. A
+   * successful restore clears the flag.
    */
   isStateIncomplete = false;
   readonly batches: Events<DeliveredBatch>;
@@ -216,8 +217,8 @@ export class Listeners {
   }
 
   /**
-   * Yields the events of `source`, while it tracks the reader's position and waits at stops. The first value is a
-   * dummy, which `#read` consumes to start the generator.
+   * Yields the events of `source`, tracks the reader's position, and waits at stops. The first value is a dummy,
+   * which `#read` consumes to start the generator.
    */
   async *#follow<Value extends Event>(
     reader: Reader,

@@ -1,3 +1,8 @@
+// Queues outgoing messages, in order for each peer, while the links have no room for them. `GroupNode` (group.ts) sends
+// the state machine's messages through this outbox.
+//
+// The queues are normally cheap: the messages share their memory with the log, and the protocol's flow control limits
+// their number. `bytesMax` is a safeguard against a peer that accepts no messages at all.
 import type { Address } from '@grp/core';
 import type { Links } from '../api.ts';
 
@@ -15,12 +20,6 @@ interface OutboxOptions {
   readonly onOverflow: (peer: Address) => void;
 }
 
-/**
- * Queues outgoing messages, in order for each peer, while the links have no room for them.
- *
- * The queues are normally cheap: the messages share their memory with the log, and the protocol's flow control limits
- * their number. `bytesMax` is a safeguard against a peer that accepts no messages at all.
- */
 export class Outbox {
   readonly #options: OutboxOptions;
   readonly #boxes = new Map<Address, Box>();
@@ -47,7 +46,7 @@ export class Outbox {
     this.#options.onOverflow(to);
   }
 
-  /** Called when the link to this peer has room again. Sends as many waiting messages as it accepts. */
+  /** Called when the link to this peer has room again. Sends as many waiting messages as the link accepts. */
   drain(peer: Address): void {
     const box = this.#boxes.get(peer);
     if (box === undefined) return;

@@ -8,8 +8,8 @@
 // - `stable`: it knows that every member has received all messages up to here.
 //
 // Neither `delivered` nor `stable` exceeds `received`, but either can be ahead of the other. A frame is kept until it
-// is both delivered and stable. Delivering a frame also updates the `OrderHash`, with which members compare their
-// histories, and the `RequestCounts`, which prevent duplicate deliveries.
+// is both delivered and stable. Delivering a frame also updates the `OrderHash`, a fingerprint of all delivered
+// messages, and the `RequestCounts`, which prevent duplicate deliveries.
 import { invariant, type NodeId } from '@grp/core';
 import type { RequestCount } from '../protocol/messages.ts';
 import { eachPayload, segmentsOf, type OrderedMessage, type Segment } from '../protocol/frames.ts';
@@ -69,7 +69,7 @@ export class Log {
     return batch;
   }
 
-  /** Marks the next batch as delivered and returns it. Returns undefined if there is none that ends by `limit`. */
+  /** Marks the next batch as delivered and returns it. Returns undefined if there is none, or it ends after `limit`. */
   deliverNext(limit: number): Batch | undefined {
     const batch = this.#batches[this.#next];
     if (batch === undefined || batch.last > limit) return undefined;

@@ -97,7 +97,8 @@ export function need(group: GroupState, from: Address): void {
 export function onMemberReset(group: GroupState, peer: Address): void {
   const { table } = group;
   if (table?.rankAt(peer) === undefined) return;
-  // Repeat the last `ack`. If the peer has moved on to a view without this member, it responds with `excluded`.
+  // Send an `ack`, in case the last one was lost. A peer that has moved on to a view without this member responds to it
+  // with `excluded`.
   confirmView(group, table, peer);
   if (peer !== table.leader.address) return;
 
@@ -267,8 +268,9 @@ function sendOwn(group: GroupState, table: ViewTable): void {
 }
 
 /**
- * At the leader, turns queued requests into frames and sends them to the followers. Two limits apply: the log may hold
- * `unstableBytesMax`, which bounds the lead over the slowest member, and `Pace` bounds the lead over the majority.
+ * At the leader, turns queued requests into frames and sends them to the followers. Two limits apply.
+ * `unstableBytesMax` caps the size of the log, and so how far the leader can get ahead of the slowest member. `Pace`
+ * limits how far it can get ahead of the majority.
  */
 function order(group: GroupState, table: ViewTable, sequencer: Sequencer): void {
   const { log, config, multicast } = group;
@@ -328,7 +330,8 @@ function learnStable(group: GroupState, stable: number): void {
 /**
  * Reports progress: a follower acknowledges what it has received, and the leader announces what is stable. With `safe`,
  * deliveries wait for these reports, so they are sent immediately. With `agreed`, they are delayed, because the next
- * `request` or `ordered` frame usually carries the same information.
+ * `request` or `ordered` frame can carry the same information. But a follower stops delaying its `ack` once `ackBytes`
+ * are unacknowledged.
  */
 function acknowledge(group: GroupState, table: ViewTable): void {
   const { log, options, config, deadlines, now, multicast } = group;
@@ -409,8 +412,7 @@ function watchStall(group: GroupState, isWaiting: boolean): void {
 
 /**
  * Called when a transfer to or from `peer` makes progress. If that peer is the slowest member and the log still has
- * room, restarts the stall's clock. In that case, the leader is waiting for the majority, and one member is not to
- * blame.
+ * room, restarts the stall's clock, because the leader is then waiting for the majority and not for a single member.
  */
 export function excuseStall(group: GroupState, peer: Address): void {
   const { table, multicast, log, config, now } = group;

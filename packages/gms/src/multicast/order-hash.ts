@@ -7,9 +7,9 @@ export type HashState = readonly [high: number, low: number];
 export const emptyHash: HashState = [0x6a09e667, 0xbb67ae85 | 0];
 
 /**
- * A running 64-bit hash over the sequence number, sender and payload of every delivered message. Members compare it to
- * check that they have delivered the same messages in the same order. It is not cryptographic, so it detects accidental
- * differences only.
+ * A running 64-bit hash over the sequence number, sender and payload of every delivered message. Each member exposes it
+ * as `group.delivered.orderHash`, so that applications and tools can check that the members have delivered the same
+ * messages in the same order. It is not cryptographic, so it detects accidental differences only.
  *
  * The hash has two 32-bit halves ("lanes"). The payload's 4-byte words go to the two lanes alternately, and the lanes
  * are mixed with each other after each message.

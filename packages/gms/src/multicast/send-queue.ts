@@ -120,7 +120,7 @@ export class SendQueue {
 
   /**
    * Returns the next batch to send and marks it as in flight. Returns undefined if there is none, or if the send window
-   * is full. The open batch is closed only when no older batch is unsent, so that it keeps filling up.
+   * is full. While older batches are unsent, the open batch is left open so that it can fill up.
    */
   take(): OwnBatch | undefined {
     if (this.#unsent === 0) this.#closeBatch();

@@ -166,8 +166,9 @@ export class Pace {
   }
 
   /**
-   * Whether it is worth sending `waitingBytes` now. While half of the limit or more is in flight, a small amount waits
-   * for more requests or for an acknowledgement. Every frame wakes up all members, so fewer, fuller frames are cheaper.
+   * Whether it is worth sending `waitingBytes` now. Every frame wakes up all members, so fewer, fuller frames are
+   * cheaper. Once half of the limit is in flight, the leader waits until another half is queued, or until
+   * acknowledgements bring the bytes in flight below half.
    */
   isDue(waitingBytes: number): boolean {
     const muchBytes = this.#bytesMax / 2;

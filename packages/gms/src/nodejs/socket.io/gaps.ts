@@ -62,7 +62,7 @@ interface Sender {
 /** Tracks the message counts that this server has received from each member. */
 export class Gaps {
   readonly #self: NodeId;
-  /** Ordered by when each member was last in a view, so that the longest-gone members are evicted first. */
+  /** Ordered by when each member was last in a view, so that those that left earliest are evicted first. */
   readonly #senders = new Map<NodeId, Sender>();
 
   constructor(self: NodeId) {

@@ -111,7 +111,7 @@ class Connection {
       report: this.#report,
       close: async () => {
         if (adapter === this.#main) this.#cancelFirstRollCall?.();
-        // Socket.IO can close a single namespace. Wait for outgoing messages only when the last one has closed.
+        // Socket.IO can close a single namespace. Wait for outgoing messages only when all namespaces have closed.
         if ([...this.#adapters].every(({ isClosed }) => isClosed)) await this.#publisher.drain();
         this.#adapters.delete(adapter);
       },

@@ -9,8 +9,8 @@
 // - `open`: the queue is empty, and a new message is posted immediately.
 // - `posting`: `#resume` is passing the queue to the group. It ends in `open` or `blocked`.
 // - `blocked`: the group has refused a message. The next `unblocked`, `view` or `stable` event triggers a retry.
-// - `ended`: the member has left or was closed. The next counted message is reported as unsent, which leads to
-//   `silent`.
+// - `ended`: the member has left or was closed. The next counted message is reported as unsent, and the state then
+//   becomes `silent`.
 // - `silent`: all further messages are dropped without a report.
 //
 // A "counted" message is one whose loss matters to other servers, such as a broadcast (`isCounted` in gaps.ts).
@@ -102,8 +102,7 @@ export class Publisher {
     if (this.#waiting.length === 0) this.#hasDropped = false;
     this.#queued = count;
 
-    // After `leave()` or `close()`, the server keeps running on its own. Report the first message that is lost this
-    // way.
+    // After `leave()` or `close()`, the server keeps running on its own. Report only the first lost message.
     if (this.#state === 'ended') return isCounted(message) ? this.#end('silent') : undefined;
 
     for (const part of this.#splitter.split(encoded)) {
@@ -113,7 +112,7 @@ export class Publisher {
     if (this.#state === 'open') this.#resume();
   }
 
-  /** Call this for each message that the group delivers. It records the sequence numbers of this publisher's own. */
+  /** Call this for each message that the group delivers. If this publisher sent it, records its sequence number. */
   noteDelivered({ position }: Numbered, sequence: number): void {
     if (position?.[0] === this.#source) this.#unstable.push({ sequence, count: position[2] });
   }
@@ -146,7 +145,10 @@ export class Publisher {
     this.#state = this.#waiting.length === 0 ? 'open' : 'blocked';
   }
 
-  /** Offers a part to the group. Returns false if it must stay queued. An unexpected error is reported and drops it. */
+  /**
+   * Offers a part to the group, and returns false if the part must stay queued. After an unexpected error, it reports
+   * the error and drops the part.
+   */
   #post(part: Uint8Array): boolean {
     const { status } = this.#group;
     this.#wasJoined ||= status === 'joined';
