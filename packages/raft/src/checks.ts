@@ -1,21 +1,21 @@
-// The limits and options that servers and clients have in common.
+// The size limits, option types and argument checks that Raft servers and clients share.
 import type { Millis } from '@grp/core';
 import { is, required, waitChecks, type Check } from '@grp/core/edge';
 import { raftError } from './errors.ts';
 import { frameBytesMax } from './network/frames.ts';
 
-/** How long to wait. */
+/** Limits how long a call waits for its result. */
 export interface WaitOptions {
-  /** Default 5 s. */
+  /** The call fails after this long (default 5 s). */
   readonly timeoutMs?: Millis;
   readonly signal?: AbortSignal;
 }
 
 /** The default of `timeoutMs`. */
 export const responseTimeoutMs: Millis = 5_000;
-/** Longest command. Longer ones would delay heartbeats. */
+/** The maximum size of a command. Longer commands would delay heartbeats. */
 export const commandBytesMax = 1_000_000;
-/** Longest query or response between a client and a server: a frame without its head. */
+/** The maximum size of a client's query or of a response. It leaves room in the frame for the header fields. */
 export const messageBytesMax = frameBytesMax - 32;
 
 /** @throws GrpError RAFT_COMMAND_TOO_LONG */
@@ -23,7 +23,7 @@ export function checkLength({ length }: Uint8Array, bytesMax: number): void {
   if (length > bytesMax) throw raftError('RAFT_COMMAND_TOO_LONG', { context: { bytes: length, bytesMax } });
 }
 
-/** A name of a server or group, or an address. Peers drop longer ones. */
+/** Checks an address or the name of a server or group. Peers reject names of more than 300 characters. */
 export const nameCheck: Check = is.such(
   'a string of 1 to 300 characters',
   (value) => typeof value === 'string' && value.length > 0 && value.length <= 300,
@@ -41,10 +41,10 @@ export const randomCheck: Check = is.objectWith('nextU32', 'fork');
 
 const priorityRange = is.whole({ min: -(2 ** 51), max: 2 ** 51 });
 
-/** The options that `createRaft` and `openRaft` both have. */
+/** Checks for the options that `createRaft` and `openRaft` share. */
 export const serverChecks = {
   group: nameCheck,
-  // Released programs pass the text of an environment variable.
+  // Accept a numeric string as well, because existing programs pass the value of an environment variable.
   priority: is.such('a whole number', (value) =>
     priorityRange.holds(typeof value === 'string' && /^-?\d+$/.test(value) ? Number(value) : value),
   ),
@@ -64,11 +64,12 @@ export const stepsCheck: Check = is.listOf(
 export const clientProposeChecks = { ...waitChecks, session: is.either(is.oneOf('none'), sessionCheck) } as const;
 export const clientReadChecks = { ...waitChecks, isStale: is.flag } as const;
 
-/** How a leader hands over the leadership. */
+/** Options for a leadership transfer. */
 export interface TransferOptions extends WaitOptions {
   /**
-   * The next leader stays until the next election or transfer, unless another server has a higher `priority` (default
-   * true). False, as before a restart: the server with the highest id takes over when it is up to date.
+   * With true (the default), the new leader stays until the next election or transfer, unless another server has a
+   * higher `priority`. With false, the usual tie-break applies as well: among servers of equal priority, the one with
+   * the highest id takes over once it is up to date. Use false for a temporary transfer, such as before a restart.
    */
   readonly isLasting?: boolean | undefined;
 }

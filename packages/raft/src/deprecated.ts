@@ -1,4 +1,4 @@
-// Names that the main entry keeps for released programs.
+// These names have moved to `@grp/raft/protocol`. The main entry still exports them, so that existing programs work.
 export {
   /** @deprecated Import it from `@grp/raft/protocol`. */
   beginFromSnapshot,

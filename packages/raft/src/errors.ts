@@ -1,8 +1,13 @@
+// The errors of the raft package. The table defines each code with its kind, message and hint. A `$name` in a text is
+// filled in from the error's context, and `traits` tell retry loops whether another attempt is useful and safe (see
+// `mayRetry` in @grp/core).
+//
+// The functions below the table build the errors whose text depends on the situation.
 import { causeText, defineErrors, GrpError, isRecord, type LogFields } from '@grp/core';
 import { sharedTraits } from '@grp/core/edge';
 import { pinnedMax } from './managed/group/facts.ts';
 
-/** Makes an error of this package. */
+/** Creates the `GrpError` for one of the codes below. */
 export const raftError = defineErrors({
   RAFT_NOT_LEADER: {
     kind: 'conflict',
@@ -281,14 +286,18 @@ export const raftError = defineErrors({
 
 const notKeptCode = 'ANSWER_NOT_KEPT';
 
-/** Stands for the outcome of a command that a state on disk has skipped. Older clients show its message. */
+/**
+ * Creates the placeholder for a response that the server no longer has. For example, after a restart, a state machine
+ * that keeps its state on disk skips the commands that it has already applied, so their responses are unknown.
+ * `answerLost` recognizes this error by its code. Older clients just show its message.
+ */
 export function resultNotKept(): Error {
   return Object.assign(new Error('the server no longer has it, and apply may have refused the command'), {
     code: notKeptCode,
   });
 }
 
-/** The error for a command that was applied, and whose response does not reach the caller. */
+/** Creates the error for a command that reached the state machine, but whose response cannot be delivered. */
 export function answerLost(cause: unknown): GrpError {
   if (isRecord(cause) && cause['code'] === notKeptCode) {
     return new GrpError({
@@ -303,7 +312,10 @@ export function answerLost(cause: unknown): GrpError {
   return raftError('RAFT_ANSWER_LOST', { context: { reason: causeText(cause) }, cause });
 }
 
-/** The error for a read without a response. Released programs know it by this code. */
+/**
+ * Creates the error for a read that got no response. A read changes nothing, but the code is RAFT_OUTCOME_UNKNOWN
+ * because existing programs check for it.
+ */
 export function readTimedOut(): GrpError {
   return new GrpError({
     code: 'RAFT_OUTCOME_UNKNOWN',
@@ -313,18 +325,24 @@ export function readTimedOut(): GrpError {
   });
 }
 
-/** Whether a server has stopped for a reason that only other code fixes. Such an error says what to do. */
+/**
+ * Whether the server stopped because of the application's code: its state machine is too old, or a migration failed. A
+ * restart alone does not help then, and the error's own hint says what to do.
+ */
 export function needsOtherCode(cause: unknown): cause is GrpError {
   return cause instanceof GrpError && (cause.code === 'RAFT_VERSION_NEWER' || cause.code === 'RAFT_MIGRATION_FAILED');
 }
 
-/** The error for a call to a server that has stopped. */
+/** Creates the error for a call to a server that has stopped. */
 export function stopped(id: string, reason: string, cause?: unknown): GrpError {
   const hint = needsOtherCode(cause) ? cause.hint : undefined;
   return raftError('RAFT_STOPPED', { context: { id, reason }, cause, hint });
 }
 
-/** Why a change of the servers is refused, and what to do. Programs compare the key, which is the context's `reason`. */
+/**
+ * The reasons for refusing a membership change, each with a description and a remedy. Programs see the key as the
+ * `reason` in the error's context and compare it, so keys must not change.
+ */
 const changeRefusals = {
   'change-pending': ['an earlier change is not committed yet', 'Try again in a moment.'],
   'disk-full': ['the disk of the leader is full', 'Free some space there, or transfer the leadership.'],
@@ -339,13 +357,16 @@ const changeRefusals = {
   'too-many-pins': [`the group has ${pinnedMax} pinned learners`, 'Promote or remove one of them first.'],
 } as const;
 
-/** The error for a change of the servers that the leader refuses. */
+/** Creates the error for a membership change that the leader refuses. */
 export function changeRefused(reason: keyof typeof changeRefusals): GrpError {
   const [problem, todo] = changeRefusals[reason];
   return raftError('RAFT_CHANGE_REFUSED', { context: { reason, problem }, hint: `Nothing was changed. ${todo}` });
 }
 
-/** The error for a change after which no majority of the voters would run. `missing` are the nodes that do not run. */
+/**
+ * Creates the error for a membership change that would leave the group without a running majority.
+ * @param missing the nodes of the voters that are not running
+ */
 export function majorityLost(missing: readonly string[]): GrpError {
   const names = missing.join(', ');
   const context = { reason: 'no-majority', problem: `writes would stop, because they would need ${names}` };
@@ -359,7 +380,10 @@ const sessionProblems: ReadonlyMap<string, string> = new Map([
   ['window-exceeded', 'too many earlier commands of the session are not acknowledged'],
 ]);
 
-/** The error for a command that its session refuses. A newer server may have a reason that has no sentence here. */
+/**
+ * Creates the error for a command that its session refuses. A newer server may send a reason that is not in
+ * `sessionProblems`, which is then shown as it is.
+ */
 export function sessionRefused(reason: string, context: LogFields = {}): GrpError {
   const problem = sessionProblems.get(reason) ?? reason;
   return raftError('RAFT_SESSION_REFUSED', { context: { ...context, reason, problem } });

@@ -1,3 +1,12 @@
+// The client's half of exactly-once commands (Ongaro 2014, §6.3). The servers' half is in state/sessions.ts.
+//
+// `RaftClient` opens a session with its first command. Each command carries the session's id and a sequence number. The
+// servers store the response under that number, so a retransmitted command gets the stored response instead of being
+// applied again. Each command also carries `acknowledged`, the lowest number that the client still waits for, which
+// lets the servers discard the responses below it.
+//
+// The servers accept only a limited window of numbers above `acknowledged`. When the window is full, new commands wait
+// in the client.
 import { GrpError, type Clock, type Millis } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { within } from '@grp/core/edge';
@@ -6,10 +15,12 @@ import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';
 import { tickMs } from './connection.ts';
 
-/** Requests of a client that wait for a connection, or for a number in the session. More are refused. */
+/**
+ * The maximum number of requests that may wait for a connection, or for a sequence number. Further ones are refused.
+ */
 export const waitingMax = 65_536;
 
-/** How long a request may take, and whether the caller still waits. */
+/** When the caller of a request stops waiting: at the deadline, or when the signal is aborted. */
 export interface RequestTimeout {
   readonly deadline: Millis;
   readonly signal?: AbortSignal | undefined;
@@ -19,19 +30,22 @@ interface ClientSessionPorts {
   readonly clock: Clock;
   /** Opens a session and returns its id. */
   readonly open: (timeout: RequestTimeout) => Promise<LogIndex>;
-  /** Sends a command until it has a response. @throws GrpError RAFT_SESSION_REFUSED if the session has ended */
+  /**
+   * Sends a command, and retries until it has a response or times out.
+   * @throws GrpError RAFT_SESSION_REFUSED if the session has ended
+   */
   readonly send: (command: Command, timeout: RequestTimeout, generation: number) => Promise<Uint8Array>;
-  /** The error of a command that has waited in vain for a session. */
+  /** Creates the error for a command that timed out while the session was being opened. */
   readonly timedOut: () => GrpError;
-  /** Changes when the group is replaced, which ends its sessions. */
+  /** A counter that increases when the group is replaced, for example by a restore. That ends all its sessions. */
   readonly generation: () => number;
 }
 
-/** Keeps a client's session, so that each of its commands is executed once, however often it is sent. */
+/** Sends commands in a client's session. Opens the session on first use, and opens a new one when it has expired. */
 export class ClientSession {
   readonly #ports: ClientSessionPorts;
   #opening: Promise<CommandNumbers> | undefined;
-  /** The result of `#opening`, so that commands need not wait for a promise. */
+  /** The resolved value of `#opening`. It saves each command an `await`. */
   #current: CommandNumbers | undefined;
 
   constructor(ports: ClientSessionPorts) {
@@ -40,7 +54,7 @@ export class ClientSession {
 
   async propose(command: Uint8Array, timeout: RequestTimeout): Promise<Uint8Array> {
     for (;;) {
-      const numbers = this.#current ?? (await this.#numbers(timeout));
+      const numbers = this.#current ?? (await this.#waitForSession(timeout));
       const sequence = numbers.draw() ?? (await numbers.drawLater(timeout, this.#ports.clock));
       const { session, acknowledged, generation } = numbers;
       try {
@@ -51,8 +65,8 @@ export class ClientSession {
         );
       } catch (cause) {
         if (!(cause instanceof GrpError) || cause.context['reason'] !== 'session-expired') throw cause;
-        // The session was not used for a long time, or its group was replaced. A command that was not sent before is
-        // sent in a new one.
+        // The servers have evicted the session, or the group was replaced. Retry in a new session, unless an earlier
+        // attempt may have been applied: the new session could not recognize the command as a duplicate.
         if (this.#current === numbers) this.#current = this.#opening = undefined;
         if (cause.context['isUncertain'] === true) throw raftError('RAFT_OUTCOME_UNKNOWN', { cause });
       } finally {
@@ -62,17 +76,18 @@ export class ClientSession {
   }
 
   /**
-   * The first commands wait for the same session, each with its own timeout and signal. If it cannot be opened, those
-   * with time left try again.
+   * Waits until the session is open. Concurrent commands share one attempt to open it, but each has its own deadline
+   * and signal. If the attempt finds no leader, the commands that have time left start another one.
    */
-  async #numbers({ deadline, signal }: RequestTimeout): Promise<CommandNumbers> {
+  async #waitForSession({ deadline, signal }: RequestTimeout): Promise<CommandNumbers> {
     const { clock, timedOut } = this.#ports;
     for (;;) {
       const opening = (this.#opening ??= this.#open(deadline));
-      // At least one tick, as for a request that is sent.
+      // Wait for at least one tick. A request that has been sent also times out only at the next tick.
       const timeoutMs = Math.max(tickMs, deadline - clock.now());
       try {
-        return (this.#current = await within({ signal, timeoutMs }, { clock, timedOut }, () => opening));
+        this.#current = await within({ signal, timeoutMs }, { clock, timedOut }, () => opening);
+        return this.#current;
       } catch (cause) {
         const isTemporary = cause instanceof GrpError && cause.code === 'RAFT_NO_LEADER';
         if (!isTemporary || signal?.aborted === true || clock.now() >= deadline) throw cause;
@@ -88,14 +103,18 @@ export class ClientSession {
   }
 }
 
-/** Numbers the commands of one session, and holds back those that the servers would refuse because too many are open. */
+/**
+ * Hands out the sequence numbers of one session. Holds back a command whose number would be outside the servers'
+ * window.
+ */
 class CommandNumbers {
   readonly session: LogIndex;
+  /** The value of `ClientSessionPorts.generation` when the session was opened. */
   readonly generation: number;
   #last = 0;
-  /** In ascending order, as they were drawn. */
+  /** The numbers of the commands in flight. They are inserted in ascending order, so the first is the lowest. */
   readonly #open = new Set<number>();
-  /** In the order in which they came. */
+  /** The callbacks of the commands that wait for a number, oldest first. */
   readonly #waiting = new Set<(sequence: number) => void>();
 
   constructor(session: LogIndex, generation: number) {
@@ -103,18 +122,21 @@ class CommandNumbers {
     this.generation = generation;
   }
 
-  /** All commands below this number have a response. */
+  /** The lowest number that is still in flight, or the next number if none is. All commands below it have ended. */
   get acknowledged(): number {
     const [oldest = this.#last + 1] = this.#open;
     return oldest;
   }
 
-  /** Undefined: too many commands are open, or others wait already. */
+  /** Takes the next number. Returns undefined if the window is full or earlier commands are waiting for a number. */
   draw(): number | undefined {
     return this.#waiting.size > 0 ? undefined : this.#next();
   }
 
-  /** Waits until earlier commands have a response. @throws GrpError RAFT_OVERLOADED (nothing was done) */
+  /**
+   * Waits until the window has room, and then takes the next number.
+   * @throws GrpError RAFT_OVERLOADED at the deadline, or if too many commands are waiting. Nothing was sent.
+   */
   drawLater({ deadline, signal }: RequestTimeout, clock: Clock): Promise<number> {
     const { promise, resolve, reject } = withResolvers<number>();
     const stop = (cause: unknown): void => {
@@ -133,7 +155,10 @@ class CommandNumbers {
     });
   }
 
-  /** The caller no longer waits for the response. From now on, the servers refuse the command. */
+  /**
+   * Marks a command as ended, with or without a response, and passes any room in the window on to waiting commands.
+   * Once the servers have seen a higher `acknowledged`, they refuse late copies of the command.
+   */
   end(sequence: number): void {
     this.#open.delete(sequence);
     for (const take of this.#waiting) {

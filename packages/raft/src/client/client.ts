@@ -1,3 +1,20 @@
+// `RaftClient` sends commands and queries to a Raft group and hides leader changes from its caller. Applications use
+// it, and so do servers that forward requests to their leader.
+//
+// New requests go to the current connection (connection.ts). What happens next depends on the response:
+// - If the server names a different leader, the client connects to that leader and resends the request immediately.
+// - After other temporary refusals, or if the connection breaks, the request waits for a short backoff and then goes to
+//   the next server. All waiting requests share one backoff.
+// - A request that may already have been executed is resent only if that is safe. Commands are normally sent in a
+//   session (client-session.ts), which makes it safe.
+//
+// A single timer, the "sweep", fails the requests whose deadline has passed, and moves away from servers that make no
+// progress.
+//
+// The client also checks that it is talking to the right group. A "store" is the identity of a group's data: its id and
+// its lineage, which changes when the group is restored or recovered. The addresses that the application gave define
+// the expected store. An address learnt from a server could lead elsewhere, for example behind a tunnel, so it is used
+// only if it has that store. See docs/adr/0037-a-client-knows-its-store.md.
 import {
   Events,
   FailoverBackoff,
@@ -72,64 +89,78 @@ import { encodeValue, decodeValue } from '../state/value-machine.ts';
 import * as frames from '../network/frames.ts';
 import type { ClientRefusal, ClientResponse } from '../network/frames.ts';
 
-/** The ports of a client. */
+/** What a client needs from its environment, such as the network and a clock. */
 export interface RaftClientPorts {
   readonly streams: Streams;
   readonly clock: Clock;
   readonly random?: Random;
-  /** Looks up the host names in addresses, for each connection (default: `streams` does it). */
+  /** Resolves the host name of an address before each connection attempt. By default, `streams` does this. */
   readonly resolve?: ResolveAddress;
-  /** `close` also closes `streams` (default false). */
+  /** Whether `close` also closes `streams` (default false). */
   readonly ownsStreams?: boolean;
-  /** For the client of a follower: the address of the leader that the follower knows now. Commands go there first. */
+  /**
+   * For a client that runs inside a server: returns the address of the leader, if that server knows it. Commands are
+   * sent there first.
+   */
   readonly leader?: () => string | undefined;
-  /** For the client of a server: the store id of that server. Others must have it, too, also at the given addresses. */
+  /**
+   * For a client that runs inside a server: returns that server's store id, which identifies its group. The client then
+   * requires this id of every server, including those listed in `servers`.
+   */
   readonly ownStore?: () => string | undefined;
 }
 
-/** Which servers a client asks, and in which group. */
+/** Options of a `RaftClient`. */
 export interface RaftClientOptions extends Pick<OpenOptions, 'logger' | 'onError'> {
   /**
-   * Addresses of servers, as `host:port`. One running server is enough, because it sends the addresses of the others.
+   * Addresses of servers, as `host:port`. One running server is enough, because it tells the client about the others.
    */
   readonly servers: readonly string[];
-  /** Default `raft`. */
+  /** The name of the group (default `raft`). */
   readonly group?: string;
-  /** Servers of a cluster with another `--label` refuse this client (default: any cluster is right). */
+  /**
+   * The cluster's label. Servers that were started with a different `--label` refuse this client. By default, any
+   * cluster is accepted.
+   */
   readonly label?: string | undefined;
-  /** Longest time for a response, including all attempts (default 5 s). */
+  /** How long a call waits for its response, including all retries (default 5 s). */
   readonly timeoutMs?: Millis;
-  /** Encodes commands, queries and responses. It must be the same as on the servers (default: they are bytes). */
+  /** Encodes commands, queries and responses. It must match the codec of the servers. Without one, they are bytes. */
   readonly codec?: Codec;
 }
 
-/** How a client sends a command. */
+/** Options of `RaftClient.propose`. */
 export interface RequestOptions {
   /**
-   * A session of `openSession`, with numbers of your own. The default is the client's session: each command is executed
-   * once, however often it is sent. `none` is faster. If a connection breaks, such commands fail with
-   * RAFT_OUTCOME_UNKNOWN, so use it for commands that may be repeated.
+   * By default, a command is sent in the client's own session, which ensures that it is executed only once, however
+   * often it is resent.
+   *
+   * To number commands yourself, pass an `id` from `openSession`, the command's `sequence` number, and as
+   * `acknowledged` the lowest number whose response you still need.
+   *
+   * `none` is faster, but the command fails with RAFT_OUTCOME_UNKNOWN if the connection breaks. Use it for commands
+   * that are safe to repeat.
    */
   readonly session?: { readonly id: LogIndex; readonly sequence: number; readonly acknowledged: number } | 'none';
   /** Stops waiting and throws the signal's reason. If the command was sent, it may still be executed. */
   readonly signal?: AbortSignal;
-  /** Longest time for the response (default: that of the client). */
+  /** How long to wait for the response (default: the client's `timeoutMs`). */
   readonly timeoutMs?: Millis;
 }
 
-/** How a client reads. */
+/** Options of `RaftClient.read`. */
 export interface ClientReadOptions {
   /**
-   * True: the server responds from its own replica. This needs no majority, but the replica may lack the newest
-   * commands. Default: the response contains everything that was acknowledged before the call (linearizable).
+   * With true, the server answers from its own replica. That works without a majority, but the replica may lack the
+   * newest commands. By default, reads are linearizable: they see every command that was acknowledged before the call.
    */
   readonly isStale?: boolean;
   readonly signal?: AbortSignal;
-  /** Longest time for the response (default: that of the client). */
+  /** How long to wait for the response (default: the client's `timeoutMs`). */
   readonly timeoutMs?: Millis;
 }
 
-/** A connection of a client to a server has opened or broken. The client connects again by itself. */
+/** Reports that a connection to a server has opened or broken. The client reconnects by itself. */
 export interface RaftClientEvent {
   readonly type: 'connected' | 'disconnected';
   readonly address: string;
@@ -155,20 +186,21 @@ export const clientChecks: OptionChecks<RaftClientOptions> = {
   onError: openChecks.onError,
 };
 
-// All waiting requests share one attempt, so attempts can be frequent. An election takes a few hundred ms.
+// The backoff between attempts. It can be short, because all waiting requests share one attempt, and an election takes
+// only a few hundred milliseconds.
 const pauses = { firstMs: 10, maxMs: 40 };
 const noSession = { id: 0, sequence: 0, acknowledged: 0 };
 const untraced = new WeakSet<object>();
 
-/** For a client inside another handle, whose own calls are traced. So one call is one span. */
+/** Turns off tracing for a client that is used inside an object that traces its own calls, to avoid duplicate spans. */
 export function withoutTracing<Client extends object>(client: Client): Client {
   untraced.add(client);
   return client;
 }
 
 /**
- * Sends commands and queries to a group over one stream, many at the same time. It finds the leader, connects to each
- * new one, and repeats pending requests. Each command is executed once.
+ * A client of a Raft group. It finds the leader, follows leader changes, and resends pending requests. By default, a
+ * command is executed only once, however often it is resent. Concurrent commands and queries share one connection.
  * @example
  * const client = new RaftClient<{ add: number }, number>(ports, {
  *   servers: ['127.0.0.1:7950'],
@@ -184,8 +216,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #servers: FailoverServers;
   readonly #slow = new SlowServers();
   readonly #store: ClientStore;
-  /** The last server of another store, until a request succeeds. */
-  #refused: Address | undefined;
+  /** The last server that turned out to have a different store, for error messages. A successful request clears it. */
+  #otherStoreAt: Address | undefined;
   readonly #failovers: FailoverLog;
   #hasReachedServer = false;
   readonly #backoff: FailoverBackoff;
@@ -196,10 +228,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #session: ClientSession;
   /** The connection for new requests. */
   #current: ClientConnection | undefined;
-  /** Connections to former leaders, until all their requests have a response. */
+  /** Connections that the client has moved away from. Each stays open until its pending requests have ended. */
   readonly #old = new Set<ClientConnection>();
-  /** Requests that wait for the next attempt. */
+  /** Requests that wait for the backoff to end. */
   #waiting: Asked[] = [];
+  /** Set while a backoff is running. New requests then join `#waiting`. */
   #cancelPause: Cancel | undefined;
   #cancelSweep: Cancel | undefined;
   #isClosed = false;
@@ -207,7 +240,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   readonly #stalls: Stalls;
   readonly #events: Events<RaftClientEvent>;
   readonly #ending = new Ending();
-  /** Resolves after `close`. A client does not end by itself. */
+  /** Resolves after `close`. A client never closes by itself. */
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
 
   /** @throws GrpError ADDRESS_INVALID, RAFT_SERVERS_MISSING, ARGUMENT_INVALID */
@@ -254,10 +287,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Returns the state machine's response when the command was applied.
+   * Sends a command to the leader, and resolves with the state machine's response once the command has been applied.
    * @throws GrpError RAFT_NO_LEADER, RAFT_OVERLOADED, RAFT_CLIENTS_REFUSED, RAFT_COMMAND_TOO_LONG, VALUE_NOT_JSON,
-   * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` has thrown); RAFT_ANSWER_LOST (it was applied); RAFT_OUTCOME_UNKNOWN,
-   * RAFT_SESSION_REFUSED
+   * RAFT_VERSION_UNAVAILABLE (nothing was done); RAFT_COMMAND_REFUSED (`apply` threw); RAFT_ANSWER_LOST (the command
+   * was applied); RAFT_OUTCOME_UNKNOWN, RAFT_SESSION_REFUSED (it may have been applied)
    */
   propose(command: Command, options?: RequestOptions): Promise<Answer> {
     return this.#traced('raft.propose', options, () => this.#propose(command, options));
@@ -266,7 +299,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   async #propose(command: Command, options: RequestOptions | undefined): Promise<Answer> {
     const { session, signal, timeoutMs } = checkOptions('raft.propose', options, clientProposeChecks);
     signal?.throwIfAborted();
-    if (this.#isClosed) throw withReleasedCode(this.#closedError());
+    if (this.#isClosed) throw asOutcomeUnknown(this.#closedError());
     const timeout = this.#startTimeout(signal, timeoutMs);
     const codec = this.#codec;
     const bytes = encodeValue(command, codec);
@@ -282,7 +315,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Asks the state machine's `query`, which changes nothing.
+   * Runs the state machine's `query` function on a server, and resolves with its result. A read changes nothing.
    * @throws GrpError RAFT_NO_LEADER, RAFT_CLIENTS_REFUSED, RAFT_QUERIES_REFUSED, RAFT_QUERY_FAILED
    */
   read(query: Query, options?: ClientReadOptions): Promise<Result> {
@@ -298,7 +331,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Opens a session and returns its id. If you do not pass one, `propose` uses the client's own session.
+   * Opens a session and resolves with its id, for the option `session` of `propose`. You need this only to number
+   * commands yourself, because the client has a session of its own.
    * @throws as `propose`
    */
   openSession(options?: WaitOptions): Promise<LogIndex> {
@@ -319,14 +353,15 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     return this.#events.on(...(args as Parameters<Events<RaftClientEvent>['on']>));
   }
 
-  /** The events from now on, until `close`. */
+  /** Iterates over the events from now until `close`. */
   events(options?: IterateOptions): AsyncIterableIterator<RaftClientEvent> {
     return this.#events.iterate(options);
   }
 
   /**
-   * Ends all connections at once. Pending commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing, and fail
-   * with RAFT_CLIENT_CLOSED; for `propose`, this is the `cause` of RAFT_OUTCOME_UNKNOWN. Close the `Streams` port yourself.
+   * Closes all connections immediately. Pending commands fail with RAFT_OUTCOME_UNKNOWN. Later calls send nothing and
+   * fail with RAFT_CLIENT_CLOSED, except that `propose` fails with RAFT_OUTCOME_UNKNOWN and has that error as its
+   * `cause`. The `streams` port stays open unless `ownsStreams` is set.
    */
   close(): Closing {
     return this.#ending.end(() => {
@@ -337,7 +372,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       this.#store.close();
       for (const connection of [this.#current, ...this.#old]) connection?.close();
       this.#old.clear();
-      for (const asked of this.#waiting.splice(0)) asked.fail(timeoutError(asked));
+      for (const asked of this.#waiting.splice(0)) asked.fail(noResponseError(asked));
       this.#events.close();
       return this.#ports.ownsStreams === true ? this.#ports.streams.close() : undefined;
     }) as Closing;
@@ -370,6 +405,7 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events.emit({ type, address });
   }
 
+  /** Starts a request, and resolves when one of its attempts succeeds. See `Asked` for `generation`. */
   #ask(
     payload: Asked['payload'],
     { deadline, signal }: RequestTimeout,
@@ -379,22 +415,23 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const { promise, resolve: done, reject: fail } = withResolvers<DoneResponse>();
     const asked: Asked = { payload, position, deadline, generation, isUncertain: false, done, fail };
     this.#send(asked);
-    this.#sweepLater();
+    this.#scheduleSweep();
     this.#stalls.set(this.#stall, true);
     if (signal === undefined) return promise;
     const abort = (): void => {
-      asked.deadline = -Infinity; // the next sweep forgets it
+      asked.deadline = -Infinity; // makes the next sweep discard the request
       fail(signal.reason);
     };
     signal.addEventListener('abort', abort, { once: true });
     return promise.finally(() => signal.removeEventListener('abort', abort));
   }
 
+  /** Sends a request now, or queues it if a backoff is running. */
   #send(asked: Asked): void {
     if (this.#failIfObsolete(asked)) return;
     if (this.#cancelPause === undefined) {
       const leader = isQuery(asked) ? undefined : this.#ports.leader?.();
-      return this.#askAt(leader as Address | undefined, asked);
+      return this.#sendTo(leader as Address | undefined, asked);
     }
     if (this.#waiting.length >= waitingMax) {
       return asked.fail(raftError('RAFT_OVERLOADED', { context: { id: 'client' } }));
@@ -403,33 +440,38 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
   }
 
   /**
-   * Fails a request that must not be sent any more. In a group that has replaced that of its session, the same session
-   * id could be another client's.
+   * Fails a request and returns true if the client is closed, or if the request's session belongs to a group that has
+   * since been replaced. In the new group, the same session id could belong to another client.
    */
   #failIfObsolete(asked: Asked): boolean {
     const { generation = this.#store.generation } = asked;
-    if (this.#isClosed) asked.fail(timeoutError(asked));
+    if (this.#isClosed) asked.fail(noResponseError(asked));
     else if (generation !== this.#store.generation) asked.fail(sessionError('session-expired', asked));
     else return false;
     return true;
   }
 
-  /** A server that still has the query gets no copy of it. */
-  #askAt(to: Address | undefined, asked: Asked): void {
-    const connection = this.#connection(to);
+  /**
+   * Sends a request to the given server, or by default to the current one. If a query is still pending on an earlier
+   * connection to that server, waits for it there instead of sending a duplicate.
+   */
+  #sendTo(to: Address | undefined, asked: Asked): void {
+    const connection = this.#useConnection(to);
     if (asked.keptAs !== undefined) {
       for (const old of this.#old) if (old.address === connection.address && old.resume(asked)) return;
     }
     connection.ask(asked);
   }
 
-  #connection(to?: Address): ClientConnection {
+  /** Returns the current connection. Opens a new one first if there is none, or if `to` is a different server. */
+  #useConnection(to?: Address): ClientConnection {
     if (this.#current !== undefined && (to === undefined || to === this.#current.address)) return this.#current;
-    this.#leave();
+    this.#retireCurrent();
     // The constructor requires at least one server, and the client never forgets it.
     const address = (to ?? this.#servers.next()) as Address;
-    // All callers share the connection, so it must not keep the async context of this one.
-    return (this.#current = detached(() => this.#connect(address)));
+    // All callers share the connection, so it must not inherit this caller's async context.
+    this.#current = detached(() => this.#connect(address));
+    return this.#current;
   }
 
   #connect(address: Address): ClientConnection {
@@ -458,10 +500,11 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     );
   }
 
-  /** A server has named its store. Closes the connections to other stores. */
+  /** Records the store name that a server has sent, and closes the connections to servers of a different store. */
   #checkStore(named: ClientConnection): void {
     const store = this.#store;
-    // The leader that the program names is given, too.
+    // A "given" address is trusted to define the store: it is one of `servers`, or comes from the `leader` port. No
+    // address is trusted if `ownStore` dictates the store.
     const isGiven = (address: Address): boolean =>
       !store.isOfNode && (store.given.includes(address) || address === this.#ports.leader?.());
     store.record(named.address, named.storeName, isGiven(named.address));
@@ -472,12 +515,16 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
       if (isGiven(address) || isExpectedStore(storeName, store.id)) continue;
 
       this.#servers.failed(address);
-      // A server without a group may still join this one.
-      if (storeName !== '') this.#failovers.otherStore((this.#refused = address));
+      // An empty name is not worth reporting: that server has no group yet, and may still join ours.
+      if (storeName !== '') {
+        this.#otherStoreAt = address;
+        this.#failovers.otherStore(address);
+      }
       this.#disconnect(connection);
     }
   }
 
+  /** Called when the group has been replaced. Closes all connections, and continues at a server of the new group. */
   #leaveFormerStore(successor: string): void {
     for (const connection of [this.#current, ...this.#old]) if (connection !== undefined) this.#disconnect(connection);
     this.#servers.lead(successor);
@@ -489,125 +536,140 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     connection.close();
   }
 
-  /** New requests use another connection. Requests on this one may still get a response. */
-  #leave(): void {
+  /** Stops using the current connection for new requests. It stays open as long as it has pending requests. */
+  #retireCurrent(): void {
     const former = this.#current;
     this.#current = undefined;
     if (former !== undefined && former.size > 0) this.#old.add(former);
     else former?.close();
   }
 
-  /** Sends these requests to another server. The others still wait for this one. */
+  /**
+   * Marks a server as failed, and retries the given requests elsewhere. The connection's other requests stay pending.
+   */
   #giveUp(connection: ClientConnection, asked: readonly Asked[]): void {
     this.#servers.failed(connection.address);
     if (asked.length > 0) this.#failovers.retry(connection.address, `${connection.address} did not respond in time`);
-    if (connection === this.#current) this.#leave();
-    for (const one of asked) this.#again(one);
+    if (connection === this.#current) this.#retireCurrent();
+    for (const one of asked) this.#retry(one);
   }
 
+  /** Handles the outcome of one attempt: completes the request, fails it, or retries it. */
   #settle(asked: Asked, response: ClientResponse | 'not-sent', address: Address): void {
-    if (response === 'not-sent') return this.#again(asked);
+    if (response === 'not-sent') return this.#retry(asked);
     if (response.type === 'done') return this.#succeed(asked, response, address);
     if (response.type === 'session-refused') return asked.fail(sessionError(response.reason, asked));
     if (response.type === 'unknown') {
       asked.isUncertain = true;
-      return isRepeatable(asked) ? this.#again(asked) : asked.fail(timeoutError(asked));
+      return isRepeatable(asked) ? this.#retry(asked) : asked.fail(noResponseError(asked));
     }
     const { leader, reason } = response;
     if (reason === 'query-failed') {
+      // With this reason, the field `leader` carries the text of the error.
       const cause = errorOfText(leader || 'its log has the error');
       return asked.fail(
         raftError('RAFT_QUERY_FAILED', { context: { group: this.#group, address, reason: cause.message }, cause }),
       );
     }
-    // During a deployment, only some servers may have a `query`.
-    const other = reason === 'no-queries' ? this.#nextFor(asked, address) : undefined;
-    if (other !== undefined) return this.#again(asked, other);
+    // During a rolling deployment, only some servers may have a `query` function, so try each before giving up.
+    const other = reason === 'no-queries' ? this.#takeUntriedServer(asked, address) : undefined;
+    if (other !== undefined) return this.#retry(asked, other);
     const final = finalRefusals[reason];
     if (final !== undefined) {
       const cause = raftError(final, { context: { group: this.#group, address } });
-      // The refusal says that nothing was changed, but a former leader may have stored the command.
+      // This error would claim that nothing was changed, but an earlier attempt may have reached a former leader.
       const mayBeApplied = asked.payload.type === 'command' && asked.isUncertain;
       return asked.fail(mayBeApplied ? raftError('RAFT_OUTCOME_UNKNOWN', { cause }) : cause);
     }
     this.#failovers.retry(address, `${address} has refused the request: ${reason}`);
     this.#servers.lead(reason === 'not-leader' && leader !== '' && leader !== address ? leader : undefined);
-    return this.#again(asked, this.#servers.leader as Address | undefined);
+    return this.#retry(asked, this.#servers.leader as Address | undefined);
   }
 
   #succeed(asked: Asked, response: DoneResponse, address: Address): void {
     this.#backoff.reset();
-    // The last responses of a server that was left must not bring the client back.
+    // Prefer this server from now on, unless this is a late answer to a query from a server that the client has left.
     if (!isQuery(asked) || address === (this.#current?.address ?? address)) this.#servers.worked(address);
     this.#failovers.succeeded(address);
-    this.#refused = undefined;
-    if (this.#ports.leader === undefined) this.#store.used(); // a follower knows its group
+    this.#otherStoreAt = undefined;
+    // `used` occasionally probes the store. A client inside a server skips that, because the server knows its group.
+    if (this.#ports.leader === undefined) this.#store.used();
     this.#stalls.progress();
-    asked.deadline = -Infinity; // the next sweep forgets it at other servers
+    asked.deadline = -Infinity; // makes the next sweep discard copies that are pending at other servers
     asked.done(response);
   }
 
   /** Chooses a server that this request has not tried yet, and marks it as tried. */
-  #nextFor(asked: Asked, refusing: Address): Address | undefined {
-    const tried = (asked.tried ??= new Set()).add(refusing);
+  #takeUntriedServer(asked: Asked, refusing: Address): Address | undefined {
+    asked.tried ??= new Set();
+    const tried = asked.tried.add(refusing);
     const next = this.#servers.all.find((server) => !tried.has(server));
     if (next !== undefined) tried.add(next);
     return next as Address | undefined;
   }
 
   /**
-   * Sends a request again: at once to the leader that a server has named, otherwise to another server after a pause.
+   * Sends a request again. It goes out immediately if `leader` is a different server from the current one and no
+   * backoff is running. Otherwise it waits for the backoff, after which the client opens a new connection.
    */
-  #again(asked: Asked, leader?: Address): void {
+  #retry(asked: Asked, leader?: Address): void {
     if (this.#failIfObsolete(asked)) return;
     if (leader !== undefined && this.#cancelPause === undefined && leader !== this.#current?.address) {
-      return this.#askAt(leader, asked);
+      return this.#sendTo(leader, asked);
     }
     const { clock } = this.#ports;
     this.#cancelPause ??= clock.wakeAt(clock.now() + this.#backoff.next(), () => {
       this.#cancelPause = undefined;
-      this.#leave();
+      this.#retireCurrent();
       for (const one of this.#waiting.splice(0)) this.#send(one);
     });
     this.#waiting.push(asked);
   }
 
-  // One timer for all requests, because most get a response long before their timeout.
-  #sweepLater(): void {
+  /**
+   * Schedules the sweep, which times out overdue requests and checks each connection. It repeats every `tickMs` while a
+   * response is outstanding. One timer serves all requests, because most of them finish long before their deadline.
+   */
+  #scheduleSweep(): void {
     const { clock } = this.#ports;
     this.#cancelSweep ??= clock.wakeAt(clock.now() + tickMs, () => {
       this.#cancelSweep = undefined;
       const now = clock.now();
       const isLate = ({ deadline }: Asked): boolean => deadline <= now;
-      for (const asked of this.#waiting.filter(isLate)) this.#fail(asked);
+      for (const asked of this.#waiting.filter(isLate)) this.#failTimedOut(asked);
       this.#waiting = this.#waiting.filter((asked) => !isLate(asked));
 
       let left = this.#waiting.length;
       for (const connection of [this.#current, ...this.#old]) {
         if (connection === undefined) continue;
-        for (const asked of connection.drop(isLate)) this.#fail(asked, connection);
+        for (const asked of connection.drop(isLate)) this.#failTimedOut(asked, connection);
         left += connection.size;
-        this.#watch(connection);
+        this.#checkProgress(connection);
       }
       if (left === 0) this.#stalls.set(this.#stall, false);
-      if (left > 0 || this.#current?.owesResponse === true) this.#sweepLater();
+      if (left > 0 || this.#current?.owesResponse === true) this.#scheduleSweep();
     });
   }
 
-  /** Leaves a server that does not respond, and closes the connection to a former leader after its last request. */
-  #watch(connection: ClientConnection): void {
+  /**
+   * Moves away from a server that is silent, fruitless or slow, as defined in connection.ts. Also closes a retired
+   * connection once its last request has ended.
+   */
+  #checkProgress(connection: ClientConnection): void {
     connection.tick();
     if (connection.isSilent) this.#giveUp(connection, connection.drop(isRepeatable));
     else if (
       connection.isFruitless &&
       (connection.size === 0 || (connection.hasQuery && this.#servers.all.length > 1))
     ) {
+      // The server completes nothing. Either all its callers have given up already, or it holds queries that another
+      // server could answer. Pending commands stay here.
       this.#giveUp(connection, connection.shareQueries());
     } else if (connection === this.#current) this.#leaveIfSlow(connection);
     if (connection.size === 0 && this.#old.delete(connection)) connection.close();
   }
 
-  /** If queries advance too slowly, later ones begin at a server that may be faster. Those under way stay. */
+  /** If a query takes too long here, sends new requests to a server that may be faster. Pending queries stay here. */
   #leaveIfSlow({ address, slowQueryMs }: ClientConnection): void {
     if (slowQueryMs === undefined) return;
     const now = this.#ports.clock.now();
@@ -616,64 +678,72 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     const next = this.#slow.switchToFaster(others, slowQueryMs, now);
     if (next === undefined) return;
     this.#failovers.slow(address, slowQueryMs);
-    this.#connection(next as Address);
+    this.#useConnection(next as Address);
   }
 
+  /** Describes what the client is waiting for, for the warning that is given when requests make no progress. */
   readonly #stall = (): Stall => ({
     what: `A request to the Raft group ${this.#group}`,
     waitsFor: `a leader among ${this.#servers.all.join(', ')}`,
     hint: `Check that a majority of these servers runs, and that the network reaches them.${this.#portHint()}`,
   });
 
-  /** The request has timed out. */
-  #fail({ payload, isUncertain, fail }: Asked, at?: ClientConnection): void {
+  /** Fails a request whose deadline has passed. `at` is the connection on which it was pending. */
+  #failTimedOut({ payload, isUncertain, fail }: Asked, at?: ClientConnection): void {
     const error = payload.type === 'command' && isUncertain ? raftError('RAFT_OUTCOME_UNKNOWN') : this.#noLeaderError();
-    fail(at?.isMoving === true ? whileMoving(error, at.address) : error);
+    fail(at?.isMoving === true ? asSlowLinkError(error, at.address) : error);
   }
 
   #noLeaderError(): GrpError {
-    const refused = this.#refused === undefined ? '' : ` (${otherStoreProblem(this.#refused)})`;
+    const refused = this.#otherStoreAt === undefined ? '' : ` (${otherStoreProblem(this.#otherStoreAt)})`;
     const id = `The client of the Raft group ${this.#group} asked ${this.#servers.all.join(', ')}${refused} and`;
     const error = raftError('RAFT_NO_LEADER', { context: { id } });
     return raftError('RAFT_NO_LEADER', { context: { id }, hint: `${error.hint}${this.#portHint()}` });
   }
 
-  /** A client inside a server has its addresses from the group. */
+  /**
+   * Suggests that the port or the bind address may be wrong, if the client has never reached a server. A client inside
+   * a server gets no such hint, because its addresses come from the group and not from a user.
+   */
   #portHint(): string {
     if (this.#hasReachedServer || this.#ports.leader !== undefined) return '';
     return portHint(this.#store.given, raftOffset) + bindHint(this.#store.given);
   }
 }
 
-/** The distance of a node's Raft port from its base port. */
+/** The offset of a node's Raft port from its base port. */
 const raftOffset = 4;
 
-/** Refusals that end a request. */
+/** The refusals that fail a request instead of causing a retry, with their error codes. */
 const finalRefusals: Partial<Record<ClientRefusal, Parameters<typeof raftError>[0]>> = {
   'no-clients': 'RAFT_CLIENTS_REFUSED',
   'no-queries': 'RAFT_QUERIES_REFUSED',
 };
 
-/** The same timeout, if the link was too slow for it. */
-function whileMoving({ code, kind, traits, context, hint }: GrpError, address: Address): GrpError {
+/** Rewords a timeout error to say that data was still being transferred. The code stays the same. */
+function asSlowLinkError({ code, kind, traits, context, hint }: GrpError, address: Address): GrpError {
   const message = `The request has no response: ${stillMoving(address)}.`;
   const next = code === 'RAFT_OUTCOME_UNKNOWN' ? hint : 'Nothing was changed.';
   return new GrpError({ code, kind, traits, context, message, hint: `Raise timeoutMs. ${next}` });
 }
 
-function timeoutError({ payload }: Asked): GrpError {
+function noResponseError({ payload }: Asked): GrpError {
   return payload.type === 'query' ? readTimedOut() : raftError('RAFT_OUTCOME_UNKNOWN');
 }
 
 /**
- * For compatibility, `propose` of a closed client fails with RAFT_OUTCOME_UNKNOWN. Programs recognise that code, and
- * repeat the command with another client.
+ * Wraps the error for `propose` on a closed client in RAFT_OUTCOME_UNKNOWN. Existing programs check for that code, and
+ * then repeat the command with another client.
  */
-function withReleasedCode(cause: GrpError): GrpError {
+function asOutcomeUnknown(cause: GrpError): GrpError {
   const { message, hint, context } = cause;
   return new GrpError({ code: 'RAFT_OUTCOME_UNKNOWN', kind: 'unreachable', message, hint, context, cause });
 }
 
+/**
+ * Converts a `session-refused` response to an error. Servers also use that response for other final refusals, with a
+ * reason of the form `name:detail`, because clients of every release stop retrying when they get it.
+ */
 function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError {
   const [name] = reason.split(':', 1);
   const detail = reason.slice(reason.indexOf(':') + 1);
@@ -689,8 +759,8 @@ function sessionError(reason: string, { payload, isUncertain }: Asked): GrpError
 }
 
 /**
- * A command of a session is executed once, even if it is sent again. Opening a session or sending a query twice
- * causes no harm.
+ * Whether a request can be resent although it may have been executed. That is safe for queries, for opening a session,
+ * and for commands in a session, which the servers deduplicate. Session 0 means that there is no session.
  */
 function isRepeatable({ payload }: Asked): boolean {
   return payload.type !== 'command' || payload.session !== 0;

@@ -1,3 +1,20 @@
+// One connection from a `RaftClient` (client.ts) to one server. It matches responses to requests, and measures whether
+// the server is making progress. The client decides what to retry, and where.
+//
+//   client -> server   hello
+//   server -> client   the greeting: the name of its store (the identity of its group, see client.ts), a notice that it
+//                      understands positions (see position.ts), and finally the addresses of the group's servers
+//   client -> server   requests, each with a number called its "ticket"
+//   server -> client   responses in any order, each with the ticket of its request
+//
+// Ticket 0 marks messages that are not responses, such as the greeting and keep-alives. Older servers omit some or all
+// of the greeting. The wire format is in PROTOCOL.md, under "Clients".
+//
+// The connection tells three kinds of trouble apart. A server is "silent" if nothing arrives from it. It is "fruitless"
+// if it completes no request, although it may send keep-alives. It is "slow" if a single query takes too long. A large
+// message that is still being transferred is treated as progress (docs/adr/0038-progress-is-not-silence.md).
+//
+// Time is measured in calls of `tick`, not by the clock, so that a pause of this process is not blamed on the server.
 import { failoverDefaults, type Address, type ByteStream, type Millis } from '@grp/core';
 import { Arrival } from '@grp/core/internal';
 import { FrameReader } from '@grp/core/wire';
@@ -12,19 +29,19 @@ export function isQuery({ payload }: Asked): boolean {
 
 export type DoneResponse = Extract<ClientResponse, { type: 'done' }>;
 
-/** A request of a client. It is kept until it has a response, also when it is sent again. */
+/** A pending request. The same object is used for all attempts, on whichever connection they are made. */
 export interface Asked {
   readonly payload: ClientRequest['payload'];
   readonly position?: ClientRequest['position'];
-  /** After this time, the caller no longer waits. */
+  /** When the request times out. The client sets this to -Infinity to discard a request that has already ended. */
   deadline: Millis;
-  /** A server may have executed it, but the response was lost. */
+  /** True if an attempt got no definite response, so that a server may have executed the request. */
   isUncertain: boolean;
-  /** For a command of a session: the `generation` of the store that has the session. */
+  /** For a command in a session: the generation of the client's store to which the session belongs. */
   readonly generation: number | undefined;
-  /** For a query: the servers that were tried since one had no function for it. */
+  /** For a query that a server refused because its state machine has no `query` function: the servers tried so far. */
   tried?: Set<string>;
-  /** For a query: its tickets on the connections that have shared it. */
+  /** For a query that `shareQueries` has left pending on other connections: its ticket on each of them. */
   keptAs?: Map<ClientConnection, number>;
   readonly done: (response: DoneResponse) => void;
   readonly fail: (cause: unknown) => void;
@@ -32,67 +49,85 @@ export interface Asked {
 
 /** How often `tick` is called. */
 export const tickMs = 50;
-/** Silence is measured in ticks, so that a pause of this process does not count. */
+/** While a response is outstanding, the client sends a keep-alive if it has written nothing for this long. */
 const keepaliveTicks = 300 / tickMs;
+/** A server that normally answers keep-alives is considered dead after this much silence. */
 const deadTicks = 1_500 / tickMs;
-/** A server that runs and does not respond to a query for this long is behind, or waits to be added. */
+/**
+ * The threshold for "fruitless" and "slow". A running server that takes this long to answer a query is probably behind,
+ * or waiting to be added to the group.
+ */
 const queryTicks = 1_500 / tickMs;
 const silentTicks = failoverDefaults.silentMs / tickMs;
 
 interface ConnectionListener {
+  /** Reports how an attempt ended. `not-sent` means that the connection closed before the request was written. */
   readonly settle: (asked: Asked, response: ClientResponse | 'not-sent') => void;
   /** Receives the addresses of the group's servers. Servers of older versions do not send them. */
   readonly learn: (servers: readonly string[]) => void;
-  /** The server has named its store, before the addresses. Servers up to 0.4.0 do not. */
+  /**
+   * Called when the server has sent the name of its store, which precedes the addresses. Servers up to 0.4.0 do not
+   * send it.
+   */
   readonly named: (connection: ClientConnection) => void;
   readonly opened: () => void;
-  /** The connection has broken, and accepts no more requests. */
+  /** Called when the connection has broken or could not be opened, but not after `close`. */
   readonly gone: (connection: ClientConnection, wasOpen: boolean) => void;
 }
 
-/**
- * A client's stream to one server. It can have many pending requests. Those of one event-loop turn share a write.
- */
+/** A client's stream to one server. Many requests can be in flight, and those of one event-loop turn share a write. */
 export class ClientConnection {
   readonly address: Address;
-  /** What the server has named last. */
+  /** The store name that the server sent most recently. */
   storeName: string | undefined;
   readonly #listener: ConnectionListener;
   readonly #stream: ByteStream;
   readonly #payloads = new PayloadCodec();
   readonly #requests: frames.FrameSender;
+  /** The pending requests, by ticket. */
   readonly #asked = new Map<number, Asked>();
-  /** Queries that the client has also sent elsewhere. Only their success counts here. */
-  readonly #kept = new Map<number, Asked>();
-  /** One query at a time is timed, even after its caller has given up. */
+  /**
+   * Queries that are still pending here, but that the client is also trying elsewhere. A successful response completes
+   * such a query, and any other response is ignored.
+   */
+  readonly #sharedQueries = new Map<number, Asked>();
+  /**
+   * The query that is being timed for `slowQueryMs`. It is timed until its response arrives, even if its caller gives
+   * up.
+   */
   #timed: { readonly ticket: number; readonly tick: number } | undefined;
   /**
-   * Requests that wait for the server's first list of addresses. Queries always do, because older servers would close the
-   * stream. So do commands with a position, because a server says before that list whether it reads one. With
-   * `checksStore`, all do, so that a server of another store gets none.
+   * The tickets of the requests that are held back until the greeting is complete. Undefined after the greeting. These
+   * requests are held:
+   * - Queries, because a server that is too old to send addresses would close the stream on receiving one.
+   * - Commands with a position, because the greeting says whether the server understands positions.
+   * - All requests if `checksStore` is set, so that none reaches a server of a different store.
    */
   #held: Set<number> | undefined = new Set();
   readonly #checksStore: boolean;
   #ticket = 0;
-  /** Requests up to this one have been written to the stream. */
+  /** The highest ticket at the time of the last write. Requests with higher tickets have certainly not been sent. */
   #sentThrough = 0;
   #isOpen = false;
   #isClosed = false;
-  /** The server responds to keep-alives. If it stops doing so, it has failed. */
+  /** True once the server has shown that it answers keep-alives. From then on, silence means that it has failed. */
   #sendsKeepalives = false;
   #readsPositions = false;
-  /** Ticks since the server was heard, or had no request to respond to. */
+  /** Ticks since the server was last heard from, or last owed no response. */
   #ticksSilent = 0;
   /**
-   * A request was dropped, and the server has responded to none since. Its silence still counts, because each caller may
-   * give up earlier than the limits for silence.
+   * True if a request was dropped and the server has not responded to any request since. The server then still owes a
+   * response. Otherwise, callers with short timeouts would keep resetting the counters, and the client would never
+   * leave a frozen server.
    */
   #hasDropped = false;
+  /** Ticks since the client last wrote to the stream. */
   #ticksIdle = 0;
-  /** Ticks since a request was executed here, has advanced, or none was open. */
+  /** Ticks since a request last succeeded here, a large message made progress, or the server owed no response. */
   #ticksFruitless = 0;
-  /** The time, in ticks. */
+  /** The current time, in ticks. */
   #ticks = 0;
+  /** When a large request or response last made progress. Each complete response resets this. */
   #advancedTick = -Infinity;
   readonly #arrival = new Arrival();
   /** The bytes that have arrived since the last whole frame. */
@@ -119,22 +154,24 @@ export class ClientConnection {
         onData: (bytes) => {
           this.#ticksSilent = 0;
           const received = reader.push(bytes);
-          if (received?.every((frame) => this.#take(frame)) !== true) stream.abort();
+          if (received?.every((frame) => this.#handleFrame(frame)) !== true) stream.abort();
           else if (received.length > 0) this.#endFrame();
-          else this.#takePart(bytes.length);
+          else this.#notePartialFrame(bytes.length);
         },
-        onPartialRecord: (byteCount) => this.#takePart(byteCount),
+        onPartialRecord: (byteCount) => this.#notePartialFrame(byteCount),
         onDrain: () => this.#requests.drained(),
-        // A server that has ended its side sends no more responses. If a process is killed, the system ends its side.
+        // A server that has closed its side sends no more responses. The operating system also does this for a process
+        // that is killed.
         onEnd: () => {
           stream.abort();
-          this.#broken();
+          this.#handleBreak();
         },
-        onClose: () => this.#broken(),
+        onClose: () => this.#handleBreak(),
       },
       { timeoutMs: failoverDefaults.dialMs },
     );
     this.#stream = stream;
+    // The argument `false` makes the sender buffer all frames until `onOpen` calls `drained`.
     this.#requests = new frames.FrameSender((bytes) => {
       this.#sentThrough = this.#ticket;
       this.#ticksIdle = 0;
@@ -143,25 +180,25 @@ export class ClientConnection {
     this.#requests.frame((writer) => writer.raw(frames.encodeClientHello(group, { wantsServers: true, label })));
   }
 
-  /** Requests without a response. */
+  /** The number of requests that have no response yet. */
   get size(): number {
-    return this.#asked.size + this.#kept.size;
+    return this.#asked.size + this.#sharedQueries.size;
   }
 
   /**
-   * The server does not respond. It may have failed, but servers of older versions, which send no keep-alives, may only
-   * be slow.
+   * Whether nothing has arrived for too long. The server may have failed, but an older server that sends no keep-alives
+   * may just be slow.
    */
   get isSilent(): boolean {
     return this.#ticksSilent >= silentTicks;
   }
 
-  /** The server may run, but has executed nothing for too long. */
+  /** Whether the server has completed no request for too long, although it may be running. */
   get isFruitless(): boolean {
     return this.#ticksFruitless >= queryTicks;
   }
 
-  /** A long request or response is under way. */
+  /** Whether a large request or response is being transferred and has made progress recently. */
   get isMoving(): boolean {
     return this.#ticks - this.#advancedTick < queryTicks;
   }
@@ -170,7 +207,10 @@ export class ClientConnection {
     return [...this.#asked.values()].some(isQuery);
   }
 
-  /** How long a query has waited, if that is too long and no command needs this server. */
+  /**
+   * How long the timed query has been waiting, if that is too long. Undefined while a command is pending, because
+   * commands need this server if it is the leader.
+   */
   get slowQueryMs(): Millis | undefined {
     const ticks = this.#ticks - (this.#timed?.tick ?? Infinity);
     return ticks >= queryTicks && [...this.#asked.values()].every(isQuery) ? ticks * tickMs : undefined;
@@ -180,7 +220,10 @@ export class ClientConnection {
     return this.size > 0 || this.#hasDropped;
   }
 
-  /** Call this every `tickMs` while the server owes a response. It closes the connection to a failed server. */
+  /**
+   * Advances the timers, sends a keep-alive if one is due, and aborts the connection to a dead server. Call this every
+   * `tickMs` while the server owes a response.
+   */
   tick(): void {
     this.#ticks++;
     if (!this.owesResponse) this.#ticksSilent = this.#ticksFruitless = 0;
@@ -201,9 +244,12 @@ export class ClientConnection {
     else this.#write(ticket, asked);
   }
 
-  /** Removes requests and returns them. Later responses to them are ignored, so it is unknown how they end. */
+  /**
+   * Removes the matching requests and returns them, except for shared queries, which another attempt is responsible
+   * for. Later responses are ignored, so a request is marked as uncertain unless it was still held back.
+   */
   drop(which: (asked: Asked) => boolean): readonly Asked[] {
-    for (const [ticket, asked] of this.#kept) if (which(asked)) this.#kept.delete(ticket);
+    for (const [ticket, asked] of this.#sharedQueries) if (which(asked)) this.#sharedQueries.delete(ticket);
 
     const dropped: Asked[] = [];
     for (const [ticket, asked] of this.#asked) {
@@ -217,24 +263,28 @@ export class ClientConnection {
   }
 
   /**
-   * Returns the queries, so that another server can try. They keep their place here: on a slow link, a second attempt
-   * would begin again at the end of the leader's queue.
+   * Returns the pending queries, so that the client can also send them to another server. Those that were already sent
+   * stay pending here as well. If they were cancelled, then on a slow link each new attempt would start again at the
+   * end of the leader's queue, and none would finish.
    */
   shareQueries(): readonly Asked[] {
     const queries = [...this.#asked].filter(([, asked]) => isQuery(asked));
     for (const [ticket, asked] of queries) {
       this.#asked.delete(ticket);
       if (this.#held?.delete(ticket) === true) continue;
-      this.#kept.set(ticket, asked);
+      this.#sharedQueries.set(ticket, asked);
       (asked.keptAs ??= new Map()).set(this, ticket);
     }
     return queries.map(([, asked]) => asked);
   }
 
-  /** Waits here again for a query of `shareQueries`. False: this connection does not have it. */
+  /**
+   * Makes this connection responsible again for a query that `shareQueries` gave out, without sending it a second time.
+   * Returns false if the query is not pending here.
+   */
   resume(asked: Asked): boolean {
     const ticket = asked.keptAs?.get(this);
-    if (ticket === undefined || !this.#kept.delete(ticket)) return false;
+    if (ticket === undefined || !this.#sharedQueries.delete(ticket)) return false;
     this.#asked.set(ticket, asked);
     if (this.isFruitless) this.#ticksFruitless = 0;
     return true;
@@ -243,7 +293,7 @@ export class ClientConnection {
   close(): void {
     if (this.#isOpen) this.#stream.end();
     else this.#stream.abort();
-    this.#end();
+    this.#settleAll();
   }
 
   #write(ticket: number, { payload, position }: Asked): void {
@@ -257,7 +307,11 @@ export class ClientConnection {
     this.#partBytes = 0;
   }
 
-  #takePart(byteCount: number): void {
+  /**
+   * Accounts for bytes of a frame that is still incomplete. They are treated as progress only if the frame is large and
+   * they arrive fast enough, so that a trickle does not keep the client at this server.
+   */
+  #notePartialFrame(byteCount: number): void {
     this.#partBytes += byteCount;
     if (this.#partBytes < frames.partBytesMin) return;
 
@@ -270,9 +324,10 @@ export class ClientConnection {
     this.#ticksFruitless = 0;
   }
 
-  /** False: the bytes are not from a server of the group. */
-  #take(frame: Uint8Array): boolean {
+  /** Handles one frame from the server. Returns false if it is not a valid message. */
+  #handleFrame(frame: Uint8Array): boolean {
     if (this.#isClosed) return true;
+    // The list of addresses has ticket 0. It completes the greeting, so the held requests can be sent.
     const servers = frame[0] === 0 ? frames.decodeServers(frame) : undefined;
     if (servers !== undefined) {
       this.#listener.learn(servers);
@@ -300,34 +355,35 @@ export class ClientConnection {
 
     if (frames.isServerProgress(response.ticket, response.response)) this.#advance();
     if (response.ticket === 0) this.#sendsKeepalives = true;
-    else this.#takeResponse(response.ticket, response.response);
+    else this.#handleResponse(response.ticket, response.response);
     return true;
   }
 
-  #takeResponse(ticket: number, response: ClientResponse): void {
+  #handleResponse(ticket: number, response: ClientResponse): void {
     const isDone = response.type === 'done';
     this.#advancedTick = -Infinity;
     this.#hasDropped = false;
     if (isDone) this.#ticksFruitless = 0;
     if (ticket === this.#timed?.ticket) this.#timed = undefined;
 
-    const asked = this.#asked.get(ticket) ?? (isDone ? this.#kept.get(ticket) : undefined);
-    if (!this.#asked.delete(ticket)) this.#kept.delete(ticket);
+    const asked = this.#asked.get(ticket) ?? (isDone ? this.#sharedQueries.get(ticket) : undefined);
+    if (!this.#asked.delete(ticket)) this.#sharedQueries.delete(ticket);
     if (asked !== undefined) this.#listener.settle(asked, response);
   }
 
-  #broken(): void {
+  #handleBreak(): void {
     if (this.#isClosed) return;
     this.#isClosed = true;
     this.#listener.gone(this, this.#isOpen);
-    this.#end();
+    this.#settleAll();
   }
 
-  #end(): void {
+  /** Ends all pending attempts. The outcome is unknown for each request that may have been written to the stream. */
+  #settleAll(): void {
     this.#isClosed = true;
     const open = [...this.#asked];
     this.#asked.clear();
-    this.#kept.clear();
+    this.#sharedQueries.clear();
     for (const [ticket, asked] of open) {
       const wasSent = ticket <= this.#sentThrough && this.#held?.has(ticket) !== true;
       this.#listener.settle(asked, wasSent ? { type: 'unknown' } : 'not-sent');
@@ -335,7 +391,10 @@ export class ClientConnection {
   }
 }
 
-/** Asks a server for its store, on a connection that lasts until `signal` aborts. */
+/**
+ * Opens a separate connection to ask a server for the name of its store. Resolves with undefined if the server sends no
+ * name or cannot be reached. The connection stays open until `signal` is aborted.
+ */
 export function storeNameAt(
   dial: Dial,
   address: Address,

@@ -1,5 +1,17 @@
-// Keeps a replicated state within the memory of its smallest server. The leader decides before it proposes, so the log
-// needs no new kind of entry, and servers of earlier releases are protected, too.
+// Keeps a replicated state small enough to fit into the memory of every server in the group. All servers hold the same
+// state, so without a limit they would run out of memory together.
+//
+// Each server has a "budget": the size of state that it can hold. There are two limits, one for the JavaScript heap and
+// one for all memory, because large values live outside the heap. Servers report their budgets to each other, and the
+// leader enforces the smallest:
+// - Before it proposes a command, it asks the state how much the command would add, and refuses what does not fit.
+// - "Vital" commands, such as taking a lock, may use a small reserve when the state is full.
+// - If the state keeps a history, such as old revisions of keys, the leader proposes a command that drops some of it
+//   when memory is short. This is called "tidying".
+//
+// The leader decides before it proposes, so the log needs no new kind of entry, and followers that run older releases
+// are protected too. The limit is not exact: a new leader, for example, can exceed it briefly. See
+// docs/adr/0028-the-leader-keeps-the-budget.md.
 import { defineErrors, type Clock, type Logger, type Millis } from '@grp/core';
 import { firstNodeOf } from '@grp/core/judgement';
 import {
@@ -24,57 +36,70 @@ import type { Ended, Replica } from '../server/replica.ts';
 import type { Command, LogIndex, ServerId } from '../protocol/types.ts';
 
 const mebibyte = 1_048_576;
-/** The heap of a node without data, with its caches. */
+/** The heap that a node uses when it holds no data, including its caches. */
 const idleHeapBytes = 32 * mebibyte;
-/** All memory of such a node. */
+/** The total memory that a node uses when it holds no data. */
 const idleBytes = 160 * mebibyte;
 
-/** The limits of a process as release 0.2.0 has them. `memoryLimits` has these fields and those of `MemorySize`. */
+/** The shape of `memoryLimits` in release 0.2.0. Today it has these fields and those of `MemorySize`. */
 interface OlderLimits {
   readonly heapBytes: number;
   readonly containerBytes?: number | undefined;
 }
 
-/** For `memoryLimits`, the size also counts as one number, with which programs of release 0.2.0 calculate. */
+/**
+ * Returns the budget for `memoryLimits`. The result also converts to a single number, because programs written for
+ * release 0.2.0 do arithmetic with it.
+ */
 export function budgetOf(limits: MemorySize & Required<OlderLimits>): MemorySize & number;
 /**
- * The size of all states together that a process can hold. A server that gets a snapshot has its state twice. The rest is for
- * history, requests and garbage, of which more piles up outside the heap.
- * @param givenBytes the setting `memoryBudgetBytes`
+ * Returns the total size of the replicated states that a process with these limits can hold. This is well under half of
+ * its memory, because a server holds its state twice while it installs a snapshot. The rest is left for history,
+ * requests and garbage, and more garbage accumulates outside the heap than inside it.
+ * @param givenBytes the setting `memoryBudgetBytes`, which replaces the calculation unless it is 0
  */
 export function budgetOf(limits: MemorySize, givenBytes?: number): MemorySize;
-/** Without `memoryBytes`, the budget is one number, and all data counts against a third of the heap. */
+/**
+ * For limits without `memoryBytes`, returns a single number for all data, which is at most about a third of the heap.
+ */
 export function budgetOf(limits: OlderLimits): number;
 export function budgetOf(limits: OlderLimits & Partial<MemorySize>, givenBytes = 0): MemorySize | number {
   if (givenBytes > 0) return { heapBytes: givenBytes, memoryBytes: givenBytes };
 
   const { heapBytes, containerBytes = Infinity, memoryBytes = containerBytes } = limits;
   const size = sizeWithin({ heapBytes, memoryBytes });
-  const bytes = Math.min(atLeast((heapBytes - idleHeapBytes) / 3), size.memoryBytes);
+  const bytes = Math.min(atLeastOneMebibyte((heapBytes - idleHeapBytes) / 3), size.memoryBytes);
 
   if (limits.memoryBytes === undefined) return bytes;
   return Object.defineProperty(size, Symbol.toPrimitive, { value: () => bytes });
 }
 
-const atLeast = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
+const atLeastOneMebibyte = (bytes: number): number => Math.max(mebibyte, Math.floor(bytes));
 
 function sizeWithin({ heapBytes, memoryBytes }: MemorySize): MemorySize {
   return {
-    heapBytes: atLeast(0.4 * (heapBytes - idleHeapBytes)),
-    // A container below the requirements still holds a small state.
-    memoryBytes: atLeast(Math.max(memoryBytes / 32, (memoryBytes - idleBytes) / 3)),
+    heapBytes: atLeastOneMebibyte(0.4 * (heapBytes - idleHeapBytes)),
+    // The first term lets a container that is smaller than `idleBytes` still hold a small state.
+    memoryBytes: atLeastOneMebibyte(Math.max(memoryBytes / 32, (memoryBytes - idleBytes) / 3)),
   };
 }
 
-/** A command adds at most this many times its length to a state of grp. The grant of a lease comes nearest. */
+/**
+ * A command grows the state of one of grp's services by at most this many times its own length. Granting a lease comes
+ * closest to this bound.
+ */
 const growthMax = 64;
+/** A warning is logged when the state reaches this fraction of the budget. */
 const warnShare = 0.8;
-/** State and history together may take this many budgets. A server without peers never has its state twice. */
+/**
+ * The state and its history together may use this multiple of the budget. A server without peers gets more, because it
+ * never has to hold a second copy of the state while it installs a snapshot from a peer.
+ */
 const historyFactors = { withPeers: 9 / 8, alone: 2 };
-/** A learner that has been silent for this time is down. */
+/** The budget of a learner is ignored after it has been silent for this long. */
 const downMs: Millis = 5_000;
-/** Later losses of history are added up, and reported after this time. */
-const quietMs: Millis = 600_000;
+/** The minimum time between two warnings about dropped history. Drops in between are added up for the next warning. */
+const dropWarningIntervalMs: Millis = 600_000;
 const pollMs: Millis = 5;
 const noBytes = new Uint8Array(0);
 
@@ -90,15 +115,18 @@ interface BudgetPorts {
   readonly group: string;
   /** The name of this server in errors. */
   readonly name: string;
-  /** The size of this state that this server can hold now. A number limits both the heap and all memory. */
+  /**
+   * Returns how large this server currently allows the state to be. A single number limits both the heap and all
+   * memory.
+   */
   readonly ownBytes: () => MemorySize | number;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Nobody reads the logger, so a loss of history is a warning of the process. */
+  /** True if nobody reads the log output. Dropped history is then reported as a process warning instead. */
   readonly isUnread?: boolean;
 }
 
-/** The other servers of the group, and the facts that each has sent last. */
+/** The group's servers, and what each of them last reported about itself (its `facts`). */
 interface Peers {
   servers(): readonly ServerId[];
   peer(
@@ -106,15 +134,15 @@ interface Peers {
   ): { readonly facts: object | undefined; readonly reach?: string; readonly heardAt?: Millis } | undefined;
 }
 
-/** What a server tells the others. Release 0.1.0 reports nothing, and 0.2.0 knows only `budgetBytes`. */
+/** The budget that a server reports to its peers. Release 0.1.0 reports none, and 0.2.0 knows only `budgetBytes`. */
 export interface BudgetFacts {
-  /** The size at which the state is full if it grows in the heap. */
+  /** Both limits as one number: the total size at which the state is full if all further growth is in the heap. */
   readonly budgetBytes: number;
   readonly heapBudgetBytes: number;
   readonly memoryBudgetBytes: number;
 }
 
-/** The server that has the least of one kind of memory. */
+/** The server with the smallest budget for one kind of memory, and that budget. */
 interface Smallest {
   readonly server: string;
   readonly maxBytes: number;
@@ -123,23 +151,24 @@ interface Smallest {
 const unlimited: Smallest = { server: '', maxBytes: Infinity };
 const nothing: MemorySize = { heapBytes: 0, memoryBytes: 0 };
 
+/** Returns the smaller of `known` and the budget that a peer has reported. A missing or invalid report is ignored. */
 function smallerOf(known: Smallest, server: string, reported: unknown): Smallest {
   const isSmaller =
     Number.isSafeInteger(reported) && (reported as number) >= 0 && (reported as number) < known.maxBytes;
   return isSmaller ? { server, maxBytes: reported as number } : known;
 }
 
-/** The server whose proposals a budget judges. */
+/** The local server, whose proposals the budget checks. */
 interface Proposer {
   readonly id: ServerId;
   readonly replica: Pick<Replica, 'propose' | 'read' | 'status'> & Partial<Pick<Replica, 'summary'>>;
-  /** Whether the session of a command would not apply it. */
+  /** Whether the command's session would skip it, because it is a duplicate or the session refuses it. */
   readonly isSettled: (command: Command) => boolean;
 }
 
 export type { Proposed };
 
-/** The memory for the state of one group, on one server. */
+/** Enforces the memory budget for one group's state. Every server has one, but only the leader's refuses commands. */
 export class Budget {
   readonly #ports: BudgetPorts;
   readonly #state: SizedState;
@@ -147,9 +176,15 @@ export class Budget {
   #gate: RequestGate | undefined;
   #smallestPeers = { heap: unlimited, memory: unlimited };
   #isAlone = true;
-  /** The growth of the commands that are proposed and not applied yet. */
+  /**
+   * The expected growth from commands that are proposed but not yet applied. A command that was not examined is entered
+   * with its length.
+   */
   readonly #pending = { heapBytes: 0, memoryBytes: 0 };
-  /** How much of the reserve is in use, and the size of the state with the last command that has used it. */
+  /**
+   * `lentBytes` is how much of the reserve is in use. `atBytes` is the size of the state including the last command
+   * that used the reserve.
+   */
   #reserve = { lentBytes: 0, atBytes: 0 };
   #isTidying = false;
   /** The history that was dropped since the last warning. */
@@ -162,11 +197,12 @@ export class Budget {
     this.#state = state;
   }
 
+  /** The usage and the group's limit for the kind of memory that is closer to being full. */
   get status(): BudgetStatus {
     const [used, max] = [this.used, this.#max];
-    // Compares the two shares without a division, because a limit can be 0.
-    const lead = used.heapBytes * max.memoryBytes - used.memoryBytes * max.heapBytes;
-    const limit = lead > 0 || (lead === 0 && max.heapBytes < max.memoryBytes) ? 'heap' : 'memory';
+    // Positive if the heap is fuller than memory as a whole. This cross-multiplies because a limit can be 0.
+    const heapExcess = used.heapBytes * max.memoryBytes - used.memoryBytes * max.heapBytes;
+    const limit = heapExcess > 0 || (heapExcess === 0 && max.heapBytes < max.memoryBytes) ? 'heap' : 'memory';
     const [usedBytes, maxBytes] = [used[`${limit}Bytes`], max[`${limit}Bytes`]];
     const peer = this.#smallestPeers[limit];
     return { limit, usedBytes, maxBytes, server: maxBytes === peer.maxBytes ? peer.server : this.#ports.name };
@@ -188,6 +224,7 @@ export class Budget {
     return { budgetBytes, heapBudgetBytes: heapBytes, memoryBudgetBytes: memoryBytes };
   }
 
+  /** Connects the budget to its server. This must be called before `propose`. */
   attach(server: Proposer): void {
     this.#server = server;
     const { requests } = this.#state;
@@ -202,7 +239,10 @@ export class Budget {
     });
   }
 
-  /** Call it about once a second. A server that reports no budget, as those of 0.1.0 do, is taken to be like the others. */
+  /**
+   * Finds the smallest budgets among the peers, warns if the state is nearly full, and drops history if necessary. Call
+   * this about once a second. A peer that reports no budget, such as one of release 0.1.0, does not lower the limit.
+   */
   look(peers: Peers): void {
     const { clock, logger, group } = this.#ports;
     const others = peers.servers().filter((id) => id !== this.#server?.id);
@@ -214,7 +254,8 @@ export class Budget {
         peer === undefined || (peer.reach !== 'answers' && clock.now() - (peer.heardAt ?? Infinity) > downMs);
       if (isDown && learners.includes(id)) continue;
       const reported = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
-      // The directory of the server may have moved to another node.
+      // Prefer the node name that the server reports. Its id names only its first node, and its directory may have
+      // moved.
       const node = typeof reported.node === 'string' ? reported.node : firstNodeOf(id);
       heap = smallerOf(heap, node, reported.heapBudgetBytes ?? reported.budgetBytes);
       memory = smallerOf(memory, node, reported.memoryBudgetBytes ?? reported.budgetBytes);
@@ -233,7 +274,8 @@ export class Budget {
   }
 
   /**
-   * Proposes as much of a command as fits. A command with a request id passes the `RequestGate` first.
+   * Proposes a command, or as much of it as fits into the budget. A command with a request id first passes through the
+   * `RequestGate`, which filters out duplicates.
    * @param position an index that was committed before the first attempt of the request
    */
   propose(payload: ClientPayload, done: (ended: Proposed) => void, position?: LogIndex): void {
@@ -247,30 +289,33 @@ export class Budget {
     const { replica } = this.#server as Proposer;
     const { length } = payload.command;
     const [used, max] = [this.used, this.#max];
-    // Far from the limits, no command is decoded.
+    // Skip the cost of decoding the command if it would fit even with the worst possible growth.
     const freeBytes = Math.min(max.heapBytes - used.heapBytes, max.memoryBytes - used.memoryBytes);
-    const isFar = growthMax * (this.#pending.memoryBytes + length) < freeBytes;
-    if (isFar || replica.status().role !== 'leader') {
-      return this.#store(payload, { heapBytes: length, memoryBytes: length }, done);
+    const surelyFits = growthMax * (this.#pending.memoryBytes + length) < freeBytes;
+    if (surelyFits || replica.status().role !== 'leader') {
+      return this.#proposeAndTrack(payload, { heapBytes: length, memoryBytes: length }, done);
     }
     const { status } = this;
     const problem = problemOf(status);
+    // The state decodes the command and calls `take` for each part that needs memory.
     let taken = nothing;
     const take: Allowance['take'] = (bytes, { heapBytes = bytes, isVital = false } = {}) => {
       if (bytes <= 0) return true;
       const next = { heapBytes: taken.heapBytes + Math.max(0, heapBytes), memoryBytes: taken.memoryBytes + bytes };
       const after = (kind: keyof MemorySize): number => used[kind] + this.#pending[kind] + next[kind];
       const fits = after('memoryBytes') <= max.memoryBytes && (heapBytes <= 0 || after('heapBytes') <= max.heapBytes);
-      if (!fits && !(isVital && this.#lend(bytes, after('memoryBytes')))) return false;
+      if (!fits && !(isVital && this.#borrowFromReserve(bytes, after('memoryBytes')))) return false;
       taken = next;
       return true;
     };
     const shortfall = this.#state.admit(payload.command, { ...status, problem, take });
-    if (shortfall === undefined) return this.#store(payload, taken, done);
+    if (shortfall === undefined) return this.#proposeAndTrack(payload, taken, done);
+    // Not everything fits. A command can be a batch from several clients, so the state may supply a reduced command
+    // (`rest`) to propose instead, and a function (`answer`) that adds the refusals to its response.
     const { rest, answer } = shortfall;
     if (rest === undefined) return this.#refuse(payload, { shortfall, problem }, done);
     const { session, sequence, acknowledged } = payload;
-    return this.#store({ type: 'command', session, sequence, acknowledged, command: rest }, taken, (ended) =>
+    return this.#proposeAndTrack({ type: 'command', session, sequence, acknowledged, command: rest }, taken, (ended) =>
       done(ended.type === 'done' && answer !== undefined ? { ...ended, answer: answer(ended.answer) } : ended),
     );
   }
@@ -280,6 +325,7 @@ export class Budget {
     return typeof own === 'number' ? { heapBytes: own, memoryBytes: own } : own;
   }
 
+  /** The group's limits: the smallest budget of any server, for each kind of memory. */
   get #max(): MemorySize {
     const [own, { heap, memory }] = [this.#own, this.#smallestPeers];
     return {
@@ -289,10 +335,14 @@ export class Budget {
   }
 
   /**
-   * Takes memory from the reserve. That lies above the size of the full state, which can be far above its budget after an
-   * upgrade. Whatever the state shrinks by goes back to the reserve.
+   * Takes memory for a vital command from the reserve, which is 1/32 of the budget and at least 1 MiB. Returns false if
+   * the reserve is used up. Whatever the state shrinks by is returned to the reserve.
+   *
+   * The reserve is counted on top of the state's actual size, not on top of the budget, because a state can be far over
+   * its budget after an upgrade.
+   * @param atBytes the size of the state including these bytes
    */
-  #lend(bytes: number, atBytes: number): boolean {
+  #borrowFromReserve(bytes: number, atBytes: number): boolean {
     const shrunkBytes = Math.max(0, this.#reserve.atBytes - (atBytes - bytes));
     const lentBytes = Math.max(0, this.#reserve.lentBytes - shrunkBytes) + bytes;
     const { heapBytes, memoryBytes } = this.#max;
@@ -301,7 +351,7 @@ export class Budget {
     return true;
   }
 
-  #store(payload: Command, { heapBytes, memoryBytes }: MemorySize, done: (ended: Ended) => void): void {
+  #proposeAndTrack(payload: Command, { heapBytes, memoryBytes }: MemorySize, done: (ended: Ended) => void): void {
     this.#pending.heapBytes += heapBytes;
     this.#pending.memoryBytes += memoryBytes;
     this.#server?.replica.propose(payload, (ended) => {
@@ -313,8 +363,11 @@ export class Budget {
   }
 
   /**
-   * A refusal says that nothing was stored. But the log may have an earlier attempt of the same request, so the refusal
-   * waits until this server is known to lead, and has applied what was proposed before.
+   * Refuses a command that does not fit, unless it turns out to be a retry.
+   *
+   * A refusal promises that nothing was stored, but the log may contain an earlier attempt of the same request. So this
+   * first confirms with a linearizable read that the server still leads, and waits until it has applied its log up to
+   * `lastIndex`. A command that is then recognized as a duplicate is proposed after all, since it adds nothing.
    */
   #refuse(
     payload: Command,
@@ -342,9 +395,13 @@ export class Budget {
     );
   }
 
+  /**
+   * On the leader, proposes a command that drops history, if the state asks for one. Only one is in flight at a time.
+   */
   #tidy(): void {
     if (this.#isTidying || this.#state.tidying === undefined) return;
-    // A program that gives one number expects its state to get that number, as in release 0.2.0.
+    // A program that gives its budget as one number expects `tidying` to receive exactly that number, as in release
+    // 0.2.0.
     const isNumber = typeof this.#ports.ownBytes() === 'number';
     const [max, factor] = [this.#max, isNumber ? 1 : historyFactors[this.#isAlone ? 'alone' : 'withPeers']];
     const command = this.#state.tidying(factor * max.memoryBytes, factor * max.heapBytes);
@@ -369,7 +426,7 @@ export class Budget {
       budgetWarning('RAFT_HISTORY_DROPPED', { context }),
     );
     this.#dropped = undefined;
-    this.#quietUntil = clock.now() + quietMs;
+    this.#quietUntil = clock.now() + dropWarningIntervalMs;
   }
 }
 
@@ -380,20 +437,24 @@ function problemOf({ limit, usedBytes, maxBytes, server }: BudgetStatus): string
   return `the memory of ${server} has room for ${sizeText(maxBytes)}${where}, and ${sizeText(usedBytes)} are in use`;
 }
 
-/** The size of a program's state. With it, the leader refuses commands before a server runs out of memory. */
+/** Describes the size of your state, so that the leader can refuse commands before a server runs out of memory. */
 export interface StateMemory<Command> {
-  /** About how much memory the state needs. It is called for each command, so keep a running sum. */
+  /** Returns roughly how much memory the state uses. It is called for every command, so keep a running total. */
   usedBytes(): number;
-  /** Whether a command can make the state larger. All others pass also when the state is full. */
+  /** Whether a command can make the state larger. Commands that cannot are accepted even when the state is full. */
   grows(command: Command): boolean;
 }
 
-/** The check of a `StateMemory`. */
+/** Validates a `StateMemory` option. */
 export const memoryCheck: Check = is.options({ usedBytes: required(is.function), grows: required(is.function) });
 
 const sizeCheck = is.number({ min: 0, max: Number.MAX_SAFE_INTEGER });
 
-/** A program's state. If `usedBytes` fails, its last result counts, and if `grows` fails, the command grows. */
+/**
+ * Adapts an application's `StateMemory` to the interface that `Budget` uses. If `usedBytes` fails, its last valid
+ * result is used. If `grows` fails, the command is assumed to grow the state. Only the first failure of each is
+ * reported.
+ */
 export function sizedValues<Command>(
   memory: StateMemory<Command>,
   { decode, report }: { readonly decode: (command: Uint8Array) => unknown; readonly report: Report },
@@ -415,9 +476,10 @@ export function sizedValues<Command>(
   return {
     usedBytes: () => (usedBytes = ask('memory.usedBytes', sizeCheck, measure, usedBytes)),
     admit(command, { take }) {
-      // The entries that raise the format level or the version are no commands of the program.
+      // Entries that raise the format level or the state machine's version are internal, so `grows` must not see them.
       if (levelInEntry(command) !== undefined || versionInEntry(command) !== undefined) return undefined;
       const grows = ask('memory.grows', is.boolean, () => memory.grows(decode(command) as Command), true);
+      // Undefined admits the command. An empty `Shortfall` refuses all of it.
       return !grows || take(Math.max(1, command.length)) ? undefined : {};
     },
   };

@@ -1,4 +1,11 @@
-// An operator's change of the servers or of the leader. Any server passes it on to the leader.
+// Carries out an operator's request to change the group's membership or to transfer the leadership.
+//
+// The request can arrive at any server. `changeServers` and `transferLeadership` forward it to the leader (see rpc.ts),
+// and retry for a while if there is no leader. The leader executes it in `changeHere` or `transferHere`, which return
+// errors as values so that they can be sent back over the network.
+//
+// An operator may name a server by its id or by the name of its node. The two can differ: a node's first server has the
+// node's name as its id, but a node that has lost its disk comes back with a new server id.
 import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
@@ -13,20 +20,22 @@ import { errorResponse, unwrapStatus, type AskServer, type ChangeResponse, type 
 /** The part of a `ManagedServer` that a change needs. */
 export interface ChangingServer {
   readonly group: string;
+  /** The group's name in messages, which includes its lineage (see lineage.ts). */
   readonly wireName: string;
   /** @throws GrpError RAFT_STARTING */
   readonly raft: Raft;
+  /** True if the server has no log yet and belongs to no group. */
   readonly isEmpty: boolean;
   readonly manager: GroupManager;
   readonly clock: Clock;
   readonly ask: AskServer;
-  /** Where another server of the group is reached. */
+  /** Returns the address of another server of the group. */
   addressOf(id: string): string | undefined;
-  /** What the leader tells the operator after a change. */
+  /** Returns the status document that the operator receives after a change. */
   document(): object;
 }
 
-/** The steps of one change. */
+/** A membership change: its steps and its timeout. */
 export type Change = Pick<Extract<GroupRequest, { ask: 'change' }>, 'steps' | 'timeoutMs'>;
 
 /** The result of a transfer. */
@@ -35,19 +44,23 @@ export interface Handover {
   readonly leader: string | null;
 }
 
+/** How long to wait for a leader to become known. */
 const leaderKnownMs: Millis = 2_000;
 const leaderPollMs: Millis = 10;
 const changeTimeoutMs: Millis = 5_000;
 const backoffMs: Millis = 50;
 const requestTimeoutMs: Millis = 2_000;
-/** A transfer has no time limit from its caller, so it waits only for one election. */
+/** How long a transfer is retried. Its caller gives no timeout, so this allows for about one election. */
 const transferRetryMs: Millis = 1_000;
 const transferTimeoutMs: Millis = 4_000;
 const confirmTimeoutMs: Millis = 1_000;
 
 /**
- * Changes the servers, and returns the leader's document. It has a `warning` if a new server does not respond.
- * With `retries`, it also waits, for the whole timeout, until a learner has caught up and an earlier change has ended
+ * Changes the group's membership, and resolves with the leader's status document. The document has a `warning` if, for
+ * example, a new server does not respond.
+ *
+ * By default, this retries only briefly, to get past an election. With `retries`, it uses the whole timeout, and also
+ * waits for this server to start, for a learner to catch up, and for an earlier change to commit.
  */
 export function changeServers(
   server: ChangingServer,
@@ -64,7 +77,7 @@ export function changeServers(
   return retryUntil(retry, async () => unwrapStatus(await changeOnce(server, change)));
 }
 
-/** Hands over the leadership. @param to undefined: to the best of the other servers */
+/** Transfers the leadership to the server `to`. If that is undefined, the leader chooses the best successor. */
 export async function transferLeadership(server: ChangingServer, to: string | undefined): Promise<Handover> {
   const once = (): Promise<ChangeResponse> => {
     const leader = leaderElsewhere(server);
@@ -76,7 +89,7 @@ export async function transferLeadership(server: ChangingServer, to: string | un
   return retryUntil(retry, async () => unwrapStatus(await once()) as Handover);
 }
 
-/** Whether nothing was done, and the same change may succeed later. That can take much longer than an election. */
+/** Whether the request was refused for a reason that goes away by itself, but may last much longer than an election. */
 function isTooEarly({ code, context: { reason } }: GrpError): boolean {
   return code === 'RAFT_STARTING' || reason === 'not-caught-up' || reason === 'change-pending';
 }
@@ -87,7 +100,10 @@ interface Leader {
   readonly wireName: string;
 }
 
-/** The leader, if it is another server. A server that waits to be added knows it only from the responses of others. */
+/**
+ * Returns the leader if it is known and is a different server. A server that is still waiting to be added gets no Raft
+ * messages, so it looks for the leader in what its peers have reported.
+ */
 function leaderElsewhere(server: ChangingServer): Leader | undefined {
   const { role, leader } = server.raft.status();
   if (leader === undefined && server.isEmpty) {
@@ -110,11 +126,11 @@ async function askLeader(
   try {
     return await server.ask(address, request, timeoutMs);
   } catch (cause) {
-    // The leader's release does not accept this from other servers, so the caller must ask it directly.
+    // The leader is running but does not accept forwarded requests, so the caller has to ask it directly.
     if (isFromMuteServer(cause)) {
       throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
     }
-    // The leader has crashed, and this server has not noticed it yet.
+    // The leader has probably crashed without this server noticing yet. Nothing was sent, so a retry is safe.
     if (cause instanceof GrpError && cause.context['isConnected'] === false) {
       throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
     }
@@ -125,6 +141,8 @@ async function askLeader(
 async function changeOnce(server: ChangingServer, change: Change): Promise<ChangeResponse> {
   const found = leaderElsewhere(server);
   if (found === undefined) return changeHere(server, change);
+  // A leader older than 0.2.0 does not understand node names, so translate them to server ids here. A leader of 0.1.0
+  // would also promote a demoted server again by itself, so refuse a demotion.
   const facts = server.manager.peer(found.leader)?.facts;
   const { reportsView, pinsLearners } = abilitiesOf(facts?.view);
   const isOlder = facts !== undefined && !pinsLearners;
@@ -136,15 +154,17 @@ async function changeOnce(server: ChangingServer, change: Change): Promise<Chang
   return askLeader(server, found, request, (change.timeoutMs ?? changeTimeoutMs) + requestTimeoutMs);
 }
 
-/** Changes the servers on the leader itself. */
+/** Executes a membership change on this server, which must be the leader. */
 export async function changeHere(server: ChangingServer, { steps, timeoutMs }: Change): Promise<ChangeResponse> {
   try {
     requireServers(server, steps);
-    const found = Promise.all(steps.map(async (step) => successorOf(server, step) ?? probeSilence(server, step)));
+    const found = Promise.all(
+      steps.map(async (step) => successorWarning(server, step) ?? probeNewServer(server, step)),
+    );
     const [warnings] = await Promise.all([found, server.manager.changeByOperator(steps, defined({ timeoutMs }))]);
     const warning = warnings.filter((text) => text !== undefined).join(' ');
-    // A leader that has demoted itself would report that the group has none.
-    if (steps.some(({ type }) => type === 'demote')) await nextLeader(server);
+    // If the leader has demoted itself, wait for its successor. Otherwise the document would show no leader.
+    if (steps.some(({ type }) => type === 'demote')) await waitForLeader(server);
     return { status: { ...server.document(), ...(warning !== '' && { warning }) } };
   } catch (cause) {
     const isUnknown = cause instanceof GrpError && cause.code === 'RAFT_OUTCOME_UNKNOWN';
@@ -153,7 +173,7 @@ export async function changeHere(server: ChangingServer, { steps, timeoutMs }: C
   }
 }
 
-/** Hands over the leadership on the leader itself. */
+/** Executes a leadership transfer on this server, which must be the leader. */
 export async function transferHere(server: ChangingServer, to: string | undefined): Promise<ChangeResponse> {
   try {
     const { role, id, leader } = server.raft.status();
@@ -162,12 +182,12 @@ export async function transferHere(server: ChangingServer, to: string | undefine
     if (to !== undefined) requireServers(server, [{ type: 'promote', id: to }]);
     const [successor] = to === undefined ? [] : server.manager.serversMeant({ type: 'promote', id: to });
     const isDone = await server.raft.transfer(successor);
-    const next = await nextLeader(server);
-    // If the successor loses its election, this server may win the next one.
+    const next = await waitForLeader(server);
+    // The transfer has also failed if the successor lost its election and this server was elected again.
     if (!isDone || (next === id && successor !== id)) {
       throw raftError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
     }
-    await confirmChoice(server);
+    await makeTransferLast(server);
     return { status: { from: id, leader: next ?? null } satisfies Handover };
   } catch (cause) {
     return errorResponse(cause);
@@ -175,18 +195,22 @@ export async function transferHere(server: ChangingServer, to: string | undefine
 }
 
 /**
- * Makes the transfer last, by one to the new leader itself. On a slow link, the others may have elected it before the
- * messages of the transfer have arrived.
+ * Tells the new leader that it was chosen deliberately, by asking it to transfer the leadership to itself. A chosen
+ * leader does not yield to a server of equal priority (see `TransferOptions.isLasting`). It usually knows this already,
+ * but on a slow link it may have been elected before the messages of the transfer arrived.
  */
-async function confirmChoice(server: ChangingServer): Promise<void> {
+async function makeTransferLast(server: ChangingServer): Promise<void> {
   const found = leaderElsewhere(server);
   if (found === undefined) return;
   const request = { ask: 'transfer', group: found.wireName, to: found.leader } as const;
-  await server.ask(found.address, request, confirmTimeoutMs).catch(() => {}); // usually, it knows already
+  await server.ask(found.address, request, confirmTimeoutMs).catch(() => {});
 }
 
-/** Waits for the next leader. The old one steps down first and learns of the new one shortly afterwards. */
-async function nextLeader(server: ChangingServer): Promise<string | undefined> {
+/**
+ * Waits up to `leaderKnownMs` for a leader to be known. A leader that steps down learns of its successor a little
+ * later.
+ */
+async function waitForLeader(server: ChangingServer): Promise<string | undefined> {
   for (let waitedMs = 0; waitedMs < leaderKnownMs; waitedMs += leaderPollMs) {
     const { leader } = server.raft.status();
     if (leader !== undefined) return leader;
@@ -196,8 +220,8 @@ async function nextLeader(server: ChangingServer): Promise<string | undefined> {
 }
 
 /**
- * Checks that the group has these servers. Only the leader knows this for sure; other servers throw that they do not
- * lead.
+ * Throws if a step other than `add-learner` names a server that is not in the group. Only the leader knows the
+ * membership for sure, so other servers skip the check. The change itself then fails there, because they do not lead.
  */
 function requireServers(server: ChangingServer, steps: readonly Pick<MembershipStep, 'id' | 'type'>[]): void {
   const { role, configuration } = server.raft.status();
@@ -208,8 +232,11 @@ function requireServers(server: ChangingServer, steps: readonly Pick<MembershipS
   }
 }
 
-/** Returns a warning if the removed id is also the name of a node whose newer server stays. */
-function successorOf({ manager }: ChangingServer, { type, id }: MembershipStep): string | undefined {
+/**
+ * Returns a warning if a `remove` step names the server of a node's earlier disk. That id is also the node's name, so
+ * the operator might expect the node's current server to be removed, but it stays.
+ */
+function successorWarning({ manager }: ChangingServer, { type, id }: MembershipStep): string | undefined {
   if (type !== 'remove') return undefined;
   const meant = manager.serversMeant({ type, id });
   const successor = manager
@@ -219,10 +246,10 @@ function successorOf({ manager }: ChangingServer, { type, id }: MembershipStep):
 }
 
 /**
- * Returns a warning if the new server does not respond. It can be added before it runs, but the address may also have a
- * typing error.
+ * Contacts a server that is being added, and returns a warning if it does not respond or a different server does. This
+ * is not an error, because a server may be added before it is started, but the address could also be mistyped.
  */
-async function probeSilence(server: ChangingServer, step: MembershipStep): Promise<string | undefined> {
+async function probeNewServer(server: ChangingServer, step: MembershipStep): Promise<string | undefined> {
   if (step.type !== 'add-learner' || step.address === undefined) return undefined;
   const { id, address } = step;
   try {
@@ -232,7 +259,7 @@ async function probeSilence(server: ChangingServer, step: MembershipStep): Promi
       ? `The node at ${address} has no server of the group ${server.group}.`
       : `The server at ${address} is ${facts.id}, not ${id}.`;
   } catch (cause) {
-    if (wasConnected(cause)) return undefined; // its release does not respond to this
+    if (wasConnected(cause)) return undefined; // something is listening, perhaps a release without this request
     return `Nobody responds at ${address}: check the address, and that ${id} runs. Add it again with the right address.`;
   }
 }

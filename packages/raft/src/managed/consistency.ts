@@ -1,3 +1,13 @@
+// Raft keeps the logs of a group equal, but the replicas can still diverge if the servers run different code or the
+// state machine is not deterministic. `ReplicaConsistency` combines the three mechanisms that guard against this:
+// - The format level (level/group-level.ts) says which of grp's features the log may use. It rises only when every
+//   server's release supports the new level.
+// - The version (level/group-version.ts) does the same for the application's state machine.
+// - The replica check (check/replica-check.ts) compares digests between servers and raises an alarm if they differ. A
+//   server that differs from the majority can be quarantined ("stands aside"): it serves no reads and does not lead.
+//
+// `ManagedServer` creates one instance for its server. All three mechanisms talk to peers through the `server` request
+// of rpc.ts. See docs/adr/0020-format-levels.md and docs/adr/0026-replicas-check-each-other.md.
 import type { GrpError, Millis } from '@grp/core';
 import { reporterOf } from '@grp/core/edge';
 import { ReplicaCheck } from './check/replica-check.ts';
@@ -20,27 +30,29 @@ import type { DiskState } from '../state/disk-state.ts';
 import type { StateMachine } from '../state/state-machine.ts';
 import type { ServerId } from '../protocol/types.ts';
 
-/** What a state machine offers besides commands and snapshots. */
+/** The optional parts of a state machine that `ReplicaConsistency` uses. */
 export interface ConsistentState {
-  /** Sees each command of a client before it is proposed. Not for a state with `versioned`, which has its own check. */
+  /**
+   * Can refuse a client's command before it is proposed. It is ignored if `versioned` is set, which has its own check.
+   */
   readonly admit?: ReplicaGuard['admit'];
-  /** For features above format level 1. */
+  /** Needed if the state uses features above format level 1. */
   readonly leveled?: LeveledState | undefined;
   readonly versioned?: VersionedState | undefined;
-  /** Default: the bytes of responses are compared, and a difference is a warning. */
+  /** How replicas are compared. By default, the bytes of responses are compared, and a difference is only a warning. */
   readonly checked?: CheckedState | undefined;
-  /** Absent: the state starts empty. */
+  /** Set if the state is kept on disk across restarts. Otherwise, the state starts empty. */
   readonly onDisk?: DiskState | undefined;
 }
 
 interface ConsistencyPorts extends Omit<GroupLevelPorts, 'state'> {
-  /** Stores the alert for `check.resume`. Never rejects. */
+  /** Persists the alarm, so that `check.resume` can restore it after a restart. Never rejects. */
   readonly saveAlarm: (alarm: Alarm) => Promise<void>;
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
 type Join = RaftNetwork['join'];
-/** The fields of a request or response between servers that belong to the comparison of replicas. */
+/** The field of a request or response that carries the data of the replica check. */
 type WithCheck = { readonly check?: unknown };
 
 const responseTimeoutMs: Millis = 1_000;
@@ -49,8 +61,8 @@ const programHint =
 const unversioned: VersionedState = { known: 1, current: () => 1, neededBy: () => 1 };
 
 /**
- * Keeps the replicas of one group equal, on one server of a host or of `openRaft`: by the format level, by the version of
- * the state machine, and by comparing them. All three use the same request between servers.
+ * Guards one server's replica against diverging from the others. It manages the group's format level and the version of
+ * the state machine, and compares the replicas.
  */
 export class ReplicaConsistency implements ReplicaGuard {
   readonly level: GroupLevel;
@@ -60,10 +72,12 @@ export class ReplicaConsistency implements ReplicaGuard {
   readonly isStrict: boolean;
   readonly admit: ReplicaGuard['admit'];
   readonly #ports: ConsistencyPorts;
+  /** The newest version of the state machine that this server's code knows. */
   readonly #known: number;
   #server: GuardedServer | undefined;
+  /** The difference that was last passed to `onError`, so that each is reported only once. */
   #reported: ReplicaDifference | undefined;
-  /** How many snapshots of this server have failed, and why the last one has. */
+  /** How many of this server's snapshots have failed, and the cause of the last failure. */
   snapshotFailures: { readonly count: number; readonly cause?: unknown } = { count: 0 };
 
   constructor(ports: ConsistencyPorts, { leveled, versioned, admit, checked = { isStrict: false } }: ConsistentState) {
@@ -84,6 +98,8 @@ export class ReplicaConsistency implements ReplicaGuard {
     this.admit = versioned ? (command) => this.versions.admit(command) : admit;
     this.check = new ReplicaCheck({
       state: checked,
+      // States are compared only between servers with the same number here. The negative sign keeps digests that the
+      // application calculates from being compared with the built-in ones.
       version: checked.hasOwnDigest === true ? -this.#known : this.#known,
       level: this.level,
       group: () => group().name,
@@ -92,13 +108,13 @@ export class ReplicaConsistency implements ReplicaGuard {
         const facts = await this.#ask(id, { check });
         return facts && (isCheckResponse(facts.check) ? facts.check : 'unable');
       },
-      onChange: () => this.#changed(),
+      onChange: () => this.#reportAlarm(),
       save: ports.saveAlarm,
       clock,
     });
   }
 
-  /** Says how the replicas differ; undefined: they are not known to. */
+  /** An error that describes how the replicas differ, or undefined if no difference is known. */
   get problem(): GrpError | undefined {
     const { difference } = this.check;
     if (difference === undefined) return undefined;
@@ -107,7 +123,7 @@ export class ReplicaConsistency implements ReplicaGuard {
     return raftError('RAFT_REPLICAS_DIFFER', { context, hint });
   }
 
-  /** Returns the state machine for the log. */
+  /** Wraps a state machine so that the format level and the replica check see what it applies and restores. */
   watch(machine: StateMachine): StateMachine {
     return this.check.watch(this.level.watch(machine));
   }
@@ -118,10 +134,13 @@ export class ReplicaConsistency implements ReplicaGuard {
 
   attach(server: GuardedServer): void {
     this.#server = server;
-    if (this.check.difference !== undefined) this.#changed();
+    if (this.check.difference !== undefined) this.#reportAlarm();
   }
 
-  /** Joins the network with `join`, when the log is open and its snapshot is restored. */
+  /**
+   * Joins the network through `join` and starts the replica check. The server calls this once its log is open and its
+   * snapshot is restored.
+   */
   join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
     const peers = this.level.join(options, join);
     this.check.start();
@@ -134,7 +153,10 @@ export class ReplicaConsistency implements ReplicaGuard {
     };
   }
 
-  /** Acts on a peer's request, and returns its part of the response. Undefined: as false of `GroupLevel.hear`. */
+  /**
+   * Handles a peer's `server` request, and returns the fields that this class adds to the response. Returns undefined
+   * if this server could not yet record the peer's format level in its directory, and so must not receive its entries.
+   */
   answer(request: LevelQuestion & WithCheck): (LevelFacts & WithCheck) | undefined {
     if (!this.level.hear(request)) return undefined;
     this.versions.hear(request);
@@ -142,18 +164,24 @@ export class ReplicaConsistency implements ReplicaGuard {
     return { ...this.level.facts, ...(this.#known > 1 && { machineVersion: this.#known }), ...check };
   }
 
+  /**
+   * Sends a `server` request to a peer. Resolves with undefined if the peer does not respond or a different server
+   * does.
+   */
   async #ask(id: ServerId, request: LevelQuestion & WithCheck): Promise<(LevelFacts & WithCheck) | undefined> {
     const { ask, group } = this.#ports;
     try {
       const facts = await ask(id, { ask: 'server', group: group().wireName, ...request }, responseTimeoutMs);
       return facts?.id === id ? facts : undefined;
     } catch (cause) {
-      // The oldest release closes the stream without a response; so does a starting server.
+      // A running server of the oldest release closes the stream instead of responding. Treat that as a response
+      // without any fields, except in a replica check, because a server that is still starting does the same.
       return isFromMuteServer(cause) && request.check === undefined ? {} : undefined;
     }
   }
 
-  #changed(): void {
+  /** Starts or ends the quarantine, and logs and emits the current result of the replica check. */
+  #reportAlarm(): void {
     const { logger, group, onError } = this.#ports;
     const { problem, check } = this;
     const { difference, isAside } = check;

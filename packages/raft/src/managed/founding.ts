@@ -1,3 +1,22 @@
+// Creates ("founds") a Raft group when the nodes have no configured list of first voters, only the number of nodes to
+// `expect`. Raft needs all first voters to start with the same list, so the nodes agree on it with a form of two-phase
+// commit. One attempt is a "round", and the node that coordinates it is the "founder".
+//
+// 1. `look`: Each node polls the others. If one already belongs to a group, the search ends with `found-group`.
+// 2. `pledge`: Once enough nodes are running, the one with the lowest name proposes a round with all of them as
+//    members. Each member promises on disk to take part in this round and no other, and answers `granted`.
+// 3. `begin`: When all members have pledged, the founder stores that the group exists and tells them. They store it
+//    too, and the search ends with `founded`.
+//
+// The founder abandons a round if a member refuses or does not pledge in time. A member cannot withdraw its pledge by
+// itself. It polls the others with `outcome` until it learns that the round succeeded, or the founder says that it
+// failed.
+//
+// Two rounds with a common member can therefore never both succeed. If `expect` is more than half of the nodes, any two
+// rounds have a common member, so only one group is created, unless a node loses its disk meanwhile.
+//
+// `FoundingMachine` is the protocol, without I/O. `Founding` connects it to the network, the disk and the clock for
+// nodejs/founder.ts. See also "Creating a group" in PROTOCOL.md.
 import {
   Deadlines,
   decideFounding,
@@ -19,31 +38,36 @@ import { withResolvers } from '@grp/core/compat';
 export type FoundingResult =
   /** This node is one of the first voters of a new group. */
   | { readonly type: 'founded'; readonly round: FoundingRound }
-  /** A group exists, which can add this node. */
+  /** A group already exists, and this node can ask to be added. `through` is the member that responded. */
   | { readonly type: 'found-group'; readonly through: string };
 
-/** The functions that a node needs to create a group with others. */
+/** What `Founding` needs from its node. */
 export interface FoundingPorts {
   readonly clock: Clock;
   /** Resolves with undefined if there is no valid response. Never rejects. */
   readonly ask: (to: FoundingPeer, request: FoundingQuestion) => Promise<FoundingAnswer | undefined>;
-  /** Resolves when the data is synced. */
+  /** Stores the data, or deletes it if `memory` is undefined. Resolves when the change is synced to disk. */
   readonly save: (memory: FoundingMemory | undefined) => Promise<void>;
-  /** The nodes that are running now. */
+  /** Returns the nodes that are currently running. */
   readonly peers: () => readonly FoundingPeer[];
 }
 
+/** How often the list of running nodes is refreshed. */
 const peersMs: Millis = 100;
 
-/** Looks for a group, and creates it with other nodes if there is none. Runs a `FoundingMachine`. */
+/**
+ * Looks for an existing group, and creates one together with other nodes if there is none. Runs a `FoundingMachine`.
+ */
 export class Founding {
   readonly result: Promise<FoundingResult>;
   readonly #ports: FoundingPorts;
   readonly #machine: FoundingMachine;
   readonly #driver: Driver<FoundingInput>;
+  /** The callbacks that deliver our responses to incoming requests, by ticket. */
   readonly #responses = new Map<number, (response: FoundingAnswer) => void>();
-  /** The peer and the kind of each request without a response. */
+  /** The kind and the address of each outgoing request that is in flight. */
   readonly #asking = new Set<string>();
+  /** The last write. Writes are chained so that they reach the disk in order. */
   #saves: Promise<void> = Promise.resolve();
   #cancel: Cancel = () => {};
   #ticket = 0;
@@ -73,7 +97,7 @@ export class Founding {
     });
   }
 
-  /** A text that says what this node waits for. */
+  /** Describes what this node is waiting for, for operators. */
   get waitsFor(): string {
     return this.#machine.waitsFor;
   }
@@ -90,7 +114,7 @@ export class Founding {
     this.result.then(end, end);
   }
 
-  /** Responds to another node, also after the search has ended. */
+  /** Responds to another node's request. This keeps working after the search has ended. */
   answer(question: FoundingQuestion): Promise<FoundingAnswer> {
     return new Promise((resolve) => {
       const ticket = ++this.#ticket;
@@ -105,8 +129,8 @@ export class Founding {
   }
 
   /**
-   * A request is not repeated before it has ended. Each repetition would open another connection, and on a host with
-   * little CPU time, their handshakes would keep all of them from ending in time.
+   * Sends a request, unless one of the same kind is still in flight to that peer. Each repetition would open another
+   * connection, and on a host that is short of CPU, the extra handshakes would make all of them time out.
    */
   async #ask(to: FoundingPeer, question: FoundingQuestion): Promise<void> {
     const key = `${question.kind} ${to.address}`;
@@ -118,7 +142,10 @@ export class Founding {
   }
 }
 
-/** The response of a server that belongs to a group, to nodes that look for one. */
+/**
+ * Returns the response of a server that already belongs to a group. If it was a first voter, it still confirms the
+ * round that created the group, for members that have not learnt the outcome yet.
+ */
 export function answerAsMember(request: FoundingQuestion, memory: FoundingMemory | undefined): FoundingAnswer {
   if (request.kind === 'look') return { kind: 'member' };
   const id = request.kind === 'pledge' ? request.round.id : request.round;
@@ -135,13 +162,13 @@ export interface FoundingPeer {
 
 /** One attempt to create the group: its founder and the first voters. */
 export interface FoundingRound {
-  /** A random number of the founder, never used again. */
+  /** A random value that the founder chooses for each round. */
   readonly id: string;
   readonly founder: string;
   readonly members: readonly FoundingPeer[];
 }
 
-/** The data that must survive a crash: the round in which this node takes part, and whether the group exists. */
+/** What a node stores on disk: the round to which it has pledged itself, and whether that round has succeeded. */
 export interface FoundingMemory {
   readonly round: FoundingRound;
   readonly state: 'pledged' | 'founded';
@@ -149,34 +176,43 @@ export interface FoundingMemory {
 
 /** The requests between nodes. */
 export type FoundingQuestion =
+  /** Do you belong to a group, or are you looking for one too? */
   | { readonly kind: 'look'; readonly from: string }
   /** Will you be a first voter in this round, and in no other? */
   | { readonly kind: 'pledge'; readonly from: string; readonly round: FoundingRound }
-  /** All members have pledged: the group exists. */
+  /** All members have pledged, so the group now exists. */
   | { readonly kind: 'begin'; readonly from: string; readonly round: string }
+  /** How did this round end? */
   | { readonly kind: 'outcome'; readonly from: string; readonly round: string };
 
-/** The response of a server to a request of a founding. */
+/** The response to a `FoundingQuestion`. */
 export type FoundingAnswer =
-  /** The node also looks for the group. */
+  /** The node is also looking for the group. */
   | { readonly kind: 'candidate' }
   /** The node belongs to an existing group. */
   | { readonly kind: 'member' }
   | { readonly kind: 'granted' }
   | { readonly kind: 'denied' }
   | { readonly kind: 'founded' }
-  /** The round is not decided. For `look`: the node still reads its directory, which may have the group. */
+  /**
+   * Ask again later. In response to `look`, it means that the node is still reading its directory, which may hold a
+   * group.
+   */
   | { readonly kind: 'pending' }
-  /** This node takes no part in that round. From its founder: the round has failed. */
+  /**
+   * The node is not taking part in that round. From the founder, this means that the round has failed. In response to
+   * `look`, it means that the node has found a group but is not a member yet.
+   */
   | { readonly kind: 'void' };
 
-/** An input: a response, a request, or a finished write. */
+/** An event for the `FoundingMachine`. */
 export type FoundingInput =
   | { readonly type: 'start' }
   /** The other nodes that are running now. */
   | { readonly type: 'peers'; readonly peers: readonly FoundingPeer[] }
+  /** A request has arrived. The `answer` effect with the same `ticket` responds to it. */
   | { readonly type: 'asked'; readonly ticket: number; readonly question: FoundingQuestion }
-  /** Undefined: no response. */
+  /** An outgoing request has ended. `answer` is undefined if there was no response. */
   | {
       readonly type: 'answered';
       readonly from: string;
@@ -185,25 +221,25 @@ export type FoundingInput =
     }
   | { readonly type: 'saved'; readonly number: number };
 
-/** An effect that the caller executes. */
+/** An action that the `FoundingMachine` asks its caller to perform. */
 export type FoundingEffect =
   | { readonly type: 'ask'; readonly to: FoundingPeer; readonly question: FoundingQuestion }
   | { readonly type: 'answer'; readonly ticket: number; readonly answer: FoundingAnswer }
-  /** Stores the data and responds with `saved` when it is synced. Undefined: delete the stored data. */
+  /** Store `memory`, or delete it if undefined. Once that is synced, pass in `saved` with the same `number`. */
   | { readonly type: 'save'; readonly number: number; readonly memory: FoundingMemory | undefined }
   | FoundingResult;
 
-/** The rules that safety depends on. Tests replace one of them to show that the checks notice it. */
+/** The rules that safety depends on. Tests break one at a time to show that their checks notice it. */
 export interface FoundingRules {
   /** The group exists only when all its first voters have pledged. */
   readonly isComplete: (granted: number, members: number) => boolean;
-  /** A node responds only when its promise is on disk. */
+  /** A node answers `granted` only after its pledge is on disk. */
   readonly pledgesWaitForDisk: boolean;
   /** A node that has pledged takes part in no other round. */
   readonly isFaithful: boolean;
 }
 
-/** The rules that a group is founded by. */
+/** The correct rules, which are the default. */
 export const foundingRules: FoundingRules = {
   isComplete: (granted, members) => granted === members,
   pledgesWaitForDisk: true,
@@ -213,18 +249,21 @@ export const foundingRules: FoundingRules = {
 /** The options of a `FoundingMachine`. */
 export interface FoundingOptions {
   readonly self: FoundingPeer;
+  /** The minimum number of nodes, including this one, that a new group needs. */
   readonly expect: number;
   readonly random: Random;
+  /** What this node had stored before it restarted. */
   readonly memory?: FoundingMemory | undefined;
   readonly rules?: Partial<FoundingRules>;
 }
 
 const checkIntervalMs = 200;
-/** A node that has not responded for this time does not count. */
+/** A node is no longer a candidate if it has not responded for this long. */
 const forgetMs = 1_500;
-/** How long a running node that has never responded delays the founding. It may belong to the group. */
+/** How long a running node that has not responded yet delays the founding. It might belong to an existing group. */
 const silentPeerMs = 10_000;
 const roundTimeoutMs = 3_000;
+/** After a failed round, the founder waits for a random time up to this long before it proposes another. */
 const pauseMsMax = 1_000;
 
 interface Seen extends FoundingCandidate {
@@ -233,29 +272,33 @@ interface Seen extends FoundingCandidate {
 }
 
 /**
- * Creates a raft group without a list of its first voters. The candidate with the lowest name (`decideFounding`)
- * proposes the running nodes. Each of them stores on disk that it takes part in this round and in no other. When all
- * have done so, the group exists. So two rounds with a common node can never both succeed. If `expect` is more than
- * half of the nodes, any two rounds have a common node.
+ * The protocol by which nodes agree on the first voters of a new Raft group, as a state machine without I/O. Pass
+ * events to `step`, and perform the effects that it returns.
  */
 export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   readonly #options: FoundingOptions;
   readonly #rules: FoundingRules;
   readonly #deadlines = new Deadlines<'look' | 'round'>();
+  /** The candidates: the peers that have recently said that they are also looking for the group. */
   readonly #seen = new Map<string, Seen>();
-  /** The peers that have not responded yet, with the time of the first request or of their last `pending`. Null: it has responded. */
+  /**
+   * For each peer that has not yet said whether it has a group: the time of our first request, or of its latest
+   * `pending`. Null once the peer has given a definite answer.
+   */
   readonly #silentSince = new Map<string, Millis | null>();
+  /** On the founder: the members that have pledged themselves to the current round. */
   readonly #granted = new Set<string>();
+  /** The writes that are not synced yet, by number, each with the callback to run afterwards. */
   readonly #saving = new Map<number, () => void>();
   #peers: readonly FoundingPeer[] = [];
   #memory: FoundingMemory | undefined;
   #effects: FoundingEffect[] = [];
-  #number = 0;
+  #lastSaveNumber = 0;
   #now: Millis = 0;
   #searchingSince: Millis = 0;
   #pausedUntil: Millis = 0;
   #isOver = false;
-  /** What this node waits for, in words. */
+  /** Describes what this node is waiting for, for operators. */
   waitsFor = 'it looks for other nodes';
 
   constructor(options: FoundingOptions) {
@@ -266,10 +309,10 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
 
   step(inputs: readonly (FoundingInput | Wake)[], now: Millis): readonly FoundingEffect[] {
     this.#now = now;
-    for (const input of inputs) this.#take(input);
+    for (const input of inputs) this.#handleInput(input);
     for (let name = this.#deadlines.takeDue(now); name !== undefined; name = this.#deadlines.takeDue(now)) {
-      if (name === 'look') this.#check();
-      else this.#giveUp();
+      if (name === 'look') this.#poll();
+      else this.#abandonRound();
     }
     return this.#effects.splice(0);
   }
@@ -278,11 +321,12 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     return this.#deadlines.earliest();
   }
 
+  /** Whether this node is the founder of a round that is still undecided. */
   get #leadsRound(): boolean {
     return this.#memory?.state === 'pledged' && this.#memory.round.founder === this.#options.self.name;
   }
 
-  #take(input: FoundingInput | Wake): void {
+  #handleInput(input: FoundingInput | Wake): void {
     switch (input.type) {
       case 'wake':
         break;
@@ -290,7 +334,8 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
         this.#searchingSince = this.#now;
         if (this.#memory?.state === 'founded') this.#finish({ type: 'founded', round: this.#memory.round });
         if (this.#leadsRound) {
-          // After a crash, the founder asks all nodes again.
+          // The founder has restarted in the middle of its round. It did not store the others' pledges, so it asks
+          // again.
           this.#granted.add(this.#options.self.name);
           this.#deadlines.set('round', this.#now + roundTimeoutMs);
         }
@@ -303,7 +348,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
         this.#respond(input.ticket, input.question);
         break;
       case 'answered':
-        if (input.answer !== undefined) this.#hear(input.from, input.question, input.answer);
+        if (input.answer !== undefined) this.#handleResponse(input.from, input.question, input.answer);
         break;
       case 'saved': {
         const then = this.#saving.get(input.number);
@@ -313,8 +358,11 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     }
   }
 
-  /** Sends the requests of the current state: who is running, who takes part, or how the round ended. */
-  #check(): void {
+  /**
+   * Sends the periodic requests: `look` if this node is in no round, `pledge` if it is the founder of one, and
+   * `outcome` if it is waiting for the result of one.
+   */
+  #poll(): void {
     const { name: from } = this.#options.self;
     const memory = this.#memory;
     this.#deadlines.set('look', this.#now + checkIntervalMs);
@@ -340,6 +388,7 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#effects.push({ type: 'ask', to, question });
   }
 
+  /** Proposes a round if this node should be the founder and need not wait any longer. Otherwise updates `waitsFor`. */
   #decide(): void {
     if (this.#now < this.#pausedUntil) return;
     const { self, expect } = this.#options;
@@ -365,23 +414,25 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#granted.clear();
     this.waitsFor = 'it creates the group';
     this.#deadlines.set('round', this.#now + roundTimeoutMs);
-    this.#remember({ round, state: 'pledged' }, () => this.#grantedBy(round, self.name));
+    this.#save({ round, state: 'pledged' }, () => this.#countPledge(round, self.name));
   }
 
-  #grantedBy(round: FoundingRound, name: string): void {
+  #countPledge(round: FoundingRound, name: string): void {
     if (this.#memory?.round.id !== round.id || !this.#leadsRound) return;
     this.#granted.add(name);
-    if (this.#rules.isComplete(this.#granted.size, round.members.length)) this.#found(round);
+    if (this.#rules.isComplete(this.#granted.size, round.members.length)) this.#commitRound(round);
+    // The founder's own pledge is now on disk, so it can ask the others without waiting for the next poll.
     else if (name === this.#options.self.name) this.#deadlines.set('look', this.#now);
   }
 
-  #found(round: FoundingRound): void {
+  /** Stores that the round has succeeded, and then ends the search. The founder also notifies the other members. */
+  #commitRound(round: FoundingRound): void {
     const { name: from } = this.#options.self;
     this.#deadlines.delete('round');
-    this.#remember({ round, state: 'founded' }, () => {
+    this.#save({ round, state: 'founded' }, () => {
       this.#finish({ type: 'founded', round });
       if (round.founder !== from) return;
-      // This is sent once. A first voter that does not receive it asks by itself.
+      // `begin` is sent only once. A member that misses it finds out by polling with `outcome`.
       for (const peer of round.members) {
         if (peer.name !== from) this.#ask(peer, { kind: 'begin', from, round: round.id });
       }
@@ -389,17 +440,17 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
   }
 
   /**
-   * A node takes part in another round or does not respond. The nodes that take part in this one learn that it has
-   * failed.
+   * Abandons the round that this node leads, because a member refused, time ran out, or another founder takes
+   * precedence. The members find out when their next `outcome` request is answered with `void`.
    */
-  #giveUp(): void {
+  #abandonRound(): void {
     if (!this.#leadsRound) return;
     this.#deadlines.delete('round');
     this.#pausedUntil = this.#now + pauseMsMax * fraction(this.#options.random);
-    this.#remember(undefined, () => {});
+    this.#save(undefined, () => {});
   }
 
-  #hearLook(from: string, response: FoundingAnswer): void {
+  #handleLookResponse(from: string, response: FoundingAnswer): void {
     this.#silentSince.set(from, response.kind === 'pending' ? this.#now : null);
     if (this.#memory !== undefined) return;
     if (response.kind === 'member') return this.#finish({ type: 'found-group', through: from });
@@ -410,18 +461,18 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     }
   }
 
-  #hear(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
-    if (request.kind === 'look') return this.#hearLook(from, response);
+  #handleResponse(from: string, request: FoundingQuestion, response: FoundingAnswer): void {
+    if (request.kind === 'look') return this.#handleLookResponse(from, response);
     const memory = this.#memory;
     const id = request.kind === 'pledge' ? request.round.id : request.round;
     if (memory === undefined || memory.round.id !== id || memory.state === 'founded') return;
     if (request.kind === 'pledge') {
-      if (response.kind === 'granted') this.#grantedBy(memory.round, from);
-      else if (response.kind === 'denied' || response.kind === 'member') this.#giveUp();
+      if (response.kind === 'granted') this.#countPledge(memory.round, from);
+      else if (response.kind === 'denied' || response.kind === 'member') this.#abandonRound();
     } else if (request.kind === 'outcome') {
-      if (response.kind === 'founded') this.#found(memory.round);
-      // Only the founder decides, and it has not stored that the group exists.
-      else if (response.kind === 'void' && from === memory.round.founder) this.#remember(undefined, () => {});
+      if (response.kind === 'founded') this.#commitRound(memory.round);
+      // Only the founder's `void` releases the pledge. Another member may simply not have received the round yet.
+      else if (response.kind === 'void' && from === memory.round.founder) this.#save(undefined, () => {});
     }
   }
 
@@ -429,16 +480,17 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     const memory = this.#memory;
     const say = (kind: FoundingAnswer['kind']): void =>
       void this.#effects.push({ type: 'answer', ticket, answer: { kind } });
-    if (request.kind === 'pledge') return this.#pledge(request.round, say);
+    if (request.kind === 'pledge') return this.#handlePledgeRequest(request.round, say);
     if (request.kind === 'look') return say(!this.#isOver ? 'candidate' : memory === undefined ? 'void' : 'member');
     if (memory?.round.id !== request.round) return say('void');
-    // The result counts only when it is on disk.
+    // Report success only once it is on disk, which is when `#isOver` is set.
     if (request.kind === 'outcome') return say(memory.state === 'founded' && this.#isOver ? 'founded' : 'pending');
-    if (memory.state === 'pledged') this.#found(memory.round);
+    // The request is `begin`.
+    if (memory.state === 'pledged') this.#commitRound(memory.round);
     return say('founded');
   }
 
-  #pledge(round: FoundingRound, say: (kind: FoundingAnswer['kind']) => void): void {
+  #handlePledgeRequest(round: FoundingRound, say: (kind: FoundingAnswer['kind']) => void): void {
     const { self, expect } = this.#options;
     const memory = this.#memory;
     if (this.#isOver && memory?.round.id !== round.id) return say('member');
@@ -446,15 +498,16 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     if (!isWelcome) return say('denied');
     if (memory !== undefined && this.#rules.isFaithful) {
       if (memory.round.id === round.id) return say(this.#saving.size > 0 ? 'pending' : 'granted');
-      // Of two founders, the one with the lower name continues and asks again.
+      // This node is pledged to a different round, so it refuses, with one exception. If two founders compete, the one
+      // with the higher name abandons its own round, and can pledge when the other asks again.
       if (!this.#leadsRound || memory.state === 'founded' || self.name < round.founder) return say('denied');
-      this.#giveUp();
+      this.#abandonRound();
       return say('pending');
     }
     if (this.#saving.size > 0 && this.#rules.isFaithful) return say('pending');
     this.waitsFor = `${round.founder} is creating the group`;
     if (!this.#rules.pledgesWaitForDisk) say('granted');
-    this.#remember({ round, state: 'pledged' }, () => {
+    this.#save({ round, state: 'pledged' }, () => {
       if (this.#rules.pledgesWaitForDisk) say(this.#memory?.round.id === round.id ? 'granted' : 'denied');
     });
   }
@@ -466,10 +519,11 @@ export class FoundingMachine implements Machine<FoundingInput, FoundingEffect> {
     this.#effects.push(result);
   }
 
-  #remember(memory: FoundingMemory | undefined, then: () => void): void {
+  /** Updates `#memory` immediately, and calls `then` when the change is on disk. */
+  #save(memory: FoundingMemory | undefined, then: () => void): void {
     invariant(!this.#isOver || memory?.state === 'founded', 'what was founded is not taken back');
     this.#memory = memory;
-    const number = ++this.#number;
+    const number = ++this.#lastSaveNumber;
     this.#saving.set(number, then);
     this.#effects.push({ type: 'save', number, memory });
   }

@@ -1,4 +1,6 @@
-// A group that was restored, recovered or forked has a lineage. Servers with another lineage cannot join it.
+// A group that is restored from a backup, recovered from one server, or forked keeps its name, but its log no longer
+// matches that of the original. To keep the two apart, the new group gets a "lineage": eight hex digits that are
+// appended to its name in messages, as in `kv+1a2b3c4d`. Servers with a different lineage cannot join it.
 
 const separator = '+';
 
@@ -7,31 +9,33 @@ export function isLineage(text: string): boolean {
   return /^[0-9a-f]{8}$/.test(text);
 }
 
-/** The group's name in messages. Directories and the HTTP API use the name without the lineage. */
+/**
+ * Returns the group's name as it appears in messages. Directories and the HTTP API use the name without the lineage.
+ */
 export function wireGroup(group: string, lineage: string | undefined): string {
   return lineage === undefined ? group : `${group}${separator}${lineage}`;
 }
 
-/** The name without the lineage. */
+/** Strips the lineage from a name that `wireGroup` has made. */
 export function groupOfWire(wireName: string): string {
   return wireName.split(separator, 1)[0] as string;
 }
 
-/** The data that decide whether a server uses the lineage of a leader that has connected. */
+/** What a server knows when a leader connects to it with a lineage. */
 interface LineageRequest {
   /** The group's name without the lineage. */
   readonly group: string;
-  /** The lineage of this server; undefined: it has none. */
+  /** This server's lineage, if it has one. */
   readonly lineage: string | undefined;
-  /** Whether it has no log entry, no snapshot and no vote, and waits to be added. */
+  /** Whether this server has no log entry, no snapshot and no vote, and is waiting to be added. */
   readonly isEmpty: boolean;
   /** The group's name in the leader's hello. */
   readonly called: string;
 }
 
 /**
- * Returns the lineage that this server should use. Undefined: it keeps its own, and the leader belongs to another
- * group. Only a server without a log or vote can change its group.
+ * Returns the leader's lineage if this server should adopt it, and otherwise undefined. Only an empty server that has
+ * no lineage yet may do so. Any other server already belongs to a group.
  */
 export function lineageToAdopt({ group, lineage, isEmpty, called }: LineageRequest): string | undefined {
   if (!isEmpty || lineage !== undefined || !called.startsWith(`${group}${separator}`)) return undefined;

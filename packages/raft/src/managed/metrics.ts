@@ -1,4 +1,4 @@
-// The Prometheus metrics of the servers in one process, by group.
+// The Prometheus metrics of the Raft servers in one process, labelled by group.
 import { judgeGroup } from '@grp/core/judgement';
 import type { Histogram, Registry, Sample } from '@grp/core/metrics';
 import type { RaftNetwork } from '../network/network.ts';
@@ -22,10 +22,11 @@ interface MeasuredServer {
 
 const roles = ['follower', 'pre-candidate', 'candidate', 'leader'] as const;
 
+/** Makes a collector that reads one value from each server and labels it with the group. */
 const each = (read: (status: RaftStatus, server: MeasuredServer) => number) => (servers: readonly MeasuredServer[]) =>
   servers.map((server): Sample => [{ group: server.group }, read(server.raft.status(), server)]);
 
-/** Adds the metrics of servers that share a network. */
+/** Registers the metrics of the servers that `all` returns, and of the network that they share. */
 export function addRaftMetrics(registry: Registry, all: () => readonly MeasuredServer[], network: RaftNetwork): void {
   registry.add(() => all().filter(({ isServing }) => isServing), {
     grp_raft_term: ['The term this server is in.', each(({ term }) => term)],

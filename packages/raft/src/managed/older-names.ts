@@ -1,4 +1,4 @@
-// The parts of a server under the names and with the ports of release 0.2.0.
+// Deprecated adapters that keep the class names and interfaces of release 0.2.0 working for existing programs.
 import { RaftNetwork } from '../network/network.ts';
 import { ReplicaConsistency, type ConsistentState } from './consistency.ts';
 import { GroupManager, type ManagerPorts } from './group/manager.ts';
@@ -32,7 +32,7 @@ export class GroupKeeper extends GroupManager {
 export type OverseenState = ConsistentState;
 
 /**
- * Keeps the replicas of one group equal. It forgets its alarm at a restart.
+ * Guards a replica against diverging from the others. It does not store its alarm, so a restart clears it.
  * @deprecated Use `ReplicaConsistency`, which stores the alarm.
  */
 export class Overseer extends ReplicaConsistency {
@@ -42,7 +42,10 @@ export class Overseer extends ReplicaConsistency {
     super({ ...ports, saveAlarm: () => Promise.resolve() }, state);
   }
 
-  /** Joins once, although `createRaft` calls this, and a `JoiningNetwork` calls it again from within `join`. */
+  /**
+   * Guards against joining twice. `createRaft` calls this method, and if the network is a `JoiningNetwork`, its `join`
+   * calls this method again. The inner call is passed straight through.
+   */
   override join(options: Parameters<Join>[0], join: Join): ReturnType<Join> {
     if (this.#isJoining) return join(options);
     this.#isJoining = true;
@@ -55,7 +58,7 @@ export class Overseer extends ReplicaConsistency {
 }
 
 /**
- * A raft network whose groups send and receive through `through`, such as `join` of their `GroupLevel`.
+ * A Raft network that lets the function `through`, such as `GroupLevel.join`, intercept each call of `join`.
  * @deprecated Use `RaftNetwork`. `createRaft` joins it through the option `overseer`.
  */
 export class JoiningNetwork extends RaftNetwork {
@@ -71,7 +74,7 @@ export class JoiningNetwork extends RaftNetwork {
   }
 }
 
-/** One by one, because the ports may be methods of a class, which a spread would lose. */
+/** Copies the ports one by one, because they may be methods of a class, which a spread would lose. */
 function managerPortsOf(ports: KeeperPorts): ManagerPorts {
   return {
     clock: ports.clock,

@@ -1,16 +1,20 @@
-// What the servers of older releases cannot do. The rules ask for an ability by its name, and only this file knows releases.
+// During a rolling upgrade, a group contains servers of older releases. This file works out from a server's responses
+// what it can do, so that other code can ask for an ability by name instead of comparing releases.
+//
+// A "preview" is a release before 0.1.0. A "view" is what a server reports about its group (`GroupFacts`). A "pinned"
+// learner is one that the leader must not promote until an operator says so.
 import type { MembershipStep } from '../protocol/effects.ts';
 import type { Configuration, ServerId } from '../protocol/types.ts';
 import type { GroupFacts, PeerAnswer } from './group/facts.ts';
 import type { GroupState } from './group/state.ts';
 
-/** What a server does and reports, as far as releases differ. */
+/** The behaviours in which releases differ. */
 interface Abilities {
-  /** It reports its view of the group, asks to be added again, and as leader moves votes. Since 0.1.0. */
+  /** Since 0.1.0: the server reports its view, asks to be added again, and as leader promotes and demotes servers. */
   readonly reportsView: boolean;
-  /** Its view says whom it follows, for how long it has had no leader, and whether it has data. Since 0.2.0. */
+  /** Since 0.2.0: its view says which leader it follows, how long it has had none, and whether it has data. */
   readonly reportsQuorum: boolean;
-  /** As leader, it takes the names of nodes in a change, and does not promote pinned learners. Since 0.2.0. */
+  /** Since 0.2.0: as leader, it accepts node names in a membership change, and does not promote pinned learners. */
   readonly pinsLearners: boolean;
 }
 
@@ -18,28 +22,36 @@ const preview: Abilities = { reportsView: false, reportsQuorum: false, pinsLearn
 const first: Abilities = { ...preview, reportsView: true };
 const current: Abilities = { reportsView: true, reportsQuorum: true, pinsLearners: true };
 
-/** The abilities of the server that has sent this view. */
+/** Infers a server's abilities from the fields that its view contains. */
 export function abilitiesOf(view: GroupFacts | undefined): Abilities {
   if (view === undefined) return preview;
   return view.commandIndex === undefined || view.leaderlessMs === undefined ? first : current;
 }
 
 /**
- * Whether a server closes all requests, as those of the oldest release and of `createRaft` do. So its id is not known.
+ * Whether some peer is "mute": it is running, but closes the connection instead of answering requests, so its id is
+ * unknown. Servers of the oldest release and those created with `createRaft` do this.
  */
 export function hasMutePeer({ peers }: GroupState): boolean {
   return [...peers.values()].some(({ refusals }) => refusals > 0);
 }
 
-/** Whether a response says that the server which has asked is a voter. Up to 0.2.0, it has only the voters' addresses. */
+/**
+ * Whether the responding peer regards the asking server, which is at `address`, as a voter. Releases up to 0.2.0 do not
+ * send `isVoter`, so their list of the voters' addresses is searched instead.
+ */
 export function countsAsVoter({ isVoter, hasYou, view }: PeerAnswer, address: string): boolean {
   return isVoter ?? (hasYou === true && view?.voters.includes(address) === true);
 }
 
 /**
- * Whether a log without the id of its group comes from a release before 0.1.0. It does, unless the other servers show
- * that only the id was lost, or that a later release has founded the group. A server that joins while a founder is down
- * also gets its log before the id.
+ * Whether this server's directory was written by a preview release.
+ *
+ * Previews stored no group id, so a member of an automatically managed group that has a log but no id is first assumed
+ * to come from one. But the id may also have been lost, or the server may have joined while a first voter was down and
+ * received its log before the id. The assumption is therefore dropped if a peer founded the group with a later release,
+ * or if peers already have the final id and none of them comes from a preview.
+ * @param fellows the views of the peers that have the same group id
  */
 export function isFromPreview(state: GroupState, isMember: boolean, fellows: readonly GroupFacts[]): boolean {
   const { memory, options } = state;
@@ -49,13 +61,16 @@ export function isFromPreview(state: GroupState, isMember: boolean, fellows: rea
   return memory.isFromPreview === true && (settled.length === 0 || settled.some((view) => view.isFromPreview));
 }
 
-/** Whether the group comes from a release before 0.1.0, and no leader has pinned the learners that it had there. */
+/**
+ * Whether the group comes from a preview and no leader has stored a list of pinned learners yet. All its learners are
+ * then treated as pinned, unless the preview also promoted them automatically.
+ */
 export function hasLearnersOfPreview({ memory, options }: GroupState): boolean {
   return memory.pinned === undefined && memory.isFromPreview === true && options.wasAlwaysAutomatic !== true;
 }
 
 /**
- * The steps that store new addresses of servers in the configuration.
+ * Returns the membership steps that update the configuration for running servers whose address has changed.
  * @deprecated Use `openRaft` with `autopilot`, whose leader does this by itself.
  */
 export function movedSteps(

@@ -1,4 +1,8 @@
-// Why a server is not ready. A node adds the command that helps, and a program the function.
+// Explains to an operator why a Raft server is not ready to serve. `ManagedServer` uses these functions for its
+// readiness check. The texts describe only the problem, because the remedy depends on who runs the server: a grp node
+// adds the command that helps, and `openRaft` adds the function to call.
+//
+// The file also has the filter that keeps repeated elections from flooding the log output.
 import { currentNodeOf, type ServerOnNode } from '@grp/core/judgement';
 import { allServers } from '../protocol/configurations.ts';
 import type { RaftStatus } from '../protocol/machine.ts';
@@ -8,11 +12,12 @@ import type { GroupConflict } from './group/conflict.ts';
 /** Why a server is not ready. */
 export interface NotReady {
   /**
-   * - `starting`: it reads its log, or checks its group.
-   * - `stopping`: it is closed.
-   * - `no-leader`: it reaches no majority.
-   * - `behind`, `recovering`: it fetches entries; with `recovering`, entries that its disk has lost.
-   * - `not-added`, `removed`: it is no server of the group.
+   * - `starting`: the server is reading its log or checking its group.
+   * - `stopping`: it has been closed.
+   * - `no-leader`: it knows no leader, usually because it cannot reach a majority.
+   * - `behind`: it is catching up with the leader.
+   * - `recovering`: its disk has lost entries, which it must fetch from the other servers.
+   * - `not-added`, `removed`: it is not a member of the group.
    * - `disk`: its disk is full.
    * - `differs`: it is quarantined, because its state differs from that of the majority.
    * - `other-group`, `superseded`: its directory belongs to another group, or to one that was replaced.
@@ -29,11 +34,14 @@ export interface NotReady {
     | 'differs'
     | 'other-group'
     | 'superseded';
-  /** A text for operators. */
+  /** An explanation for operators. */
   readonly reason: string;
 }
 
-/** The reason that follows from the status of a server; undefined: it is ready. */
+/**
+ * Returns why a server with this status is not ready, or undefined if it is ready.
+ * @param known the voters' nodes and whether they are silent, so that the text can say which nodes to start
+ */
 export function notReadyBy(
   group: string,
   status: RaftStatus,
@@ -69,7 +77,7 @@ export function notReadyBy(
   return isCaughtUp ? undefined : { code: 'behind', reason: 'it has not caught up with the leader yet' };
 }
 
-/** What a server with a corrupt log does or waits for. */
+/** Describes what a server that has lost log entries is doing or waiting for. */
 function recoveryText(
   { leader, loss }: RaftStatus,
   names: (ids: readonly ServerId[]) => string,
@@ -82,7 +90,7 @@ function recoveryText(
   return `there is no leader: no server has supplied a good copy of entry ${loss.missingIndex}`;
 }
 
-/** The reason for a server whose directory does not fit the other servers. */
+/** Returns the reason for a server whose directory is a copy, or belongs to a different or replaced group. */
 export function notReadyByConflict({ cause, other }: GroupConflict, group: string, dataDir: string): NotReady {
   const reason = {
     copy: `${dataDir} is a copy of a server of the Raft group ${group}, which continues at ${other}`,
@@ -93,7 +101,7 @@ export function notReadyByConflict({ cause, other }: GroupConflict, group: strin
   return { code: cause === 'superseded' ? cause : 'other-group', reason };
 }
 
-/** The role and leader in an event of a server. */
+/** The fields of a server's `role` event. */
 interface RoleChange {
   readonly role: RoleName;
   readonly term: Term;
@@ -101,9 +109,11 @@ interface RoleChange {
 }
 
 /**
- * Returns the function that decides which role changes are logged. Without a majority, a server starts several elections
- * per second, possibly for hours. This is logged once, and the next line contains the number of attempts. The function
- * returns the number of changes that were not logged before this one; undefined: this one is not logged either.
+ * Creates a filter that decides which role changes are logged. Without a majority, a server starts several elections
+ * per second, possibly for hours, and only the first should be logged.
+ *
+ * The filter returns undefined for a change that should be skipped. Otherwise it returns how many changes were skipped
+ * since the last logged one, so that the log line can include that number.
  */
 export function roleNews(): (change: RoleChange) => number | undefined {
   let last: RoleChange | undefined;

@@ -1,14 +1,29 @@
-// Keeps a request with an id from taking effect twice, although the state remembers only the latest ids. The leader decides
-// before it proposes, so the log needs no new kind of entry.
+// Prevents a retried request from taking effect twice, even though the state remembers only the most recent request
+// ids. `Budget` passes every command that has a request id through this gate.
+//
+// An unknown id could belong to a new request or to one that the state has forgotten. To tell them apart, a request
+// carries a "position": a log index that was committed before its first attempt. Any entry for the request must come
+// after that index. So the leader distinguishes four cases:
+// 1. An entry with this id is proposed but not yet applied. The retry waits for it and shares its result.
+// 2. The state remembers the id. The retry gets the stored response.
+// 3. The state may have forgotten ids of entries after the position. The request is refused.
+// 4. Otherwise, the log has no entry with this id, and the request is proposed.
+//
+// For example, a put has position 100 and is applied at index 105. A retry arrives after the state has forgotten the
+// ids up to index 110. The leader cannot tell whether it was applied, and refuses it.
+//
+// The leader decides before it proposes, so the log needs no new kind of entry.
 import { finalReasons } from '../network/frames.ts';
 import type { Command, LogIndex, Term } from '../protocol/types.ts';
 import type { Ended, Replica } from '../server/replica.ts';
 
-/** How a proposal ends, on a server with a budget. */
+/** The outcome of a proposal on a server with a `Budget`. `full` means that the state has no room for the command. */
 export type Proposed =
   | Ended
   | { readonly type: 'full'; readonly problem: string }
-  /** Not proposed, because the state may have forgotten its id. The reason ends with a newer position. */
+  /**
+   * The request was not proposed, because the state may have forgotten its id. The reason ends with a current position.
+   */
   | { readonly type: 'refused'; readonly reason: `${typeof finalReasons.forgotten}:${LogIndex}` };
 
 type Done = (ended: Proposed) => void;
@@ -17,7 +32,9 @@ type Done = (ended: Proposed) => void;
 export interface GatedRequest {
   readonly id: string;
   readonly payload: Command;
-  /** An index that was committed before the first attempt. Undefined: the request counts as new, unless its id is known. */
+  /**
+   * An index that was committed before the first attempt. Without it, a request with an unknown id is treated as new.
+   */
   readonly position: LogIndex | undefined;
   readonly done: Done;
 }
@@ -25,27 +42,26 @@ export interface GatedRequest {
 interface GatePorts {
   readonly replica: Pick<Replica, 'read' | 'status'> & Partial<Pick<Replica, 'summary'>>;
   readonly propose: (payload: Command, done: Done) => void;
-  /** The first response to a request. Undefined: the state does not know its id. */
+  /** Returns the stored response to a request, or undefined if the state does not know its id. */
   readonly responseTo: (id: string, command: Uint8Array) => Uint8Array | undefined;
-  /** The state has forgotten no id of an entry after the returned index. */
+  /** Returns an index such that the state still remembers the ids of all later entries. */
   readonly forgottenThrough: (appliedIndex: LogIndex) => LogIndex;
 }
 
-/** Requests that wait for a new leader, or for the entry of another copy. More are refused with `overloaded`. */
+/**
+ * The maximum number of requests that may wait for a new leader to catch up, or for the entry of an earlier attempt.
+ * Further ones are refused with `overloaded`.
+ */
 export const gateWaitingMax = 65_536;
 
-/**
- * Invariant: a leader proposes a request with a position only if no entry of the log has its id. Such an entry would come
- * after the position, so it is pending, remembered, or among the forgotten ones.
- *
- * Example: a put names position 100, and is applied at 105. A copy arrives when the state has forgotten the ids up to 110.
- * The leader cannot tell it from a new request, and refuses it.
- */
+/** Deduplicates requests on the leader. A request with a position is proposed only if no log entry has its id. */
 export class RequestGate {
   readonly #ports: GatePorts;
-  /** The ids that this server has proposed and not applied yet, with the callers of their copies. */
+  /**
+   * The ids that this server has proposed but not yet applied, each with the callbacks of the retries that wait for it.
+   */
   readonly #pending = new Map<string, Done[]>();
-  /** The requests that wait until a new leader has applied the entries of earlier leaders. */
+  /** The requests that wait until this server, as a new leader, has applied the entries of earlier leaders. */
   #early: GatedRequest[] = [];
   /** The last term in which this server has applied all entries of earlier leaders. */
   #caughtUpTerm: Term | undefined;
@@ -88,12 +104,16 @@ export class RequestGate {
   }
 
   #waitForEntry(copies: Done[], done: Done): void {
-    if (this.#takePlace(done)) copies.push(done);
+    if (this.#reserveSlotOrRefuse(done)) copies.push(done);
   }
 
-  /** A linearizable read ends when the leader has applied an entry of its own term, and so all earlier ones. */
+  /**
+   * Holds a request until this leader has applied all entries of earlier terms, because one of them could have the same
+   * id. A linearizable read serves as the barrier: it completes only after the leader has applied an entry of its own
+   * term. All waiting requests share one read.
+   */
   #waitForEarlierEntries(request: GatedRequest, term: Term): void {
-    if (!this.#takePlace(request.done)) return;
+    if (!this.#reserveSlotOrRefuse(request.done)) return;
     this.#early.push(request);
     if (this.#early.length > 1) return;
 
@@ -113,8 +133,8 @@ export class RequestGate {
     );
   }
 
-  /** False: too many requests wait, so this one is refused. */
-  #takePlace(done: Done): boolean {
+  /** Counts a request as waiting. If too many are waiting already, refuses it and returns false. */
+  #reserveSlotOrRefuse(done: Done): boolean {
     if (this.#waitingCount >= gateWaitingMax) {
       done({ type: 'not-done', reason: 'overloaded', leader: undefined });
       return false;
@@ -124,7 +144,9 @@ export class RequestGate {
   }
 }
 
-/** The newer position in the reason of a refusal. Undefined: it is another reason. */
+/**
+ * Extracts the current position from the reason of an `id-forgotten` refusal. Returns undefined for any other reason.
+ */
 export function positionInRefusal(reason: unknown): LogIndex | undefined {
   const [name, position] = String(reason).split(':');
   return name === finalReasons.forgotten ? Number(position) : undefined;

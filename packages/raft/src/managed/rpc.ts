@@ -1,31 +1,35 @@
-// RPCs between the servers of a group, besides the messages of Raft. They are JSON, on the same port.
+// The management requests that the servers of a group send to each other, with their types and validation. They are
+// separate from Raft's own messages and are encoded as JSON, but use the same port (see network/peer-requests.ts).
 import { GrpError, isRecord } from '@grp/core';
 import type { MembershipStep } from '../protocol/effects.ts';
 import { isPeerFacts, isPeerQuestion, type PeerAnswer, type PeerQuestion } from './group/facts.ts';
 import { hasValidLevels, type LevelFacts, type LevelQuestion } from './level/rules.ts';
 import { isListOf, isOptional, isText, isWhole } from './shapes.ts';
 
-/** A request to one server. `group` is the name with the lineage. */
+/** A request to one server. `group` is the group's name including its lineage (see lineage.ts). */
 export type GroupRequest =
-  /** Requests the identity and the format levels of a server. */
+  /** Asks a server who it is, what it knows about the group, and which format levels it supports. */
   | (PeerQuestion &
       LevelQuestion & {
         readonly ask: 'server';
         readonly group: string;
-        /** With levels and checks: the final id of the sender's group. Releases up to 0.7.0 do not send it. */
+        /**
+         * The final id of the sender's group, sent with requests about format levels and replica checks. Releases up to
+         * 0.7.0 do not send it.
+         */
         readonly finalId?: string | undefined;
       })
-  /** Changes the servers of the group; for the leader. */
+  /** Asks the leader to change the group's membership. */
   | {
       readonly ask: 'change';
       readonly group: string;
       readonly steps: readonly MembershipStep[];
       readonly timeoutMs?: number | undefined;
     }
-  /** Hands over the leadership; for the leader. */
+  /** Asks the leader to transfer the leadership. */
   | { readonly ask: 'transfer'; readonly group: string; readonly to?: string | undefined };
 
-/** The leader's response to a change or a transfer: the document for the operator, or an error. */
+/** The leader's response to a change or a transfer: the result to show to the operator, or an error. */
 export type ChangeResponse =
   | { readonly status: object }
   | {
@@ -49,7 +53,7 @@ export type AskServer = <Request extends GroupRequest>(
 const stepTypes: readonly unknown[] = ['add-learner', 'add-voter', 'promote', 'demote', 'remove'];
 const stepsMax = 64;
 
-/** Whether a value from the network is a request of this release. */
+/** Whether a value from the network is a valid request that this release understands. */
 export function isGroupRequest(value: unknown): value is GroupRequest {
   if (!isRecord(value) || !isText(value['group'])) return false;
   const { ask, steps } = value;
@@ -59,7 +63,7 @@ export function isGroupRequest(value: unknown): value is GroupRequest {
   return ask === 'change' && hasSteps && isOptional(value['timeoutMs'], isWhole);
 }
 
-/** Whether a value from the network is a response to such a request. */
+/** Whether a value from the network is a valid response to a request of the kind `ask`. */
 export function isGroupResponse(ask: GroupRequest['ask'], response: Record<string, unknown>): boolean {
   if (ask === 'server') return hasValidLevels(response) && isPeerFacts(response);
   const { status, error } = response;
@@ -71,14 +75,17 @@ function isStep(value: unknown): boolean {
   return stepTypes.includes(value['type']) && isText(value['id']) && isOptional(value['address'], isText);
 }
 
-/** The response that reports an error to another server. Rethrows anything but a `GrpError`. */
+/** Converts a `GrpError` to a response for another server. Rethrows anything else. */
 export function errorResponse(cause: unknown): ChangeResponse {
   if (!(cause instanceof GrpError)) throw cause;
   const { code, kind, message, hint = '', context } = cause;
   return { error: { code, kind, message, hint, context } };
 }
 
-/** The document in the leader's response. @throws GrpError the leader's error */
+/**
+ * Returns the result in the leader's response.
+ * @throws GrpError the error that the response contains
+ */
 export function unwrapStatus(response: ChangeResponse): object {
   if ('status' in response) return response.status;
   const { code, kind, message, hint, context } = response.error;

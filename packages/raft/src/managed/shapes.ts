@@ -1,13 +1,13 @@
-// Checks of JSON values from other servers and from the disk.
+// Validators for JSON values that come from other servers or from the disk.
 
 const textMax = 300;
 
-/** A name or an address. */
+/** Whether a value is a string of a valid length for a name or an address. */
 export function isText(value: unknown): value is string {
   return typeof value === 'string' && value.length > 0 && value.length <= textMax;
 }
 
-/** An index or a count. */
+/** Whether a value is a non-negative integer, such as an index or a count. */
 export function isWhole(value: unknown): value is number {
   return Number.isSafeInteger(value) && (value as number) >= 0;
 }

@@ -1,7 +1,10 @@
 import type { RaftStatus } from '../protocol/machine.ts';
 import type { Raft } from '../server/api.ts';
 
-/** The status of a server. Returns undefined while it starts or after it has stopped, also if `server` throws for that. */
+/**
+ * Returns a server's status, or undefined if it is starting or has stopped, in which case `server` or `status` may
+ * throw.
+ */
 export function statusOf(server: () => Pick<Raft, 'status'> | undefined): RaftStatus | undefined {
   try {
     return server()?.status();
