@@ -1,3 +1,7 @@
+// Everything that an application can configure about a swim member: the protocol's settings and their presets, the
+// ports (the network, clock and other services that the member runs on), and options such as its name and tags.
+//
+// The doc comments of the settings are published in docs/reference/settings.md. PROTOCOL.md shows how they interact.
 import {
   defineConfig,
   flag,
@@ -18,68 +22,84 @@ import type { Tags } from './api.ts';
 /** All settings of a member. The defaults are those of the preset `lan`; `swimPresets` has the others. */
 export const swimConfig = defineConfig(
   {
-    /** Time between two probes of a member. Each probes one other member per interval. */
+    /** Length of a probe round. In each round, a member probes one other member. */
     probeIntervalMs: setting(1_000, 'ms', [20, 60_000]),
-    /** Shortest probe timeout. It must be longer than a garbage collection of a healthy process. */
+    /** Shortest probe timeout. It must be longer than a garbage collection pause of a healthy process. */
     probeTimeoutMinMs: setting(100, 'ms', [5, 30_000]),
     /** Longest probe timeout, also used until a round trip has been measured. */
     probeTimeoutMaxMs: setting(400, 'ms', [5, 30_000]),
-    /** Members that probe a silent member indirectly. Three are enough if 10 % of all messages are lost (SWIM §4.1). */
+    /**
+     * Number of members that are asked to probe a member that has not responded to a direct ping. Three are enough if
+     * 10 % of all messages are lost (SWIM §4.1).
+     */
     relayCount: setting(3, 'members', [0, 16]),
-    /** Also probe over TCP, so that no member is excluded only because datagrams are lost or blocked. */
+    /** Also probe over TCP, so that a member is not declared down just because datagrams are lost or blocked. */
     streamProbe: flag(true),
     /** How long a probe waits for other responses after a refused TCP connection, in addition to two round trips. */
     refusedGraceMs: setting(20, 'ms', [1, 30_000]),
-    /** Shortest time between two extra probes of a member, which hints and suspicions cause. */
+    /** Shortest time between two extra probes of the same member that are triggered by hints. */
     hintIntervalMs: setting(250, 'ms', [1, 60_000]),
-    /** Time to refute a confirmed suspicion. In clusters of more than ten members it grows with log10 n. */
+    /** How long a suspect has to refute a fully confirmed suspicion. Above ten members, it grows with log10 n. */
     suspicionMinMs: setting(1_200, 'ms', [20, 120_000]),
-    /** Time to refute if the suspect's host refuses TCP connections, because then its process has ended. */
+    /**
+     * Replaces suspicionMinMs if the suspect's host refuses TCP connections, which shows that its process has ended.
+     */
     refusedSuspicionMinMs: setting(50, 'ms', [10, 120_000]),
-    /** Time to refute an unconfirmed suspicion, as a multiple of suspicionMinMs (Lifeguard §IV-B). */
+    /** How long a suspect has to refute an unconfirmed suspicion, as a multiple of suspicionMinMs (Lifeguard §IV-B). */
     suspicionMaxFactor: setting(6, 'times', [1, 20]),
-    /** Confirmations that shorten the time to refute to suspicionMinMs. */
+    /** Number of other members that must confirm a suspicion to shorten its timeout to suspicionMinMs. */
     confirmationCount: setting(2, 'members', [0, 8]),
-    /** Members that probe a suspect at once, on average, however large the cluster is. */
+    /** Average number of members that probe a suspect as soon as they hear of it, however large the cluster is. */
     confirmersMax: setting(16, 'members', [1, 1_000]),
-    /** Largest cluster in which a member probes all others if a probe fails, because they may have failed together. */
+    /**
+     * Largest cluster in which a failed probe makes a member probe all others, in case several have failed together.
+     */
     sweepMembersMax: setting(16, 'members', [0, 64]),
     /** Time between gossip rounds. News reaches all members in about log n rounds. */
     gossipIntervalMs: setting(200, 'ms', [10, 10_000]),
-    /** Members that receive news in each gossip round. */
+    /** Number of members to which a member sends its news in each gossip round. */
     gossipFanout: setting(3, 'members', [1, 32]),
     /** How often a member sends each piece of news: retransmitFactor × ⌈log10(n + 1)⌉ times. */
     retransmitFactor: setting(4, 'times', [1, 16]),
-    /** Largest cluster in which a member sends its own news to all at once. */
+    /** Largest cluster in which a member sends its own news directly to all others, as well as gossiping it. */
     broadcastMembersMax: setting(32, 'members', [0, 512]),
     /** How long members that were declared down still receive news, so that they can refute. */
     gossipToDownMs: setting(30_000, 'ms', [0, 600_000]),
-    /** Time between exchanges of whole lists with a random member. 0: never. Longer above 32 members. */
+    /**
+     * Time between exchanges of the whole member list with a random member. It grows above 32 members. 0 disables these
+     * periodic exchanges.
+     */
     pushPullIntervalMs: setting(30_000, 'ms', [0, 3_600_000]),
-    /** Shortest time between two exchanges of lists because of different digests. Longer for long lists. */
+    /**
+     * Shortest time between two list exchanges that are triggered by differing digests (checksums of the member list).
+     * It grows with the length of the list.
+     */
     digestSyncMinMs: setting(1_000, 'ms', [50, 600_000]),
-    /** How often a member probes another one that is down, so that the cluster is complete again after a partition. */
+    /** Time between attempts to reach a member that is down, so that the cluster reunites after a partition. */
     healIntervalMs: setting(2_000, 'ms', [50, 600_000]),
     /**
-     * Highest local health score. An overloaded member extends its probe timeouts up to healthMax + 1 times (Lifeguard
-     * §IV-A).
+     * Highest (worst) local health score. An overloaded member multiplies its probe timeouts by up to healthMax + 1
+     * (Lifeguard §IV-A).
      */
     healthMax: setting(8, 'points', [0, 32]),
-    /** How late a timer must fire for this process to count as paused. Its running probes are then ignored. */
+    /** A timer that fires later than this shows that the process was paused. Probes in flight are then abandoned. */
     stallMs: setting(250, 'ms', [20, 60_000]),
-    /** Time for one exchange over TCP, including the connection. */
+    /** Timeout for one request and its response over TCP, including the time to connect. */
     streamTimeoutMs: setting(10_000, 'ms', [100, 120_000]),
-    /** Incoming TCP exchanges at the same time. More are refused and counted. */
+    /** Limit on concurrent incoming TCP connections. Further ones are refused and counted as dropped. */
     streamsMax: setting(128, 'streams', [1, 4_096]),
     /** How long a member that is down stays in the list and is probed: a day by default. */
     forgetDownMs: setting(86_400_000, 'ms', [1_000, 2_147_483_647]),
     /** How long a member that has left stays in the list, because outdated messages about it may still arrive. */
     forgetLeftMs: setting(600_000, 'ms', [1_000, 2_147_483_647]),
-    /** Members in the list. A full list forgets the oldest that is down or has left, or else refuses new ones. */
+    /**
+     * Limit on the length of the member list. A full list forgets the member that has been down or left for longest. If
+     * all members are live, it refuses new ones.
+     */
     membersMax: setting(10_000, 'members', [2, 1_048_576]),
-    /** Messages about members that wait to be sent. If there are more, those sent most often are dropped. */
+    /** Limit on the messages waiting to be gossiped. A full queue drops those that have been sent most often. */
     broadcastsMax: setting(4_096, 'messages', [16, 1_048_576]),
-    /** Gossip rounds in which a member announces its leave before it stops. */
+    /** Number of gossip rounds in which a member announces that it is leaving before it stops. */
     leaveRounds: setting(3, 'rounds', [1, 20]),
     /** Compress messages over TCP if that makes them smaller. */
     compress: flag(true),
@@ -91,12 +111,12 @@ export const swimConfig = defineConfig(
   ],
 );
 
-/** The settings of a member, resolved: see `swimConfig`. */
+/** The settings of a member, with all defaults filled in. See `swimConfig`. */
 export type SwimConfig = ConfigOf<typeof swimConfig.table>;
 /** The name of a set of timings: see `swimPresets`. */
 export type SwimPreset = 'local' | 'lan' | 'wan';
 
-/** Settings for one host, one data centre (the default), and members far apart. */
+/** Timings for members on one host (`local`), in one data centre (`lan`, the default), or far apart (`wan`). */
 export const swimPresets: Readonly<Record<SwimPreset, Partial<SwimConfig>>> = {
   local: { probeTimeoutMinMs: 50, probeTimeoutMaxMs: 200, suspicionMinMs: 800, gossipIntervalMs: 100 },
   lan: {},
@@ -115,7 +135,7 @@ export const swimPresets: Readonly<Record<SwimPreset, Partial<SwimConfig>>> = {
   },
 };
 
-/** The ports of a member. Only the first two are required. */
+/** The network, clock and other services that a member runs on. Only `transport` and `streams` are required. */
 export interface SwimPorts {
   readonly transport: Transport;
   /** TCP on the same address as the transport, as memberlist expects. */
@@ -123,7 +143,10 @@ export interface SwimPorts {
   readonly clock?: Clock;
   readonly random?: Random;
   readonly logger?: Logger;
-  /** Counts datagrams if the transport uses the same meter. Message types are always counted. */
+  /**
+   * Collects traffic statistics. The member counts messages by type. Whole datagrams are counted only if the transport
+   * uses the same meter.
+   */
   readonly meter?: BandwidthMeter;
   /** Encrypts all messages with AES-GCM. All members need a common key. */
   readonly keyring?: Keyring | undefined;
@@ -133,19 +156,22 @@ export interface SwimPorts {
 
 /** The options of a member. */
 export interface SwimOptions {
-  /** Unique among running members, `[A-Za-z0-9.-]{1,63}`; default: the address with `-` for `:`. */
+  /**
+   * Must be unique among running members and match `[A-Za-z0-9.-]{1,63}`. The default is the member's address, with `-`
+   * in place of `:`.
+   */
   readonly name?: string | undefined;
   /** Pairs of strings that all members see, such as a role or a zone. */
   readonly tags?: Tags | undefined;
-  /** Clusters with different labels never merge (1 … 255 bytes). */
+  /** Names the cluster, in 1 to 255 bytes. Clusters with different labels never merge. */
   readonly label?: string | undefined;
   readonly preset?: SwimPreset | undefined;
   readonly config?: Partial<SwimConfig> | undefined;
-  /** Gets errors that no call waits for, such as those of listeners. Default: a process warning. */
+  /** Receives errors that no call can report, such as those thrown by listeners. Default: emit a process warning. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
-/** The addresses of seeds, and the seeds without an address. */
+/** The addresses that a lookup of seeds has found, and the seeds that it could not resolve. */
 export interface ResolvedSeeds {
   readonly addresses: readonly Address[];
   readonly failures: readonly { readonly seed: string; readonly code: string; readonly message: string }[];

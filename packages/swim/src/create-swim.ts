@@ -1,3 +1,14 @@
+// The swim member that applications use, behind both `createSwim` and `openSwim`.
+//
+// The protocol itself is `SwimMachine`, a deterministic state machine that does no I/O. `SwimNode` connects it to the
+// outside world. It turns method calls and received datagrams into the machine's inputs, and performs the effects that
+// the machine returns: sending datagrams, emitting events and settling promises. Three helpers do part of this work:
+// - `StreamEdge` handles the TCP connections.
+// - `Requests` holds the promises of calls that are waiting for a result from the machine.
+// - `LastingJoins` retries joins that have the option `keepTrying`.
+//
+// A node is `new` until `start()`, and then `running`. `leave()` makes it `leaving` while it announces its departure.
+// It is `stopped` for good after that, or after `stop()`, `close()`, a name conflict or a bug in the machine.
 import {
   BandwidthMeter,
   causeText,
@@ -74,7 +85,7 @@ import { StreamEdge } from './driver/streams.ts';
 import { isLive, metaBytesMax, startTag, writeMeta } from './membership/members.ts';
 
 /**
- * Makes one member of a swim cluster. Nothing starts before `start()`.
+ * Creates one member of a swim cluster. The member does nothing until you call `start()`.
  * @throws GrpError SWIM_NAME_INVALID, SWIM_TAGS_TOO_LONG, CONFIG_INVALID
  * @example
  * const network = await openNetwork({ bind: '127.0.0.1:0' });
@@ -93,10 +104,12 @@ export class SwimNode implements OpenedSwim {
   readonly on: OpenedSwim['on'];
   readonly #ending = new Ending();
   readonly closed = this.#ending.closed;
+  /** Passes an error that no call can report to the application's `onError`. */
   readonly #report: Report;
   readonly #ports: SwimPorts & Required<Pick<SwimPorts, 'clock' | 'logger' | 'meter'>>;
   /** The encryption and the label around each datagram. */
   readonly #wrapping: Wrapping;
+  /** The bytes that `#wrapping` adds to each datagram. */
   readonly #overheadBytes: number;
   readonly #config: SwimConfig;
   readonly #machine: SwimMachine;
@@ -104,15 +117,20 @@ export class SwimNode implements OpenedSwim {
   readonly #streams: StreamEdge;
   readonly #events: Events<SwimEvent>;
   readonly #requests: Requests;
+  /** Logs a warning if a join has been waiting for a long time. */
   readonly #stalls: Stalls;
   readonly #joins: LastingJoins;
   readonly #startedAt: number;
   #phase: 'new' | 'running' | 'leaving' | 'stopped' = 'new';
+  /** Set by the first `leave()`. Resolves when the departure has been announced, or the wait for that was cut short. */
   #announced: Promise<void> | undefined;
   readonly #release: () => Promise<void>;
   #cancelReceive: () => void = () => {};
 
-  /** `release` closes what this member alone uses, once it has stopped. */
+  /**
+   * `release` is called once the member has stopped, to close resources that it owns, such as the sockets of
+   * `openSwim`.
+   */
   constructor(ports: SwimPorts, options: SwimOptions, release: () => Promise<void> = () => Promise.resolve()) {
     const { transport, keyring, clock = systemClock(), random = systemRandom() } = ports;
     const logger = guardedLogger(ports.logger);
@@ -126,11 +144,13 @@ export class SwimNode implements OpenedSwim {
     this.#startedAt = Math.round(clock.wallMs());
     const name = options.name ?? defaultName(transport.self);
     if (!/^[A-Za-z0-9.-]{1,63}$/.test(name)) throw swimError('SWIM_NAME_INVALID', { context: { name } });
+    // The machine runs on the monotonic clock. `wallOrigin` is the wall-clock time at which that clock read 0.
     const wallOrigin = clock.wallMs() - clock.now();
     this.#machine = new SwimMachine({
       name,
       address: transport.self,
       meta: this.#metaOf(options.tags ?? {}),
+      // Starting at the Unix time normally gives a restarted member a higher incarnation than its previous run had.
       incarnation: Math.floor(this.#startedAt / 1_000),
       config: this.#config,
       random: random.fork(`swim:${name}`),
@@ -146,17 +166,19 @@ export class SwimNode implements OpenedSwim {
       onFatal: (cause) => this.#onFatal(cause),
     });
     this.#events = new Events((cause) => {
-      this.#fault('SWIM_LISTENER', cause instanceof Error ? String(cause) : causeText(cause));
+      this.#logFault('SWIM_LISTENER', cause instanceof Error ? String(cause) : causeText(cause));
       this.#report(callbackError('A listener of swim', cause));
     }, eventNames);
     this.on = this.#events.on.bind(this.#events);
     const push = (input: Input): boolean => this.#push(input);
     this.#requests = new Requests(clock, push, ports.resolve);
-    const stalls = (this.#stalls = new Stalls(clock, ports.logger, 'swim.stalled'));
+    const stalls = new Stalls(clock, ports.logger, 'swim.stalled');
+    this.#stalls = stalls;
     const attemptMs = this.#config.streamTimeoutMs;
+    // `LastingJoins` needs a `join` that makes a single attempt, and that resolves even if every seed has failed.
     const swim: Pick<Swim, 'join' | 'members'> = {
       join: (seeds, how) =>
-        this.#running(how, () =>
+        this.#runRequest(how, () =>
           this.#requests.contact(seeds, {
             timeoutMs: attemptMs,
             signal: how?.signal,
@@ -188,7 +210,7 @@ export class SwimNode implements OpenedSwim {
   }
 
   join(seeds: readonly string[], options: JoinOptions = {}): Promise<JoinResult> {
-    return this.#running(options, () => {
+    return this.#runRequest(options, () => {
       checkValue('swim.join', 'seeds', seeds, seedsCheck);
       const { keepTrying = false, ...wait } = checkOptions('swim.join', options, joinChecks);
       const own = [...seeds];
@@ -196,8 +218,8 @@ export class SwimNode implements OpenedSwim {
       const { signal, timeoutMs = this.#config.streamTimeoutMs } = wait;
       const isBackground = isBackgroundJoin(wait);
       const joined = this.#requests.contact(own, { timeoutMs, signal, isBackground }).then(checkJoined);
-      // In a simulation, a finished join's promise may never settle. `isIdle` then saves building the member list for
-      // each check of the stall.
+      // In a simulation, the promise of a finished join may never settle, so the stall check keeps running. `isIdle`
+      // avoids building the member list for each of those checks.
       return this.#stalls.during(joined, () => (this.#requests.isIdle ? undefined : joinStall(this, own)));
     });
   }
@@ -210,7 +232,7 @@ export class SwimNode implements OpenedSwim {
       this.#announced = this.#requests.leave(timeoutMs, signal);
       this.#push({ type: 'leave' });
     }
-    await this.#announced; // a second call waits for the first
+    await this.#announced; // a concurrent call waits for the same announcement
     await this.close();
   }
 
@@ -242,7 +264,7 @@ export class SwimNode implements OpenedSwim {
   }
 
   query(name: string | number, options: QueryOptions = {}): Promise<QueryResult> {
-    return this.#running(options, () => {
+    return this.#runRequest(options, () => {
       checkValue('swim.query', 'the name', name, textCheck);
       const { payload = noBytes, names = [], tags, ...rest } = checkOptions('swim.query', options, queryChecks);
       const copies = { payload: new Uint8Array(payload), names: [...names], tags: givenTags(tags ?? {}) };
@@ -311,7 +333,7 @@ export class SwimNode implements OpenedSwim {
     key: Uint8Array | string | undefined,
     options: WaitOptions | undefined,
   ): Promise<KeyReport> {
-    return this.#running(options, () => {
+    return this.#runRequest(options, () => {
       const call = `swim.keys.${action}`;
       if (this.#ports.keyring === undefined) throw swimError('SWIM_NO_KEYRING');
       if (action !== 'list') checkValue(call, 'the key', key, keyCheck);
@@ -322,16 +344,25 @@ export class SwimNode implements OpenedSwim {
     });
   }
 
-  /** @throws GrpError SWIM_TAGS_TOO_LONG */
+  /**
+   * Encodes the tags and this node's start time as memberlist's `meta` field.
+   * @throws GrpError SWIM_TAGS_TOO_LONG
+   */
   #metaOf(tags: Tags): Uint8Array {
     const given = givenTags(tags);
-    if (startTag in given) this.#fault('SWIM_TAG_RESERVED', `The tag ${startTag} is reserved and left out. Rename it.`);
+    if (startTag in given) {
+      this.#logFault('SWIM_TAG_RESERVED', `The tag ${startTag} is reserved and left out. Rename it.`);
+    }
     const meta = writeMeta(given, this.#startedAt);
     checkSize('SWIM_TAGS_TOO_LONG', meta.length, metaBytesMax);
     return meta;
   }
 
-  /** Serf agents have higher limits, so among them the query is still sent. @throws GrpError SWIM_FILTER_INVALID */
+  /**
+   * Throws if grp members could not evaluate the query's filters. Serf agents have higher limits, so if there is a live
+   * agent (a member without `startedAt`), the error only goes to `onError` and the query is still sent.
+   * @throws GrpError SWIM_FILTER_INVALID
+   */
   #checkFilters(name: string, options: QueryOptions): void {
     const problem = filterProblem(options);
     if (problem === undefined) return;
@@ -340,9 +371,14 @@ export class SwimNode implements OpenedSwim {
     this.#report(error);
   }
 
-  /** Stops now. `error`: why, unless the program has asked for it. */
+  /**
+   * Stops without waiting for the resources to be released. `error` is the reason, unless the application asked to
+   * stop.
+   */
   #end(error?: GrpError): void {
-    this.#ending.end(() => this.#halt(), error).catch((cause: unknown) => this.#fault('SWIM_RELEASE', String(cause)));
+    this.#ending
+      .end(() => this.#halt(), error)
+      .catch((cause: unknown) => this.#logFault('SWIM_RELEASE', String(cause)));
   }
 
   #halt(): Promise<void> {
@@ -356,14 +392,20 @@ export class SwimNode implements OpenedSwim {
     return this.#release();
   }
 
-  /** Passes on the input of a call that returns no promise. @throws GrpError SWIM_BUSY */
+  /**
+   * Passes an input to the machine for a method that returns no promise, and so has to throw if that fails.
+   * @throws GrpError SWIM_NOT_STARTED, SWIM_STOPPED, SWIM_BUSY
+   */
   #submit(input: Input): void {
     this.#requireStarted();
     if (!this.#push(input)) throw swimError('SWIM_BUSY', { context: { what: 'inputs' } });
   }
 
-  /** Runs a request if this member is started. Any error becomes a rejection, so the caller never sees a throw. */
-  #running<Result>(options: unknown, request: () => Promise<Result>): Promise<Result> {
+  /**
+   * Runs an asynchronous call, provided that this member is started. Errors become rejections, never synchronous
+   * throws.
+   */
+  #runRequest<Result>(options: unknown, request: () => Promise<Result>): Promise<Result> {
     return namingCaller(options, () => {
       this.#requireStarted();
       return request();
@@ -375,6 +417,7 @@ export class SwimNode implements OpenedSwim {
     if (this.#phase === 'new') throw swimError('SWIM_NOT_STARTED');
   }
 
+  /** Passes an input to the machine. Returns false if the machine's inbox is full or the member has stopped. */
   #push(input: Input): boolean {
     if (this.#driver.push(input)) return true;
     if (this.#phase !== 'stopped') this.#ports.meter.drop('inbox-limit');
@@ -393,6 +436,7 @@ export class SwimNode implements OpenedSwim {
         messages.push(part.message);
       }
     }
+    // The machine uses this size to limit its response to an unknown sender.
     const bytes = payload.length - this.#overheadBytes;
     if (messages.length > 0) this.#push({ type: 'datagram', from, bytes, messages });
   }
@@ -413,6 +457,7 @@ export class SwimNode implements OpenedSwim {
     if (effect.type === 'unreached') {
       const { from, member } = effect;
       const { name, address } = member;
+      // `from` is set if the unreachable member joined through this node, and undefined if it is this node itself.
       const fields = from === undefined ? { hint: ownHint } : { from, hint: joinerHint };
       return this.#ports.logger.log('warn', 'swim.unreached', { name, address, ...fields });
     }
@@ -441,6 +486,7 @@ export class SwimNode implements OpenedSwim {
       const respond = (response: Uint8Array = noBytes): void => {
         checkValue('respond', 'the payload', response, is.bytes);
         const context = { name, bytes: responseBytes(this.self.name, response), max: responseBytesMax };
+        // The machine drops an oversized response and counts it. This check only tells the application.
         if (context.bytes > context.max) this.#report(swimError('SWIM_RESPONSE_TOO_LONG', { context }));
         this.#push({ type: 'respond', queryKey, payload: new Uint8Array(response) });
       };
@@ -456,6 +502,7 @@ export class SwimNode implements OpenedSwim {
     }
   }
 
+  /** An older member at `address` has this node's name. Fails the pending calls with that reason, and stops. */
   #onConflict(address: Member['address']): void {
     const { name } = this.self;
     const error = swimError('SWIM_NAME_TAKEN', { context: { name, address } });
@@ -466,6 +513,7 @@ export class SwimNode implements OpenedSwim {
     this.#end(error);
   }
 
+  /** The machine or one of its effects has thrown. Its state can no longer be trusted, so the member stops. */
   #onFatal(cause: unknown): void {
     const message = cause instanceof Error ? (cause.stack ?? cause.message) : String(cause);
     this.#ports.logger.log('error', 'swim.bug', { message });
@@ -475,7 +523,7 @@ export class SwimNode implements OpenedSwim {
     this.#end(error);
   }
 
-  #fault(code: string, message: string): void {
+  #logFault(code: string, message: string): void {
     this.#ports.logger.log('warn', 'swim.fault', { code, message });
   }
 }
@@ -488,11 +536,12 @@ function defaultName(address: string): string {
     .slice(0, 63);
 }
 
+/** Returns the tags without those whose value is `undefined` or `null`. */
 function givenTags(tags: Readonly<Record<string, string | null | undefined>>): Tags {
   return Object.fromEntries(Object.entries(tags).filter(([, value]) => value !== undefined && value !== null)) as Tags;
 }
 
-/** @throws GrpError with this code when it is longer */
+/** Throws a `GrpError` with this code if `bytes` exceeds `max`. */
 function checkSize(code: Parameters<typeof swimError>[0], bytes: number, max: number): void {
   if (bytes > max) throw swimError(code, { context: { bytes, max } });
 }
@@ -503,8 +552,9 @@ const joinerHint =
   'This member joined from another host than it advertises, and never responded there. Start it with an advertised address that the other hosts reach.';
 
 /**
- * The bytes for messages in one datagram. It normally fits every path. With a long label it is larger than that, so
- * that the longest message still fits.
+ * Returns how many bytes of messages the machine may put into one datagram. Normally the datagram is kept small enough
+ * for every network path (`pathPayloadBytes`). If a long label leaves too little room for the longest message that may
+ * have to be forwarded, the datagram may grow beyond that, up to the transport's hard limit.
  */
 function gossipBytes(
   { maxPayloadBytes, pathPayloadBytes = maxPayloadBytes }: Transport,

@@ -1,5 +1,5 @@
 /**
- * The part of the main entry that needs no Node.js, which is all that a browser gets.
+ * The part of the main entry point that does not depend on Node.js. Browsers get only this part.
  *
  * @module
  */

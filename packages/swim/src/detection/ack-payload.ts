@@ -1,11 +1,13 @@
+// Encodes and decodes the payload of a UDP ack between grp members. Serf agents get Serf's own payload instead.
+//
+// The payload is the byte 'g' and the 32-bit digest. In the long form, 11 32-bit floats follow: the coordinate's error,
+// adjustment and height, and its vector of 8 components. All numbers are big-endian.
 import type { Coordinate } from '@grp/memberlist-wire';
 
-/**
- * The payload of an ack between grp members: `g`, the digest of the sender's live members, and in some acks its network
- * coordinate. Serf agents get another payload.
- */
 export interface AckPayload {
+  /** The checksum of the sender's live members, which shows the receiver whether their lists differ. */
   readonly digest: number;
+  /** The sender's network coordinate. Only some acks carry it. */
   readonly coordinate: Coordinate | undefined;
 }
 
@@ -29,7 +31,7 @@ export function encodeAckPayload({ digest, coordinate }: AckPayload): Uint8Array
   return bytes;
 }
 
-/** Undefined for a payload that is not of a grp member. */
+/** Returns undefined if the payload is not in this format, for example if it is empty or comes from a Serf agent. */
 export function decodeAckPayload(payload: Uint8Array): AckPayload | undefined {
   if (payload[0] !== mark || (payload.length !== shortBytes && payload.length !== longBytes)) return undefined;
   let digest = 0;

@@ -1,17 +1,29 @@
-// Network coordinates. Vivaldi: Dabek, Cox, Kaashoek, Morris, SIGCOMM 2004. Gravity and latency filter: Ledlie, Gardner,
-// Seltzer, NSDI 2007. Adjustment: Lee et al., IEEE/ACM Transactions on Networking 18(1), 2010. Constants as in Serf, so
-// that coordinates mean the same to its agents. Only additions, products, quotients and square roots, which are exact in
-// every engine.
+// Network coordinates, which estimate the round-trip time between two members from their positions in a virtual space.
+//
+// Each member has a coordinate, which it sends in some of its acks. When a probe returns a coordinate and a measured
+// round trip, this node moves its own coordinate so that the distance between the two comes closer to the measurement.
+// A coordinate has four parts. `vector` is the position, `height` models the delay of the node's access link, and
+// `adjustment` corrects for what the geometry cannot express, all in seconds. `error` says how uncertain it is.
+//
+// The constants are the same as in Serf, so that coordinates mean the same to its agents. The code uses only basic
+// arithmetic and square roots, which give identical results in every JavaScript engine.
+//
+// - Vivaldi: Dabek, Cox, Kaashoek, Morris, SIGCOMM 2004.
+// - Gravity and the latency filter: Ledlie, Gardner, Seltzer, NSDI 2007.
+// - The adjustment: Lee et al., IEEE/ACM Transactions on Networking 18(1), 2010.
 import { fraction, type Random } from '@grp/core';
 import type { Coordinate } from '@grp/memberlist-wire';
 
 const dimensions = 8;
 const errorMax = 1.5;
-const errorWeight = 0.25; // ce: how much one observation moves the confidence
-const forceWeight = 0.25; // cc: how much one observation moves the coordinate
+const errorWeight = 0.25; // Vivaldi's ce: how much one observation changes the error
+const forceWeight = 0.25; // Vivaldi's cc: how much one observation moves the coordinate
+/** The adjustment is averaged over this many observations. */
 const adjustmentWindow = 20;
 const heightMinSeconds = 10e-6;
+/** The distance from the origin, in seconds, at which gravity moves a coordinate by one second per observation. */
 const gravityRho = 150;
+/** Values below this are treated as zero, to avoid dividing by them. */
 const zero = 1e-6;
 const latencySamples = 3;
 const roundTripMaxMs = 10_000;
@@ -19,14 +31,13 @@ const roundTripMaxMs = 10_000;
 const componentMaxSeconds = 1_000;
 const peersMax = 16_384;
 
-/**
- * The network coordinate of this node, calculated from measured round trips. It estimates round trips to members that
- * this node has not probed.
- */
+/** Maintains this node's coordinate, and remembers those of its peers in order to estimate round trips to them. */
 export class CoordinateClient {
   readonly #random: Random;
+  /** The latest round trips (in seconds) and the coordinate of each peer, least recently observed first. */
   readonly #peers = new Map<string, { readonly samples: readonly number[]; readonly coordinate: Coordinate }>();
   #coordinate = origin();
+  /** A ring buffer of the latest differences between the measured and the predicted round trip. */
   #adjustments: number[] = [];
   #nextAdjustment = 0;
   /** How often an invalid result made this node start again from the origin. */
@@ -42,7 +53,8 @@ export class CoordinateClient {
   }
 
   /**
-   * Uses the round trip of a probe and the peer's coordinate. False: one of them is not plausible, and nothing changes.
+   * Updates this node's coordinate from the round trip of a probe and the coordinate in its ack. Returns false, and
+   * changes nothing, if either of them is implausible.
    */
   observe(peer: string, coordinate: Coordinate, roundTripMs: number): boolean {
     if (!isPlausible(coordinate) || !(roundTripMs >= 0 && roundTripMs <= roundTripMaxMs)) return false;
@@ -69,10 +81,10 @@ export class CoordinateClient {
     this.#peers.delete(peer);
   }
 
-  /** The median of the peer's last three round trips, so that a single slow response has no effect. */
+  /** Records an observation, and returns the median of the peer's last three round trips to filter out an outlier. */
   #filter(peer: string, coordinate: Coordinate, seconds: number): number {
     const samples = [...(this.#peers.get(peer)?.samples ?? []), seconds].slice(-latencySamples);
-    this.#peers.delete(peer); // so that the peer not heard of for longest is the first
+    this.#peers.delete(peer); // reinserting moves the peer to the end of the eviction order
     this.#peers.set(peer, { samples, coordinate: { ...coordinate, vector: [...coordinate.vector] } });
     for (const oldest of this.#peers.keys()) {
       if (this.#peers.size <= peersMax) break;
@@ -81,18 +93,24 @@ export class CoordinateClient {
     return samples.toSorted((a, b) => a - b)[samples.length >> 1] as number;
   }
 
-  /** Vivaldi, figure 3: this node moves further if the peer's coordinate is more certain than its own. */
+  /**
+   * The Vivaldi update (figure 3 of the paper). The more certain the peer's coordinate is compared with this node's,
+   * the further this node moves.
+   */
   #pull(other: Coordinate, measured: number): void {
     const mine = this.#coordinate;
     const distance = distanceSeconds(mine, other);
     const seconds = Math.max(measured, zero);
     const weight = mine.error / Math.max(mine.error + other.error, zero);
-    const wrongness = Math.abs(distance - seconds) / seconds;
-    const error = errorWeight * weight * wrongness + mine.error * (1 - errorWeight * weight);
+    const relativeError = Math.abs(distance - seconds) / seconds;
+    const error = errorWeight * weight * relativeError + mine.error * (1 - errorWeight * weight);
     this.#coordinate = { ...mine, error: Math.min(error, errorMax) };
-    this.#push(other, forceWeight * weight * (seconds - distance));
+    this.#applyForce(other, forceWeight * weight * (seconds - distance));
   }
 
+  /**
+   * Sets the adjustment to half of the average prediction error. It is half because a distance adds those of both ends.
+   */
   #adjust(other: Coordinate, seconds: number): void {
     this.#adjustments[this.#nextAdjustment] = seconds - rawDistanceSeconds(this.#coordinate, other);
     this.#nextAdjustment = (this.#nextAdjustment + 1) % adjustmentWindow;
@@ -104,11 +122,11 @@ export class CoordinateClient {
   #gravitate(): void {
     const center = origin();
     const share = distanceSeconds(center, this.#coordinate) / gravityRho;
-    this.#push(center, -share * share);
+    this.#applyForce(center, -share * share);
   }
 
-  /** Moves by `force` seconds away from `other`. */
-  #push(other: Coordinate, force: number): void {
+  /** Moves this node's coordinate `force` seconds away from `other`, or towards it if `force` is negative. */
+  #applyForce(other: Coordinate, force: number): void {
     const mine = this.#coordinate;
     const apart = difference(mine.vector, other.vector);
     const size = magnitude(apart);
@@ -132,15 +150,17 @@ function origin(): Coordinate {
 }
 
 /**
- * Finite, with the right dimension, and not too far away. Otherwise one forged coordinate could make this node's
- * coordinate useless.
+ * Whether a coordinate is finite, has the right number of dimensions, and is not too far from the origin. Without this
+ * check, one forged coordinate could make this node's coordinate useless.
  */
 function isPlausible({ vector, error, adjustment, height }: Coordinate): boolean {
   const near = (value: number): boolean => Math.abs(value) <= componentMaxSeconds; // false for NaN
-  return vector.length === dimensions && vector.every(near) && near(adjustment) && isIn(height) && isIn(error);
+  return (
+    vector.length === dimensions && vector.every(near) && near(adjustment) && isInRange(height) && isInRange(error)
+  );
 }
 
-function isIn(value: number): boolean {
+function isInRange(value: number): boolean {
   return value >= 0 && value <= componentMaxSeconds;
 }
 

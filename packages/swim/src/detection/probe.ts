@@ -1,3 +1,18 @@
+// The failure detector (SWIM §4.1 and §4.3, Lifeguard §IV-A). It schedules one probe per interval, takes each probe to
+// its result, and responds to the pings of other members. The machine calls it for messages and expired deadlines.
+//
+// A probe goes through these steps:
+// 1. `startProbe` (ping.ts) pings the target over UDP. Normally an ack arrives, and the probe succeeds.
+// 2. If no ack arrives in time, the probe is "widened": this node asks a few other members, the relays, to ping the
+//    target (relay.ts), and also pings it over TCP. Unanswered requests are repeated, and any ack is a success.
+// 3. The probe fails at the end of the interval, or earlier if no ack can be expected any more. The target then becomes
+//    a suspect (claims.ts).
+//
+// Two things start probes outside the schedule. A "hint" is the application's report that a member seems to have
+// failed. A "sweep" follows a probe that gets no response, and checks whether other members have failed at the same
+// time.
+//
+// All members share the schedule, so that each is probed once per round (docs/adr/0006-a-shared-probe-schedule.md).
 import { invariant, type Address, type Millis } from '@grp/core';
 import {
   decodeCoordinatePayload,
@@ -20,21 +35,23 @@ import { memberHash, observed } from '../protocol/rules.ts';
 import { noteCurrent } from './sleep.ts';
 import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from '../protocol/state.ts';
 
-// Probes one member per interval, in turn: first directly, then through relays and over TCP at the same time. A probe
-// ends as soon as all of them have responded, not at the end of the interval. SWIM §4.1 and §4.3, Lifeguard §IV-A.
-
-/** Why there was no response over TCP. `reset`: the connection was accepted and then closed. */
+/** Why a ping over TCP got no response. `reset` means that the connection was accepted and then closed. */
 type StreamFailure = 'refused' | 'reset' | 'silent';
-/** A kernel closes the port of a killed process late. Another attempt shows whether it has ended. */
+/**
+ * How often a reset connection is retried. The kernel closes the port of a killed process with some delay, so the first
+ * connection may be reset and the next one refused, which shows that the process has ended.
+ */
 const redialsMax = 2;
-/** Members that one round considers as its target. */
+/** A round tries at most this many members to find one that is not being probed already. */
 const targetAttemptsMax = 3;
 
+/** Starts the probe of the current round, and schedules the next round. */
 export function probeRound(swim: SwimState): void {
   const { list, now, config } = swim;
-  // A timer that is a little late keeps its round. Otherwise, busy members would skip a target at the end of a round.
+  // Catch up with the clock, unless the timer is only slightly late. Otherwise a busy member would skip its target
+  // whenever the probe is due near the end of a round.
   if (swim.probing.round < clockRound(swim, now - config.stallMs)) swim.probing.round = clockRound(swim);
-  // A target that is being probed already needs no second probe; the next on the ring gets this round.
+  // If the target is already being probed, give this round to the next member in the schedule.
   for (let attempt = 0; attempt < targetAttemptsMax; attempt++) {
     const target = list.nextToProbe(swim.probing.round);
     if (target === undefined || startProbe(swim, target) !== undefined) break;
@@ -42,13 +59,17 @@ export function probeRound(swim: SwimState): void {
   scheduleRound(swim);
 }
 
-/** Rounds are counted by wall-clock time, so that members with about the same clock agree on them. */
+/** The number of the round at time `at`. It comes from the wall clock, so members with similar clocks agree on it. */
 function clockRound(swim: SwimState, at: Millis = swim.now): number {
   const { wallMs, config } = swim;
   return Math.floor(wallMs(at) / config.probeIntervalMs);
 }
 
-/** Each target has its own time within a round, the same for all members. So probes are spread over the interval. */
+/**
+ * Sets the timer for the next round whose probe time is still ahead. Each target is probed at a fixed offset within the
+ * round, derived from its name, which spreads the cluster's probes over the interval. A node in poor health skips
+ * rounds (`intervalFactor`).
+ */
 export function scheduleRound(swim: SwimState): void {
   const { now, wallMs, config, health, deadlines, list } = swim;
   const wall = wallMs(now);
@@ -66,7 +87,7 @@ export function scheduleRound(swim: SwimState): void {
   }
 }
 
-/** `member` is a name or an id. A hint about the id of an earlier start is ignored. */
+/** Handles a hint about `member`, which is a name or an id. The id of an earlier run of the member is ignored. */
 export function onHint(swim: SwimState, member: string): void {
   const { list, self } = swim;
   const [name = ''] = member.split('#');
@@ -76,8 +97,8 @@ export function onHint(swim: SwimState, member: string): void {
 }
 
 /**
- * Probes a member at once and in all ways after a hint. This happens at most once per `hintIntervalMs` for each
- * member; an earlier hint waits until then.
+ * Probes a member immediately over UDP, over TCP and through relays. This happens at most once per `hintIntervalMs` for
+ * each member. A hint that comes sooner is deferred until `onHintDue`. An overloaded node ignores hints.
  */
 function probeAfterHint(swim: SwimState, target: MemberRecord): void {
   const { now, config, deadlines } = swim;
@@ -92,15 +113,16 @@ function probeAfterHint(swim: SwimState, target: MemberRecord): void {
   if (probe !== undefined) widen(swim, probe);
 }
 
-/** From now on, another hint can start a probe of this member. */
+/** Called `hintIntervalMs` after a hint was acted on. Runs the deferred hint about this member, if there is one. */
 export function onHintDue(swim: SwimState, name: string): void {
   const target = swim.list.get(name);
   if (swim.probing.hinted.delete(name) && target !== undefined && isLive(target.status)) probeAfterHint(swim, target);
 }
 
-/** A step of a probe is over without an ack. */
+/** Called when a probe reaches its current deadline without an ack. Widens the probe if possible, or else fails it. */
 export function onProbeTimeout(swim: SwimState, sequence: number): void {
   const probe = runningProbe(swim, sequence);
+  // A quiet probe (see `wakeUp` in sleep.ts) ends without a result, unless something else has widened it.
   if (probe.isQuiet && !probe.isWide) return endProbe(swim, probe);
   probe.isLate = true;
   // A member that is down is only probed directly, to notice its return. Relays are not used.
@@ -114,12 +136,14 @@ function runningProbe(swim: SwimState, sequence: number): Probe {
   return probe;
 }
 
+/** Responds to a ping with an ack. `bytes` limits the size of the ack if `from` is not a known member's address. */
 export function onPing(swim: SwimState, ping: Extract<Message, { type: 'ping' }>, from: Address, bytes: number): void {
   const { self, list } = swim;
   if (ping.node !== '' && ping.node !== self.name) return drop(swim, 'misdirected');
   const member = list.at(from);
-  // If both hosts have several addresses, each may see the other's datagrams come from an unknown one. The ack then
-  // goes to the advertised address, like all other datagrams of this node, so the member learns their source address.
+  // If both hosts have several addresses, each may see the other's datagrams arrive from an address it doesn't know. If
+  // the asker doesn't recognize ours, send the ack to its advertised address. The ack then takes the same route as all
+  // our other datagrams to it, so the asker learns the source address that those have.
   const asker = member ?? (ping.source && list.get(ping.source.name));
   const to = asker?.doesNotKnowUs === true ? asker.address : from;
   if (member === undefined) {
@@ -135,21 +159,28 @@ export function onPing(swim: SwimState, ping: Extract<Message, { type: 'ping' }>
   sendDatagram(swim, to, [ack], { piggyback: true });
 }
 
+/**
+ * The payload of an ack to `member`: Serf's coordinate format for a Serf agent, and otherwise that of ack-payload.ts.
+ */
 function ackPayload(swim: SwimState, member: MemberRecord, sequence: number): Uint8Array {
   if (member.startedAt === undefined) return encodeCoordinatePayload(swim.coordinates.coordinate());
-  // Sequences are random, so one ack in sixteen carries the coordinate: 3 bytes a second.
+  // Sequence numbers are random, so one ack in sixteen carries the coordinate. That averages 3 bytes per ack.
   const coordinate = (sequence & 15) === 0 ? swim.coordinates.coordinate() : undefined;
   return encodeAckPayload({ digest: swim.list.digest, coordinate });
 }
 
-/** Whether this random number belongs to a ping without a response. Only receivers of the ping know it. */
+/**
+ * Whether a ping with this sequence number is waiting for its ack. The number is random, so an ack that matches comes
+ * from a receiver of the ping, even if its source address is unknown.
+ */
 export function awaitsAck(swim: SwimState, sequence: number): boolean {
   return swim.probing.bySequence.has(sequence) || swim.probing.relayed.has(sequence);
 }
 
 /**
- * An ack counts from any address, because a host with several addresses may respond from another one. Only an ack from
- * another member that was not asked is dropped.
+ * Completes the probe that an ack belongs to. The ack may come from an unknown address, because a host with several
+ * addresses can respond from any of them. It is dropped if it comes from a known member that is neither the target nor
+ * a relay that has yet to respond.
  */
 export function onAck(swim: SwimState, { sequence, payload }: Extract<Message, { type: 'ack' }>, from: Address): void {
   if (onRelayedAck(swim, sequence, from)) return;
@@ -163,13 +194,17 @@ export function onAck(swim: SwimState, { sequence, payload }: Extract<Message, {
   } else if (member !== undefined && !probe.relays.has(member.address)) {
     drop(swim, 'source');
   } else if (member !== undefined || probe.isWide) {
-    succeed(swim, probe, new Uint8Array(0), undefined); // it may come from another address of a relay
+    // The ack comes from a relay, or from an unknown address that could be a relay's. It shows that the target is
+    // running, but gives no round trip and no address for it.
+    succeed(swim, probe, new Uint8Array(0), undefined);
   } else {
+    // Only the target has been sent this sequence number, so the unknown address must be one of its own.
     list.learnAddress(target, from);
     succeed(swim, probe, payload, probe.isLate ? undefined : now - probe.startedAt);
   }
 }
 
+/** Handles a relay's report that the target has not responded to it either. */
 export function onNack(swim: SwimState, sequence: number, from: Address): void {
   const probe = swim.probing.bySequence.get(sequence);
   if (probe === undefined) return drop(swim, 'unknown-sequence');
@@ -178,19 +213,20 @@ export function onNack(swim: SwimState, sequence: number, from: Address): void {
 }
 
 /**
- * After this many probes in a row that succeed only over TCP, UDP counts as blocked. Loss does not explain that, even
- * if a third of all datagrams is lost.
+ * If this many probes in a row succeed only over TCP, UDP is reported as blocked. Packet loss would not explain that,
+ * even if a third of all datagrams were lost.
  */
 const streamAcksMax = 10;
 
-/** The end of an exchange. False: it does not belong to a probe. */
+/** Handles the outcome of a TCP exchange. Returns false if the ticket does not belong to a probe in flight. */
 export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMessage | StreamFailure): boolean {
   const probe = [...swim.probing.bySequence.values()].find((one) => one.ticket === ticket);
   if (probe === undefined) return false;
   if (typeof outcome === 'object') {
     if (outcome.type === 'ack' && outcome.sequence === probe.sequence) {
-      if (probe.isWide && ++probe.target.streamAcks === streamAcksMax) {
-        emit(swim, { type: 'stream-only', member: probe.target });
+      if (probe.isWide) {
+        probe.target.streamAcks++;
+        if (probe.target.streamAcks === streamAcksMax) emit(swim, { type: 'stream-only', member: probe.target });
       }
       succeed(swim, probe, outcome.payload, undefined);
       return true;
@@ -201,17 +237,21 @@ export function onProbeReply(swim: SwimState, ticket: number, outcome: StreamMes
     openStream(swim, probe);
     return true;
   } else {
+    // A refusal means that the process has ended, unless this member has survived an earlier refusal (`blocked`), which
+    // points to a firewall.
     const hasEnded = outcome === 'refused' && probe.target.refusal !== 'blocked';
     probe.refusedMs = swim.now - probe.dialledAt;
     probe.stream = hasEnded ? 'refused' : 'silent';
-    // Relays have not been asked yet. They may reach the member although this node does not.
+    // Ask the relays now, if that hasn't happened yet. They may reach the member even though this node cannot.
     if (hasEnded && isLive(probe.target.status)) widen(swim, probe);
   }
   failIfHopeless(swim, probe);
   return true;
 }
 
-/** Ends all probes without a result. This node was paused, so their deadlines mean nothing. */
+/**
+ * Ends all probes without a result. Called when this node leaves, and after a pause, which makes timeouts meaningless.
+ */
 export function abandonProbes(swim: SwimState): void {
   for (const probe of swim.probing.bySequence.values()) endProbe(swim, probe);
 }
@@ -247,23 +287,29 @@ function askRelays(swim: SwimState, { target, sequence, relays }: Probe): void {
   for (const address of relays) sendDatagram(swim, address, [request], { piggyback: true });
 }
 
-/** Repeats requests without a response until the end of the interval, because datagrams can be lost. */
+/**
+ * Repeats the ping and the unanswered requests to relays, because datagrams can be lost. This recurs until the probe
+ * ends.
+ */
 export function askAgain(swim: SwimState, sequence: number): void {
   const { now, config, deadlines } = swim;
   const probe = runningProbe(swim, sequence);
   probe.isLate = true;
-  const ping = encodePing(swim, probe.sequence, probe.target, true);
+  const ping = encodePing(swim, probe.sequence, probe.target, { isRepeated: true });
   sendDatagram(swim, probe.target.address, [ping], { piggyback: true });
   askRelays(swim, probe);
   const at = now + againMs(config);
   if (at < probe.endsAt) deadlines.set(`again:${probe.sequence}`, at);
+  // A relay that has not even sent a nack may have failed together with the target.
   if (probe.relays.size > 0 && canSweep(swim)) sweep(swim, probe, swim.list.live());
 }
 
 /**
- * Probes these members if they have been silent since `cause` began. If several members fail together, their turns in
- * the schedule fail with them, and a single survivor would need one interval for each. A node that has been losing
- * messages for some time does not sweep, because more probes would only give more wrong suspicions.
+ * Probes those of `members` that have been silent since the probe `cause` began. If several members fail together, the
+ * probes that they were scheduled to make are lost too, and a lone survivor would need one interval to find each.
+ *
+ * There is at most one sweep per interval. A node with a health score above 1 has been losing messages for some time
+ * and does not sweep, because more probes would only produce more false suspicions.
  */
 function sweep(swim: SwimState, cause: Probe, members: readonly MemberRecord[]): void {
   const { health, now, config } = swim;
@@ -279,9 +325,11 @@ function sweep(swim: SwimState, cause: Probe, members: readonly MemberRecord[]):
 }
 
 /**
- * In a large cluster, the first member that finds a failure takes over the failed member's turns: those of the last two
- * rounds, this one and the next. Example: three neighbours in the ring crash. Otherwise, nobody would probe the third for
- * two rounds, because it is the turn of the other two.
+ * Returns the members that `failed` was scheduled to probe in the last two rounds, this one and the next. A large
+ * cluster sweeps only these. Without that, if three neighbours in the schedule crashed together, nobody would probe the
+ * third for two rounds, because that was the job of the other two.
+ *
+ * Only the first member to find the failure sweeps, which is why `failed` must not be a suspect yet.
  */
 function missedTargets(swim: SwimState, failed: MemberRecord): readonly MemberRecord[] {
   if (failed.status !== 'alive' || swim.config.sweepMembersMax === 0 || isOverloaded(swim)) return [];
@@ -289,32 +337,34 @@ function missedTargets(swim: SwimState, failed: MemberRecord): readonly MemberRe
   return swim.list.scheduledFor(failed, [round - 2, round - 1, round, round + 1]);
 }
 
-/** Ends the probe, or shortens its deadline, if no relay and no TCP connection can bring an ack any more. */
+/** Fails a widened probe early, or brings its deadline forward, if an ack has become unlikely. */
 function failIfHopeless(swim: SwimState, probe: Probe): void {
   if (!swim.probing.bySequence.has(probe.sequence) || !probe.isWide) return;
   const { config, health, deadlines, now } = swim;
   const key = probe.deadline;
   if (probe.stream === 'refused') {
-    // The host has refused the connection. Responses that are still in flight get one more round trip.
+    // The process has almost certainly ended. Wait only for responses that may still be in flight.
     const enoughAt = Math.min(probe.endsAt, probe.widenedAt + graceMs(swim, probe));
     if (now >= enoughAt || (probe.relays.size === 0 && now >= probe.directUntil)) fail(swim, probe);
     else deadlines.set(key, enoughAt);
   } else if (probe.relays.size > 0) {
-    return;
+    return; // a relay may still forward an ack
   } else if (probe.stream !== 'open') {
+    // Neither a relay nor TCP can bring an ack. Only the direct ping may still have time left.
     if (now >= probe.directUntil) fail(swim, probe);
     else deadlines.set(key, probe.directUntil);
   } else if (probe.relaysAsked > 0) {
-    // No relay got a response either. So the TCP connection gets only the longest timeout, not the whole interval.
+    // Every relay has sent a nack. So wait for TCP only for the longest probe timeout, not for the whole interval.
     const enoughAt = probe.widenedAt + config.probeTimeoutMaxMs * health.factor;
     deadlines.set(key, Math.min(probe.endsAt, enoughAt));
   }
 }
 
 /**
- * Two round trips, because the way through a relay is twice as long, and some time to process the response. A busy
- * process needs no additional time, because its kernel does not refuse connections. A member that has just joined may
- * not have measured any round trip yet. Then the refusal shows how long the way is.
+ * How long a widened probe waits for acks if the host has refused the TCP connection. This is two round trips, because
+ * the path through a relay is twice as long, plus `refusedGraceMs` for processing. It need not allow for a busy target,
+ * because the kernel would still accept that target's connections. A node that has just joined may not have measured
+ * any round trip yet, and uses the time that the refusal took instead.
  */
 function graceMs(swim: SwimState, { target: { roundTrip }, refusedMs }: Probe): Millis {
   const { config, health } = swim;
@@ -322,22 +372,25 @@ function graceMs(swim: SwimState, { target: { roundTrip }, refusedMs }: Probe): 
   return health.factor * Math.min(config.probeTimeoutMaxMs, config.refusedGraceMs + 2 * wayMs);
 }
 
+/** Ends a probe that got no ack, and normally makes its target a suspect. */
 function fail(swim: SwimState, probe: Probe): void {
   endProbe(swim, probe);
   const { target, incarnation, relays, cause } = probe;
   if (!isLive(target.status)) return;
-  // A sweep looks for members that have failed together. If this target or that of the first probe was heard meanwhile,
-  // messages were only lost.
+  // This probe is part of a sweep, which looks for members that have failed together. If this target or the original
+  // one has been heard from since the original probe began, assume that messages were merely lost.
   if (cause !== undefined && Math.max(target.heardAt, cause.target.heardAt) >= cause.startedAt) return;
   const evidence = probe.stream === 'refused' ? 'refused' : 'silent';
   sweep(swim, probe, canSweep(swim) ? swim.list.live() : missedTargets(swim, target));
-  // If the relays do not respond either, this node's own network may be the problem (Lifeguard §IV-A). A refused
-  // connection says nothing about it.
+  // If relays have not even sent a nack, or there were none to ask, this node's own network may be the problem
+  // (Lifeguard §IV-A). A refused connection shows that the network works.
   if (evidence === 'silent' && relays.size > 0) swim.health.worsen(relays.size);
   else if (probe.relaysAsked === 0 && evidence === 'silent') swim.health.worsen();
-  if (target.incarnation === incarnation) accuse(swim, target, evidence); // otherwise it has refuted meanwhile
+  // If the incarnation has changed during the probe, the result is stale: the target has refuted in the meantime.
+  if (target.incarnation === incarnation) accuse(swim, target, evidence);
 }
 
+/** Ends a probe that got an ack. `roundTripMs` is undefined unless the ack came directly over UDP and on time. */
 function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs: Millis | undefined): void {
   endProbe(swim, probe);
   swim.health.improve();
@@ -352,33 +405,37 @@ function succeed(swim: SwimState, probe: Probe, payload: Uint8Array, roundTripMs
   onResponse(swim, target, payload, roundTripMs);
 }
 
-/** Uses the payload of an ack: the member's coordinate, the digest of its list, or its age. */
+/** Acts on what an ack reveals. Its payload may hold the member's coordinate, the digest of its list, or its uptime. */
 function onResponse(swim: SwimState, target: MemberRecord, payload: Uint8Array, roundTripMs: Millis | undefined): void {
   dismissClaimant(swim, target);
-  // A member that was down responds again, so both exchange their lists. It may also know why nobody probes this node.
-  const exchanges = noteResponse(swim, target) || target.status === 'down';
-  if (exchanges) exchangeLists(swim, target.address);
+  // Exchange lists if a member that was down responds again, or if nobody has probed this node for a while, in which
+  // case the peer's list may show why (reachability.ts).
+  const shouldExchange = noteResponse(swim, target) || target.status === 'down';
+  if (shouldExchange) exchangeLists(swim, target.address);
   if (target.startedAt === undefined) {
+    // The target is a Serf agent, whose payload is only a coordinate.
     const coordinate = decodeCoordinatePayload(payload);
     if (coordinate !== undefined && roundTripMs !== undefined) {
       swim.coordinates.observe(target.name, coordinate, roundTripMs);
     }
     return;
   }
-  // A member that has restarted without seeds knows nobody, so it sends no digest. Its acks over UDP are empty. Those over
-  // TCP say how long it has been running.
+  // Detect a member that has restarted without seeds. It knows nobody, so it sends no digest that could differ from
+  // ours. Instead, its UDP acks are empty, and its TCP acks show an uptime shorter than we have had it in this status.
   const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
   if (roundTripMs !== undefined) target.doesNotKnowUs = doesNotKnowUs;
   const hasRestarted = (readAge(payload) ?? Infinity) < swim.now - target.changedAt;
-  // The response before a named ping has already shown whether it has restarted.
-  if (((doesNotKnowUs && !target.needsName) || hasRestarted) && !exchanges) onDifference(swim, target);
-  target.needsName = roundTripMs === undefined || (doesNotKnowUs && !target.needsName);
-  const said = decodeAckPayload(payload);
-  if (said === undefined) return;
-  if (said.coordinate !== undefined && roundTripMs !== undefined) {
-    swim.coordinates.observe(target.name, said.coordinate, roundTripMs);
+  // `needsName` makes the next ping carry this node's name and address. An empty ack to such a ping tells us nothing
+  // new, because the response before it has already shown whether the member has restarted.
+  const isEmptyAckToShortPing = doesNotKnowUs && !target.needsName;
+  if ((isEmptyAckToShortPing || hasRestarted) && !shouldExchange) onDifference(swim, target);
+  target.needsName = roundTripMs === undefined || isEmptyAckToShortPing;
+  const decoded = decodeAckPayload(payload);
+  if (decoded === undefined) return;
+  if (decoded.coordinate !== undefined && roundTripMs !== undefined) {
+    swim.coordinates.observe(target.name, decoded.coordinate, roundTripMs);
   }
-  onDigest(swim, target, said.digest);
+  onDigest(swim, target, decoded.digest);
 }
 
 function endProbe(swim: SwimState, probe: Probe): void {
@@ -390,8 +447,8 @@ function endProbe(swim: SwimState, probe: Probe): void {
 }
 
 /**
- * The time after which a probe repeats its requests. A relay's nack takes that relay's probe timeout and a round trip,
- * so after this time the request or the nack was lost.
+ * The time after which a widened probe repeats its requests. A relay's nack normally takes that relay's probe timeout
+ * plus a round trip, so if none has arrived by this time, the request or the nack was probably lost.
  */
 function againMs({ probeTimeoutMinMs, probeIntervalMs }: SwimConfig): number {
   return Math.max(2.5 * probeTimeoutMinMs, probeIntervalMs / 4);

@@ -1,17 +1,20 @@
+// Detects a member that advertises an address at which the others cannot reach it, so that the operator can be warned.
+//
+// - This node is "unreached" if others respond to its probes but never probe it, and their lists have it as suspect or
+//   down. A partition does not look like this, because the responses would be missing too.
+// - A member that joins through this node is reported if it connects from a different host than it advertises, and is
+//   then declared down without ever having responded to a probe.
 import { parseAddress, type Address } from '@grp/core';
 import type { MemberRecord } from '../membership/members.ts';
 import { emit, type SwimState } from '../protocol/state.ts';
 
-// Detects that others cannot reach a member at its advertised address: this node, or members that joined through it. In
-// a partition, others do not respond to this node either, so this does not count as a wrong address.
-
 /**
- * After this many responses without a probe from another member, this node asks for a list and checks its own status in
- * it. Normally, each member is probed about once per interval.
+ * Each member is normally probed about once per interval. If this node gets this many acks without being probed itself,
+ * it asks for a peer's list to check its own status there.
  */
 const acksUntilDoubt = 8;
 
-/** Another member has reached this node at its advertised address. */
+/** Records that another member has reached this node at its advertised address. */
 export function noteReached(swim: SwimState): void {
   swim.reachability.acksSinceProbed = 0;
   if (!swim.reachability.isUnreached) return;
@@ -19,7 +22,7 @@ export function noteReached(swim: SwimState): void {
   emit(swim, { type: 'reached' });
 }
 
-/** This member has responded to a probe. True: ask it for its list. */
+/** Records that `target` has responded to a probe. Returns true if this node should now ask it for its list. */
 export function noteResponse(swim: SwimState, target: MemberRecord): boolean {
   swim.reachability.joinedFrom.delete(target.name);
   swim.reachability.acksSinceProbed++;
@@ -27,10 +30,11 @@ export function noteResponse(swim: SwimState, target: MemberRecord): boolean {
 }
 
 /**
- * Another member responds to this node but lists it as suspect or down. True: this is right, because others cannot
- * reach this node. Refuting would add it to all lists for some seconds, again and again.
+ * Called when a peer's response lists this node as suspect or down. Returns true if this node should accept that
+ * instead of refuting it, because the others cannot reach it. A refutation would only put it back into every list for a
+ * few seconds, again and again. The first time, this also marks the node as unreached and reports that.
  */
-export function isRightlyAccused(swim: SwimState): boolean {
+export function acceptAccusationIfUnreached(swim: SwimState): boolean {
   if (swim.reachability.acksSinceProbed < acksUntilDoubt) return swim.reachability.isUnreached;
   if (!swim.reachability.isUnreached) {
     swim.reachability.isUnreached = true;
@@ -39,13 +43,16 @@ export function isRightlyAccused(swim: SwimState): boolean {
   return true;
 }
 
-/** A member joins through this node. `from` is the source address of its stream, whose port differs. */
+/**
+ * Remembers a member that joins through this node from a different host than it advertises. `from` is the source
+ * address of its TCP connection, whose port is arbitrary, so only the hosts are compared.
+ */
 export function noteJoiner(swim: SwimState, name: string, advertised: Address, from: Address): void {
   const { host } = parseAddress(from);
   if (host !== parseAddress(advertised).host) swim.reachability.joinedFrom.set(name, host);
 }
 
-/** This member is down, has left or is forgotten. */
+/** Called when a member is down or has left. Reports it if it is down and `noteJoiner`'s doubt was never cleared. */
 export function reportUnreachedJoiner(swim: SwimState, record: MemberRecord): void {
   const from = swim.reachability.joinedFrom.get(record.name);
   if (from === undefined) return;

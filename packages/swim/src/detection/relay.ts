@@ -1,14 +1,20 @@
+// This node's part as a relay in another member's indirect probe (SWIM §4.1).
+//
+// A member whose ping got no ack sends an `indirect-ping` to a few relays. Each relay pings the target under its own
+// sequence number, and forwards the ack under the requester's. If the target does not respond in time, the relay sends
+// a nack, which shows the requester that its own network is working (Lifeguard §IV-A).
 import { invariant, type Address } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
 import { sendDatagram } from '../dissemination/gossip.ts';
 import { encodePing, newSequence, probeTimeoutMs } from './ping.ts';
 import { drop, type SwimState } from '../protocol/state.ts';
 
-// Probes on behalf of other members: this node pings their target, and sends them its ack or a nack. SWIM §4.1,
-// Lifeguard §IV-A.
-
+/** This node relays at most this many probes concurrently. */
 const relaysMax = 1_024;
 
+/**
+ * Pings a target on behalf of the member at `from`, provided that this node lists the target at the requested address.
+ */
 export function onIndirectPing(
   swim: SwimState,
   request: Extract<Message, { type: 'indirect-ping' }>,
@@ -29,13 +35,14 @@ export function onIndirectPing(
   deadlines.set(`${request.nack ? 'relay' : 'relay-end'}:${sequence}`, now + probeTimeoutMs(swim, target));
 }
 
-/** False: the ack does not belong to a relayed probe. */
+/** Forwards the target's ack to the requester. Returns false if the ack does not belong to a relayed probe. */
 export function onRelayedAck(swim: SwimState, sequence: number, from: Address): boolean {
   const relayed = swim.probing.relayed.get(sequence);
   if (relayed === undefined) return false;
   const { list } = swim;
   const member = list.at(from);
   const target = list.at(relayed.target);
+  // Drop an ack from a different member. An unknown source is taken to be another address of the target.
   if (from !== relayed.target && member !== undefined && member !== target) {
     drop(swim, 'source');
     return true;
@@ -58,7 +65,7 @@ export function expireRelay(swim: SwimState, sequence: number): void {
   swim.deadlines.set(`relay-end:${sequence}`, swim.now + swim.config.probeIntervalMs);
 }
 
-/** The time in which a late ack is still forwarded has passed. */
+/** Forgets a relayed probe. An ack that arrives after this is no longer forwarded. */
 export function endRelay(swim: SwimState, sequence: number): void {
   swim.probing.relayed.delete(sequence);
 }

@@ -1,3 +1,12 @@
+// Decides when to exchange member lists with a peer over TCP (a "push-pull"), and builds the lists that this node
+// sends. These exchanges repair whatever gossip has missed. sync.ts merges the lists that arrive.
+//
+// This file starts an exchange in three cases:
+// - Periodically, with a random member.
+// - When a peer's ack carries a different "digest", which is a checksum of the live members and their incarnations.
+//   Every probe compares digests, so an incomplete list is usually repaired long before the next periodic exchange.
+// - During a "rush", when members join faster than gossip can announce them (gossip.ts). This uses a cheaper form of
+//   exchange, a "comparison", in which the peer returns only the members that this node lacks.
 import { fraction, type Address, type Millis } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
 import { isLive, type MemberRecord } from '../membership/members.ts';
@@ -5,21 +14,20 @@ import { pushPullIntervalMs, scaledByMembers } from '../protocol/rules.ts';
 import { localSerfState } from '../serf/layer.ts';
 import { emit, nextTicket, type Exchange, type SwimState } from '../protocol/state.ts';
 
-// When this member exchanges whole lists (push-pull): from time to time with a random member, and with members whose
-// digest differs. So an incomplete list is complete again within one probe cycle. `sync.ts` merges the lists.
-
 export type PushPull = Extract<StreamMessage, { type: 'push-pull' }>;
-/**
- * Up to this many members, no periodic exchange is skipped, because it costs little. Above, the interval also grows.
- */
+/** Up to this many members, an exchange is cheap, so no periodic exchange is skipped. */
 const smallMembersMax = 32;
 /** At most this many periodic exchanges in a row are skipped because digests are equal. */
 const skippedMax = 3;
-/** The ages of more failures do not fit into the header of a list. */
+/** A list carries the ages of at most this many failures, because more would not fit into its header. */
 const agesMax = 16_000;
-/** The age in seconds of a failed member that was forced out. For 0.6.0, such a failure has expired. */
+/**
+ * The special age, in seconds, that marks a failed member as "forced out": removed by `forget` or Serf's `force-leave`.
+ * Release 0.6.0 reads it as a real age, and so treats the failure as expired.
+ */
 const forcedOutAge = 0xffff_ffff;
 
+/** Schedules the first periodic exchange at a random fraction of the interval, so that members don't act in step. */
 export function startPushPull(swim: SwimState): void {
   const { config, random, deadlines, now } = swim;
   swim.sync.firstShare = fraction(random);
@@ -27,8 +35,9 @@ export function startPushPull(swim: SwimState): void {
 }
 
 /**
- * The interval is over. The first interval was chosen before the size of the cluster was known, so it may be too
- * short. Then the exchange is postponed.
+ * Called when the timer for the periodic exchange fires. The first delay was chosen before the size of the cluster was
+ * known, and larger clusters have longer intervals. So the first exchange may be postponed, to the same fraction of the
+ * longer interval.
  */
 export function onPushPullDue(swim: SwimState): void {
   const { config, deadlines, now, list } = swim;
@@ -37,17 +46,19 @@ export function onPushPullDue(swim: SwimState): void {
   const intervalMs = pushPullIntervalMs(config.pushPullIntervalMs, list.liveCount);
   const restMs = share * (intervalMs - config.pushPullIntervalMs);
   if (restMs > 0) deadlines.set('push-pull', now + restMs);
-  else if (skipsExchange(swim)) deadlines.set('push-pull', now + intervalMs);
+  else if (decideToSkipExchange(swim)) deadlines.set('push-pull', now + intervalMs);
   else pushPullRound(swim);
 }
 
 /**
- * Whether to skip this exchange, because the list is long and digests are equal. Some exchanges take place
- * nevertheless, because digests contain only live members and can be equal by chance. Small lists cost little, and an
- * exchange also ends suspicions and corrects addresses. Serf agents send no digests and need more data than the
- * members.
+ * Returns true if this periodic exchange should be skipped, and counts the skips. A large cluster skips exchanges while
+ * recent digests have matched, but only `skippedMax` in a row, because digests cover only live members and can match by
+ * chance.
+ *
+ * A small cluster never skips, because the exchange is cheap and also ends suspicions and corrects addresses. Nor does
+ * a cluster with Serf agents, which send no digests and need the Serf state that comes with the list.
  */
-function skipsExchange(swim: SwimState): boolean {
+function decideToSkipExchange(swim: SwimState): boolean {
   const { now, config, list } = swim;
   const isAgreed = now - swim.sync.agreedAt <= 2 * config.probeIntervalMs;
   const isCostly = list.liveCount > smallMembersMax && !list.hasSerfAgents;
@@ -55,11 +66,11 @@ function skipsExchange(swim: SwimState): boolean {
   return swim.sync.skipped > 0;
 }
 
-/** Periodic exchange with a random member. */
+/** Exchanges lists with a random alive member, and restarts the timer for the periodic exchange. */
 export function pushPullRound(swim: SwimState): void {
   const { config, deadlines, now, list } = swim;
-  // The name guard can ask for a round even if there are no periodic ones. With an interval of 0, that round would
-  // never end.
+  // name-guard.ts and sleep.ts call this even if periodic exchanges are disabled. A timer with an interval of 0 would
+  // then fire in an endless loop.
   if (config.pushPullIntervalMs > 0) {
     deadlines.set('push-pull', now + pushPullIntervalMs(config.pushPullIntervalMs, list.liveCount));
   }
@@ -67,8 +78,11 @@ export function pushPullRound(swim: SwimState): void {
   if (peer !== undefined) exchangeLists(swim, peer.address);
 }
 
-/** Starts one exchange; returns its ticket. */
-export function exchangeLists(swim: SwimState, to: Address, join = false, isRejoin = false): number {
+/**
+ * Starts an exchange of whole lists, and returns the ticket that identifies its reply. `join` marks it as part of a
+ * join. `isRejoin` says that this node is returning to its own cluster, and so must not skip the user events it missed.
+ */
+export function exchangeLists(swim: SwimState, to: Address, { join = false, isRejoin = false } = {}): number {
   const isFirst = join && swim.now < swim.sync.newUntil;
   return startExchange(swim, { to, join, isFirst, isRejoin }, localList(swim, join));
 }
@@ -81,7 +95,10 @@ function startExchange(swim: SwimState, exchange: Exchange, message: PushPull): 
   return ticket;
 }
 
-/** Asks another member only for those that this one does not know. */
+/**
+ * Starts a comparison: sends a 4-byte hash of each live member that this node knows, so that the peer can respond with
+ * only the others. Serf agents don't support this.
+ */
 export function compareLists(
   swim: SwimState,
   peer = swim.list.sampleLive(1, ({ status }) => status === 'alive')[0],
@@ -91,11 +108,14 @@ export function compareLists(
   startExchange(
     swim,
     { to: peer.address, join: false, compares: true },
-    { ...differences([self]), known: list.hashes() },
+    { ...partialList([self]), known: list.hashes() },
   );
 }
 
-/** A grp member has sent an ack with the digest of its list. */
+/**
+ * Handles the digest in a grp member's ack. If it differs from ours, exchanges whole lists. If it is too early for that
+ * and there has recently been a rush, starts a comparison instead.
+ */
 export function onDigest(swim: SwimState, peer: MemberRecord, digest: number): void {
   const { list, now, gossip } = swim;
   if (digest === list.digest >>> 0) swim.sync.agreedAt = now;
@@ -103,8 +123,10 @@ export function onDigest(swim: SwimState, peer: MemberRecord, digest: number): v
 }
 
 /**
- * The list of a member differs from this one. Shortly after a change of this list, that means nothing. Later, one of the
- * two lists is incomplete. Exchanges of longer lists cost more, so they are rarer. True: an exchange has started.
+ * Called when a peer's list is known to differ from ours. Returns true if it has started an exchange.
+ *
+ * Shortly after our list has changed, a difference is expected, because the news is still spreading. Later, it means
+ * that one list is incomplete. These exchanges are rate-limited, more strictly for long lists, which cost more to send.
  */
 export function onDifference(swim: SwimState, peer: MemberRecord): boolean {
   const { list, now, changedAt, config } = swim;
@@ -114,12 +136,18 @@ export function onDifference(swim: SwimState, peer: MemberRecord): boolean {
   return true;
 }
 
-/** Messages need log n rounds to reach all members. */
+/** How long to allow for news to reach all members. It grows with log n, like the number of gossip rounds needed. */
 function spreadMs(swim: SwimState): Millis {
   return scaledByMembers(swim.config.digestSyncMinMs, swim.list.liveCount);
 }
 
-/** In a join, it also has the failures of which this member has only heard, so that they outlast the next deploy. */
+/**
+ * Builds this node's whole list for an exchange. `ages` has one entry for each dead node, in the same order: the
+ * seconds since it failed.
+ *
+ * For a join, the list also includes the failures that this node only knows from other lists (reconnect.ts), so that
+ * they are still remembered after a deploy has replaced every member.
+ */
 export function localList(swim: SwimState, join: boolean): PushPull {
   const records = [...swim.list.all()].filter(isPassedOn);
   const heard = join ? [...swim.reconnect.heard.values()] : [];
@@ -139,11 +167,12 @@ export function localList(swim: SwimState, join: boolean): PushPull {
 /** A dead entry in the list of a peer. */
 export interface Failure {
   readonly node: NodeState;
-  /** 0 if the peer sends no ages. */
+  /** How long ago the member failed, or 0 if the peer sent no age for it. */
   readonly ageMs: Millis;
   readonly isForcedOut: boolean;
 }
 
+/** Returns the dead entries of a peer's list, each paired with its age. */
 export function failuresIn({ nodes, ages = new Uint8Array(0) }: PushPull): readonly Failure[] {
   const view = new DataView(ages.buffer, ages.byteOffset, ages.length);
   const dead = nodes.filter(({ state }) => state === 'dead');
@@ -157,12 +186,13 @@ function hasFailed({ status, isForcedOut }: MemberRecord): boolean {
   return status === 'down' || isForcedOut;
 }
 
+/** Whether to include a member in a list. After a long pause, live members are withheld until confirmed (sleep.ts). */
 function isPassedOn({ status, isOutdated }: MemberRecord): boolean {
   return !isOutdated || !isLive(status);
 }
 
-/** A list without the state of the protocol above. */
-export function differences(members: readonly MemberRecord[]): PushPull {
+/** Builds a list of only these members, without Serf's state, for the request or the response of a comparison. */
+export function partialList(members: readonly MemberRecord[]): PushPull {
   return {
     type: 'push-pull',
     join: false,
@@ -171,7 +201,10 @@ export function differences(members: readonly MemberRecord[]): PushPull {
   };
 }
 
-/** A member as other members receive it. It is the received object if possible, because that is already encoded. */
+/**
+ * Converts a record to its entry in a list. If the object that this node received (`facts`) is still accurate, it is
+ * reused, because it has already been encoded.
+ */
 function stateOf({ facts, name, address, meta, incarnation, versions, status, isForcedOut }: MemberRecord): NodeState {
   const state = status === 'down' || isForcedOut ? 'dead' : status;
   if (facts.state === state && facts.incarnation === incarnation) return facts as NodeState;

@@ -1,25 +1,29 @@
+// The queue of encoded messages that are waiting to be gossiped (SWIM §4.1). gossip.ts takes messages from it to fill
+// each outgoing datagram. A message stays queued until it has been sent a given number of times.
+//
+// Messages that have been sent least often go first, and among those the newest. Each message has a key, such as the
+// name of the member that it is about, and replaces any older message with the same key.
 import { invariant } from '@grp/core';
 import { partOverheadBytes } from '@grp/memberlist-wire';
 
-/** Most messages in one datagram. */
+/** One datagram takes at most this many messages from the queue. */
 const partsMax = 64;
-/** After this many messages that do not fit into the rest of a datagram, it counts as full. */
+/** A datagram is treated as full once this many messages have been too large for its remaining space. */
 const misfitsMax = 8;
 
-/** Messages that were sent equally often, with their keys; the newest comes last. */
+/** The messages that have been sent the same number of times, oldest first. `keys[i]` is the key of `parts[i]`. */
 interface Level {
   readonly keys: string[];
   readonly parts: Uint8Array[];
 }
 
-/**
- * Messages that wait to be passed on. A newer message replaces an older one with the same key. Messages that were sent
- * least often go first, and among those the newest (SWIM §4.1).
- */
 export class GossipQueue {
   readonly #keys = new Set<string>();
   readonly #limit: number;
-  /** By the number of sends. There is no object for each message, because reading thousands of them would take long. */
+  /**
+   * `#levels[n]` holds the messages that have been sent n times. Levels use parallel arrays, because reading thousands
+   * of objects, one for each message, would be slow.
+   */
   readonly #levels: Level[] = [];
 
   constructor(limit: number) {
@@ -32,9 +36,9 @@ export class GossipQueue {
 
   add(key: string, part: Uint8Array): void {
     this.drop(key);
-    // A full queue drops the oldest of the messages that were sent most often, because others probably have it.
-    const spare = this.#keys.size < this.#limit ? undefined : this.#levels.findLast(({ keys }) => keys.length > 0);
-    if (spare !== undefined) this.#keys.delete(remove(spare, 0));
+    // A full queue evicts the oldest of the messages that were sent most often, since others probably have it by now.
+    const evictFrom = this.#keys.size < this.#limit ? undefined : this.#levels.findLast(({ keys }) => keys.length > 0);
+    if (evictFrom !== undefined) this.#keys.delete(remove(evictFrom, 0));
     this.#keys.add(key);
     this.#put(0, key, part);
     invariant(this.#keys.size <= this.#limit, 'the gossip queue keeps its limit');
@@ -53,8 +57,9 @@ export class GossipQueue {
   }
 
   /**
-   * The messages for one datagram: at most `bytes`, including their overhead. `counted` is false for a receiver that is
-   * down, so that this does not count as one of the sends to live members.
+   * Returns the messages for one datagram, at most `bytes` in total including their overhead. A message leaves the
+   * queue once it has been sent `sendsMax` times. Pass `counted` as false for a receiver that is down, so that it does
+   * not use up the sends that are meant for live members.
    */
   take(bytes: number, sendsMax: number, counted: boolean): Uint8Array[] {
     const taken: Uint8Array[] = [];
@@ -74,6 +79,7 @@ export class GossipQueue {
         if (counted) sent.push({ key: remove(level, at), sends: sends + 1 });
       }
     }
+    // Requeue only after the loop above, which would otherwise find the same message again on the next level.
     for (const [index, { key, sends }] of sent.entries()) {
       if (sends < sendsMax) this.#put(sends, key, taken[index] as Uint8Array);
       else this.#keys.delete(key);
@@ -88,7 +94,7 @@ export class GossipQueue {
   }
 }
 
-/** Removes a message, and returns its key. Usually, it is the last one. */
+/** Removes the message at an index, and returns its key. Removing the last message is the common case, and is fast. */
 function remove({ keys, parts }: Level, at: number): string {
   const key = keys[at] as string;
   if (at === keys.length - 1) {

@@ -1,29 +1,40 @@
+// Spreads news, such as a join, a suspicion or a user event, to the other members (SWIM §4.1).
+//
+// `spread` puts a message into the gossip queue. From there it travels in two ways, until it has been sent often
+// enough:
+// - In gossip rounds, which send datagrams to a few random members for as long as the queue is not empty.
+// - Piggybacked on the pings and acks that this node sends anyway.
+//
+// In a small cluster, an "urgent" message is also sent directly to every live member, at the end of the machine's
+// current step. This is mostly used for news that originates at this node.
+//
+// When many members join together (a "rush"), gossiping each join would take a minute to reach everyone in a large
+// cluster. Members then fetch the entries that they lack from each other (`compareLists` in exchange.ts).
 import { fraction, pick, type Address, type Millis } from '@grp/core';
 import { crcOverheadBytes, encodeMessage, partOverheadBytes } from '@grp/memberlist-wire';
 import type { MemberFacts, MemberRecord } from '../membership/members.ts';
 import { retransmitLimit } from '../protocol/rules.ts';
 import { emit, type SwimState } from '../protocol/state.ts';
 
-// How news reaches the other members: in gossip rounds, piggybacked on probes, or at once. SWIM §4.1.
-
-/** More joins in a second are a rush. */
+/** More than this many joins within a second are a rush. */
 const joinsMax = 16;
-/** The hashes of more members do not fit into one request. */
+/** `compareLists` sends a hash for each member, and at most this many fit into its request. */
 const hashesMax = 16_000;
-/** Up to this many members, single messages about joins also arrive soon in a rush. */
+/** Up to this many members, gossip is fast enough even in a rush, so each join is still gossiped. */
 const gossipMembersMax = 128;
 
 interface SpreadOptions {
+  /** In a small cluster, also send the message directly to all live members at the end of this step. */
   readonly urgent?: boolean;
+  /**
+   * Repeat an urgent send one gossip interval later, since a member that missed it would be alone with a wrong list.
+   */
   readonly twice?: boolean;
+  /** Also send an urgent message to this address, whatever the size of the cluster. */
   readonly alsoTo?: Address;
 }
 
-/**
- * Queues a message for gossip. With `urgent`, it is also sent to all live members at the end of this step if the
- * cluster is small, and always to `alsoTo`. With `twice`, it is sent again one gossip interval later, because a
- * member that missed it would be the only one with a wrong list.
- */
+/** Queues an encoded message for gossip. It replaces any queued message with the same key. */
 export function spread(
   swim: SwimState,
   key: string,
@@ -40,9 +51,8 @@ export function spread(
 }
 
 /**
- * Notifies the others of a member that has joined or returned, unless they know of it already. In a rush, single
- * messages would need a minute to reach all members of a large cluster. So this member compares its list with others
- * instead.
+ * Gossips that a member has joined or returned, unless `isKnown` says that the others know already. Also detects a
+ * rush, and then schedules a comparison of lists. In a large cluster, the comparison replaces the gossip.
  */
 export function spreadJoin(
   swim: SwimState,
@@ -56,7 +66,8 @@ export function spreadJoin(
     swim.gossip.joins = 0;
   }
   const canCompare = liveCount > config.broadcastMembersMax && liveCount <= hashesMax && !list.hasSerfAgents;
-  const isRush = ++swim.gossip.joins > joinsMax && canCompare;
+  swim.gossip.joins++;
+  const isRush = swim.gossip.joins > joinsMax && canCompare;
   if (!isKnown && !(isRush && liveCount > gossipMembersMax)) spreadAlive(swim, record, urgent);
   if (!isRush) return;
   swim.gossip.rushAt = now;
@@ -65,18 +76,18 @@ export function spreadJoin(
   }
 }
 
-/** Passes on that another member is alive, unless this node has only old news of it. */
+/** Gossips that another member is alive, unless this node's information predates a long pause (sleep.ts). */
 export function spreadAlive(swim: SwimState, record: MemberRecord, urgent: boolean): void {
   if (!record.isOutdated) spread(swim, record.name, encodeAlive(record), { urgent });
 }
 
-/** Sends the messages with `twice` again. */
+/** Makes the messages that were spread with `twice` urgent again, for their second send. */
 export function repeatUrgent(swim: SwimState): void {
   swim.gossip.urgent.push(...swim.gossip.repeated);
   swim.gossip.repeated = [];
 }
 
-/** Sends a datagram. With `piggyback`, the rest of it is filled with gossip. */
+/** Sends these messages in one datagram. With `piggyback`, its remaining space is filled with queued gossip. */
 export function sendDatagram(
   swim: SwimState,
   to: Address,
@@ -93,28 +104,30 @@ export function sendDatagram(
 }
 
 /**
- * One gossip round: sends the messages that were sent least often to a few members and to one that was declared down
- * recently.
+ * Runs one gossip round: sends queued messages to a few random live members, and sometimes to a member that was
+ * recently declared down.
  */
 export function gossipRound(swim: SwimState): void {
   const { gossipFanout, gossipToDownMs, gossipIntervalMs } = swim.config;
-  for (const { address } of swim.list.sampleLive(gossipFanout)) sendNews(swim, address, true);
+  for (const { address } of swim.list.sampleLive(gossipFanout)) sendNews(swim, address, { counted: true });
   const recent = drawDown(swim, gossipFanout, gossipToDownMs);
-  if (recent !== undefined) sendNews(swim, recent.address, false);
-  if (swim.list.live().length === 0) swim.gossip.queue.clear(); // there are no receivers; new members get the whole list anyway
+  if (recent !== undefined) sendNews(swim, recent.address, { counted: false });
+  // If there is nobody to tell, discard the news. A member that joins later gets the whole list anyway.
+  if (swim.list.live().length === 0) swim.gossip.queue.clear();
   if (swim.gossip.queue.size > 0) swim.deadlines.set('gossip', swim.now + gossipIntervalMs);
 }
 
 /**
- * Chooses a member that was declared down recently, so that it can refute. Each such member should hear from as many
- * members per round as a live one. So in a large cluster, only a few members send to it.
+ * Sometimes picks a member that was recently declared down, so that it hears of this and can refute. Each such member
+ * should get about as much gossip per round as a live one, so it is picked with a probability of `fanout` divided by
+ * the number of live members.
  */
 function drawDown(swim: SwimState, fanout: number, recentMs: Millis): MemberRecord | undefined {
   const { list, random, now } = swim;
   if (list.down.size === 0) return undefined;
   const share = fanout / Math.max(1, list.live().length);
   const draw = fraction(random);
-  if (draw >= share * list.down.size) return undefined; // the usual case, in which no member is checked
+  if (draw >= share * list.down.size) return undefined; // the usual case, which avoids the scan below
   const recent = [...list.down.values()].filter(({ changedAt }) => now - changedAt < recentMs);
   return draw < share * recent.length ? pick(random, recent) : undefined;
 }
@@ -123,12 +136,14 @@ function sendsMax(swim: SwimState): number {
   return retransmitLimit(swim.config.retransmitFactor, swim.list.liveCount);
 }
 
-function sendNews(swim: SwimState, to: Address, counted: boolean): void {
+function sendNews(swim: SwimState, to: Address, { counted }: { counted: boolean }): void {
   const parts = swim.gossip.queue.take(swim.datagramBytes - crcOverheadBytes, sendsMax(swim), counted);
   if (parts.length > 0) emit(swim, { type: 'send', to, parts, crc: true });
 }
 
-/** Ends a step: sends its urgent messages, packed into few datagrams. */
+/**
+ * Called at the end of a step. Sends the step's urgent messages, packed into as few datagrams as their order allows.
+ */
 export function sendUrgent(swim: SwimState): void {
   const everyone = new Set<Address>();
   if (swim.list.liveCount <= swim.config.broadcastMembersMax) {
@@ -147,6 +162,7 @@ function sendPacked(swim: SwimState, to: Address, parts: readonly Uint8Array[]):
   let room = swim.datagramBytes - crcOverheadBytes;
   for (const part of parts) {
     const size = part.length + partOverheadBytes;
+    // memberlist's compound message stores the number of its parts in one byte.
     if (packed.length > 0 && (size > room || packed.length === 255)) {
       emit(swim, { type: 'send', to, parts: packed, crc: true });
       packed = [];
@@ -158,7 +174,7 @@ function sendPacked(swim: SwimState, to: Address, parts: readonly Uint8Array[]):
   emit(swim, { type: 'send', to, parts: packed, crc: true });
 }
 
-/** Encoded messages alive, because members pass on what they have received. */
+/** Caches encoded `alive` messages by the received data (`facts`), because members mostly forward that unchanged. */
 const aliveMessages = new WeakMap<MemberFacts, Uint8Array>();
 
 export function encodeAlive({ facts, incarnation }: Pick<MemberRecord, 'facts' | 'incarnation'>): Uint8Array {
@@ -171,7 +187,9 @@ export function encodeAlive({ facts, incarnation }: Pick<MemberRecord, 'facts' |
   return part;
 }
 
-/** The end of one start of a member. If `from` is its own name, it has left. */
+/**
+ * Encodes the message that one run of a member has ended. If `from` is the member's own name, it means that it left.
+ */
 export function encodeDead(
   { name: node, incarnation, startedAt = 0 }: Pick<MemberRecord, 'name' | 'incarnation' | 'startedAt'>,
   from: string,

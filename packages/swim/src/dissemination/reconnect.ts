@@ -1,3 +1,9 @@
+// Keeps pinging failed members, so that the cluster reunites after a partition. If one responds, the two exchange
+// lists.
+//
+// There are two kinds of candidates: members that are down in this node's list, and "heard failures". A heard failure
+// is a member that had failed before this node could meet it, and that it knows only as a dead entry in a peer's list.
+// Seeds that are missing from the list are handled separately, by joiner.ts.
 import { pick } from '@grp/core';
 import { encodeMessage, type NodeState } from '@grp/memberlist-wire';
 import { scheduleHeal } from '../membership/departure.ts';
@@ -8,15 +14,15 @@ import { newSequence, startProbe } from '../detection/ping.ts';
 import { understands } from '../protocol/rules.ts';
 import type { SwimState } from '../protocol/state.ts';
 
-// Which failed members this one tries to reach again, so that the cluster is complete after a partition: those that are
-// down in its list, and those that had failed before it knew them. `joiner.ts` contacts missing seeds.
-
-/** The most failures that a member keeps from the lists of others. The latest ones stay. */
+/** This node keeps at most this many heard failures, preferring the most recent. */
 const heardFailuresMax = 128;
-/** The attempts choose in turn among so many of the latest failures. So old ones keep a third of all attempts. */
+/**
+ * Attempts take turns to pick from the 2 latest failures, the 8 latest, and all of them. This favours recent failures,
+ * while old ones still have a chance in every third attempt.
+ */
 const windows = [2, 8, Infinity];
 
-/** Pings one failed member. If it responds, both exchange their lists. */
+/** Pings one failed member. Runs every `healIntervalMs` for as long as there are any. */
 export function heal(swim: SwimState): void {
   const { list, reconnect, random } = swim;
   if (swim.leaving) return;
@@ -33,7 +39,10 @@ export function heal(swim: SwimState): void {
   if (list.down.size + reconnect.heard.size > 0) scheduleHeal(swim);
 }
 
-/** The ping names the member, so another process at its address does not respond. */
+/**
+ * Pings a heard failure, which has no record and so cannot have a normal probe. The ping names the member, so that a
+ * different process that now has its address does not respond.
+ */
 function pingHeard(swim: SwimState, { name: node, address }: NodeState): void {
   const sequence = newSequence(swim);
   const source = { address: swim.self.address, name: swim.self.name };
@@ -41,7 +50,9 @@ function pingHeard(swim: SwimState, { name: node, address }: NodeState): void {
   sendDatagram(swim, address, [encodeMessage({ type: 'ping', sequence, node, source })], { piggyback: false });
 }
 
-/** False: the ack does not respond to the last ping of `pingHeard`. */
+/**
+ * Exchanges lists with a heard failure that has responded. Returns false if the ack is not for the last `pingHeard`.
+ */
 export function onHeardAck(swim: SwimState, sequence: number): boolean {
   const { ping } = swim.reconnect;
   if (ping?.sequence !== sequence) return false;
@@ -51,10 +62,11 @@ export function onHeardAck(swim: SwimState, sequence: number): boolean {
 }
 
 /**
- * Remembers the dead members of a list that this one does not know. Example: during a partition, a deploy replaces all
- * members of one side. The other side knows none of the new addresses, so only the new members can end the split.
+ * Remembers the dead members in a peer's list that this node does not know. Suppose that a deploy replaces all members
+ * on one side of a partition. The other side knows none of the new addresses, so only the new members can end the
+ * split, and they need the addresses that their predecessors knew.
  *
- * Invariant: a failure keeps its age when it is passed on, so it expires however often the members are replaced.
+ * A failure keeps its age when it is passed on, so that it eventually expires, however often members are replaced.
  */
 export function noteHeardFailures(swim: SwimState, failures: readonly Failure[]): void {
   const { heard } = swim.reconnect;

@@ -1,10 +1,21 @@
-// Merges the lists of other members into this one, and joins a cluster by an exchange with each seed.
+// Merges the member lists that peers send over TCP, and joins a cluster. exchange.ts decides when to send lists.
+//
+// In an exchange (a "push-pull"), the initiator sends its list. The peer merges it and responds with its own list
+// (`onPushPull`), which the initiator merges in turn (`onExchangeReply`). Each entry goes through the same rules as a
+// gossiped message (claims.ts), except that a member that is dead in the peer's list only becomes a suspect here.
+//
+// A join is one such exchange with each seed, all in parallel, and is complete when all of them have ended. Joins and
+// exchanges are identified by numbers, called tickets.
+//
+// A list also carries Serf's state, which includes recent user events. A node that is new to the cluster skips those,
+// because they were sent before its time. A node that returns to its own cluster delivers the ones that it has missed.
+// `isNewHere` tells the two cases apart.
 import type { Address } from '@grp/core';
 import type { NodeState, StreamMessage } from '@grp/memberlist-wire';
 import { isKnownAlive, isOtherStart, onAlive, onDead, onSuspect } from '../membership/claims.ts';
-import { differences, exchangeLists, failuresIn, localList, type PushPull } from './exchange.ts';
+import { exchangeLists, failuresIn, localList, partialList, type PushPull } from './exchange.ts';
 import { isLive, readMeta } from '../membership/members.ts';
-import { isRightlyAccused, noteJoiner } from '../detection/reachability.ts';
+import { acceptAccusationIfUnreached, noteJoiner } from '../detection/reachability.ts';
 import { noteHeardFailures } from './reconnect.ts';
 import { protocolSpoken, understands } from '../protocol/rules.ts';
 import { repeatPrune } from '../serf/intents.ts';
@@ -12,17 +23,18 @@ import { mergeSerfState } from '../serf/layer.ts';
 import { noteCurrent } from '../detection/sleep.ts';
 import { drop, emit, type Exchange, type Join, type SwimState } from '../protocol/state.ts';
 
-/** Exchanges lists with all seeds at the same time. */
+/** Starts an exchange with each seed. `isBackground` means that the node is looking for missing seeds by itself. */
 export function startJoin(swim: SwimState, ticket: number, addresses: readonly Address[], isBackground = false): void {
-  const isRejoin = isBackground && swim.sync.newUntil < Infinity; // it has known other members
+  // `newUntil` is infinite only until this node first meets another member.
+  const isRejoin = isBackground && swim.sync.newUntil < Infinity;
   const join: Join = { ticket, open: new Map(), contacted: [], failed: [] };
   swim.sync.joins.add(join);
   for (const address of new Set(addresses)) {
-    if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, true, isRejoin), address);
+    if (address !== swim.self.address) join.open.set(exchangeLists(swim, address, { join: true, isRejoin }), address);
   }
 }
 
-/** The application no longer waits, so seeds without a response count as failed. */
+/** Called when a join times out. Seeds that have not responded yet are recorded as failed, with this reason. */
 export function endJoin(swim: SwimState, ticket: number, reason: string): void {
   for (const join of swim.sync.joins) {
     if (join.ticket !== ticket) continue;
@@ -33,7 +45,8 @@ export function endJoin(swim: SwimState, ticket: number, reason: string): void {
 
 /** Reports the result of each join whose exchanges have all ended. */
 export function settleJoins(swim: SwimState): void {
-  if (swim.rival?.state === 'asked') return; // it is still unclear whether another member has this node's name
+  // Don't report success while name-guard.ts is still checking whether another member has this node's name.
+  if (swim.rival?.state === 'asked') return;
   for (const join of swim.sync.joins) {
     if (join.open.size > 0) continue;
     swim.sync.joins.delete(join);
@@ -42,7 +55,10 @@ export function settleJoins(swim: SwimState): void {
   }
 }
 
-/** The end of an exchange, which may be one of lists. True: a seed of a join has responded. */
+/**
+ * Handles the outcome of an exchange that this node started: the peer's message, or a string that says why there is
+ * none. Ignores tickets that are not from a list exchange. Returns true if a seed of a pending join has responded.
+ */
 export function onExchangeReply(swim: SwimState, ticket: number, outcome: StreamMessage | string): boolean {
   const exchange = swim.sync.exchanges.get(ticket);
   if (exchange === undefined) return false;
@@ -56,7 +72,7 @@ export function onExchangeReply(swim: SwimState, ticket: number, outcome: Stream
   return join !== undefined && reason === undefined;
 }
 
-/** Merges the list of the peer. Undefined, or why this was not possible. */
+/** Merges the list in a peer's response. Returns undefined on success, and otherwise the reason for the failure. */
 function mergeReply(swim: SwimState, exchange: Exchange, outcome: StreamMessage | string): string | undefined {
   if (typeof outcome === 'string') return outcome;
   if (outcome.type === 'error') return outcome.message;
@@ -64,31 +80,38 @@ function mergeReply(swim: SwimState, exchange: Exchange, outcome: StreamMessage 
   const { self } = swim;
   const { incarnation } = self;
   const problem = mergeList(swim, outcome, exchange);
+  // A seed has responded, so no later join is this node's first.
   if (problem === undefined && exchange.join) swim.sync.newUntil = -Infinity;
-  if (problem === undefined && self.incarnation !== incarnation) contradict(swim, exchange);
+  if (problem === undefined && self.incarnation !== incarnation) sendRefutation(swim, exchange);
   return problem;
 }
 
 /**
- * The peer lists this node as down or left, or lists an earlier start with a higher incarnation. Datagrams with the
- * refutation may be dropped, because the others do not know this address yet. So the lists are exchanged again.
+ * Called when merging a response has made this node refute. For example, the peer listed it as down or left, or listed
+ * an earlier run of it with a higher incarnation. The others may not know this node's address yet, and would then drop
+ * the datagrams with the refutation. So a second exchange delivers it over TCP, at most once per `digestSyncMinMs`.
  */
-function contradict(swim: SwimState, { to, join }: Exchange): void {
+function sendRefutation(swim: SwimState, { to, join }: Exchange): void {
   const { now, config } = swim;
   if (now < swim.sync.contradictAt) return;
   swim.sync.contradictAt = now + config.digestSyncMinMs;
-  exchangeLists(swim, to, join, true);
+  exchangeLists(swim, to, { join, isRejoin: true });
 }
 
-/** Responds to an exchange. The member's list is merged first, so that the response includes its news. */
+/**
+ * Responds to an exchange that a peer has started. The peer's list is merged first, so that the response reflects it,
+ * for example with a refutation. If the request has `known` hashes, the response holds only members that the peer
+ * lacks.
+ */
 export function onPushPull(swim: SwimState, ticket: number, from: Address, message: PushPull): void {
   const problem = mergeList(swim, message);
   if (problem !== undefined) {
-    drop(swim, 'push-pull-versions'); // a peer must not choose the name of a counter
+    // Count this under a fixed name. `problem` contains text from the peer, which must not be able to create counters.
+    drop(swim, 'push-pull-versions');
     emit(swim, { type: 'answer', ticket, message: { type: 'error', message: `${problem} (${from})` } });
     return;
   }
-  // A grp member is the first in its own list.
+  // A grp member puts itself first in its list.
   const [sender] = message.nodes;
   const isFull = swim.list.liveCount >= swim.config.membersMax;
   if (message.join && isFull && sender !== undefined && swim.list.get(sender.name) === undefined) {
@@ -99,23 +122,27 @@ export function onPushPull(swim: SwimState, ticket: number, from: Address, messa
     noteJoiner(swim, sender.name, sender.address, from);
   }
   const { known, join } = message;
-  const response = known === undefined ? localList(swim, join) : differences(swim.list.missingIn(known));
+  const response = known === undefined ? localList(swim, join) : partialList(swim.list.missingIn(known));
   emit(swim, { type: 'answer', ticket, message: response });
 }
 
 /**
- * Merges a list. Returns undefined, or the reason why it was refused. `exchange`: this node has asked for the list.
+ * Merges a peer's list into this node's. Returns undefined on success, or the reason why the whole list was refused.
+ * `exchange` is set if the list is the response to an exchange that this node started.
  */
 function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): string | undefined {
   const { nodes, userState } = message;
   const foreign = nodes.find(({ state, versions }) => isLiveState(state) && !understands(versions));
   if (foreign !== undefined) return `${foreign.name} speaks no protocol ${protocolSpoken}`;
 
-  // Only a new member skips earlier events. The other side may still receive events of the new member.
+  // Only the joining side skips earlier user events. The seed still delivers those that the new member brings along.
+  // Decide this before merging, because it depends on which members this node knew beforehand.
   const skipsEvents = exchange !== undefined && isNewHere(swim, nodes, exchange);
   const source = sourceOf(swim, message, exchange);
   for (const node of nodes) mergeEntry(swim, node, source);
 
+  // Besides the entries themselves, merge the failures of unknown members, Serf's state, and removals by `forget`. If
+  // the peer still has a failure that was forgotten here, `repeatPrune` announces the removal again.
   const failures = failuresIn(message);
   noteHeardFailures(swim, failures);
   const left = nodes.filter(({ state }) => state === 'left');
@@ -125,16 +152,21 @@ function mergeList(swim: SwimState, message: PushPull, exchange?: Exchange): str
   return undefined;
 }
 
-/** How a list came here. */
+/** How a list reached this node, which determines how its entries are passed on. */
 interface ListSource {
   readonly isResponse: boolean;
-  /** A peer joins through this node, or this node through the peer. All members should hear of it at once. */
+  /**
+   * The list belongs to a join, in either direction. Its news is then urgent: all members should hear it immediately.
+   */
   readonly origin: boolean;
-  /** A new member must not send the received list back as gossip, and what a comparison brings is known to many. */
+  /**
+   * The other members already know these entries, so new ones are not gossiped. This applies to the first list that a
+   * lone node receives, and to the result of `compareLists`.
+   */
   readonly known: boolean;
-  /** The name under which the list's failures become suspicions. */
+  /** The member to name as the accuser when an entry of the list becomes a suspicion. */
   readonly accuser: string;
-  /** The entry of the peer itself. */
+  /** The first entry, which for a grp peer describes the peer itself. */
   readonly first: NodeState | undefined;
 }
 
@@ -153,30 +185,40 @@ function mergeEntry(swim: SwimState, node: NodeState, { isResponse, origin, know
   const { name, incarnation, state } = node;
   const record = swim.list.get(name);
   if (record?.isOutdated === true && state === 'alive') noteCurrent(swim, record);
-  if (state === 'alive' && isKnownAlive(swim, name, incarnation)) return; // most entries of long lists
+  if (state === 'alive' && isKnownAlive(swim, name, incarnation)) return; // the common case: nothing new
 
   const isAccused = state === 'suspect' || state === 'dead';
-  if (isResponse && isAccused && isOwnRun(swim, node) && isRightlyAccused(swim)) return;
+  // Don't refute an accusation of this node if the others really cannot reach it.
+  if (isResponse && isAccused && isOwnRun(swim, node) && acceptAccusationIfUnreached(swim)) return;
+  // A suspect goes through both calls, so that it is added to the list first if it is unknown.
   if (isLiveState(state)) onAlive(swim, node, { origin, known, isFirstHand: node === first });
   if (state !== 'alive') mergeAccusation(swim, node, accuser);
 }
 
-/** Whether this node enters the peer's cluster for the first time. Only a call of the application changes the cluster. */
+/**
+ * Whether this exchange brings the node into the peer's cluster for the first time. Only a join that the application
+ * has requested can move a node to a different cluster, so a rejoin never does.
+ */
 function isNewHere(swim: SwimState, nodes: readonly NodeState[], { to, join, isFirst, isRejoin }: Exchange): boolean {
   if (!join || isRejoin === true) return false;
   return isFirst === true || !isOwnCluster(swim, nodes, to);
 }
 
 /**
- * Whether this node has been in the cluster of a seed before: it knows the seed or a member that the seed knew before, or
- * one side misses a member that runs on the other. Other live members in both lists prove nothing, because the seed has
- * just merged this node's list.
+ * Whether this node has been in the seed's cluster before. `nodes` is the seed's response. Any of these is evidence:
+ * - This node knows the seed, or a member that the seed knew before this exchange.
+ * - The seed lists this run of this node as suspect, down or left.
+ * - The seed lists a member as live that this node has as down or left, or has heard of as failed.
+ *
+ * Other members that are live in both lists prove nothing, because the seed has just merged this node's list.
  */
 function isOwnCluster(swim: SwimState, nodes: readonly NodeState[], seed: Address): boolean {
   const { list, self, reconnect } = swim;
   if (list.at(seed) !== undefined) return true;
 
-  // A grp seed lists itself first, and the others as it has met them. Those that it has from this node follow this node.
+  // A grp seed lists itself first, and then the others in the order in which it met them. So it knew the entries before
+  // this node's entry already, while later ones may have come from this node. For any other seed, only the first entry
+  // is used.
   const [first] = nodes;
   const isInOrder = first?.address === seed && readMeta(first.meta).startedAt !== undefined;
   const metBeforeCount = isInOrder ? nodes.findIndex(({ name }) => name === self.name) : 1;
@@ -189,10 +231,14 @@ function isOwnCluster(swim: SwimState, nodes: readonly NodeState[], seed: Addres
   });
 }
 
-/** A member that is dead in the peer's list only becomes a suspect here, so this node checks it itself. */
+/**
+ * Merges an entry that is suspect, dead or left. A dead member only becomes a suspect here, because the peer may have
+ * been cut off from it. The exception is a dead entry about a different run of the member, which goes to `onDead`.
+ */
 function mergeAccusation(swim: SwimState, { name, incarnation, state, meta }: NodeState, from: string): void {
   const record = swim.list.get(name);
   if (record === undefined) {
+    // An unknown member that has left no longer needs to be pinged as a failure (reconnect.ts).
     const heard = swim.reconnect.heard.get(name);
     if (state === 'left' && heard !== undefined && heard.node.incarnation <= incarnation) {
       swim.reconnect.heard.delete(name);
@@ -206,6 +252,7 @@ function mergeAccusation(swim: SwimState, { name, incarnation, state, meta }: No
   else if (state === 'dead') onDead(swim, accusation);
 }
 
+/** Whether the entry describes this very process, and not an earlier run or another node with the same name. */
 function isOwnRun(swim: SwimState, { name, address, meta }: NodeState): boolean {
   const { self } = swim;
   return name === self.name && address === self.address && readMeta(meta).startedAt === self.startedAt;

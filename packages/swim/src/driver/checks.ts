@@ -1,24 +1,25 @@
-// What a program may pass to a member.
+// Run-time validation of the arguments and options that an application passes to a member.
 import type { WaitOptions } from '@grp/core';
 import { is, openChecks, required, secret, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
 import type { JoinOptions, QueryOptions, SwimEvent } from '../api.ts';
 import type { SwimOptions, SwimPorts } from '../config.ts';
 
-/** Numbers and booleans arrive as their text. */
+/** Accepts a string, and also a number or a boolean, which is later converted to a string. */
 export const textCheck: Check = is.such(
   'a string',
   (value) => ['string', 'number', 'boolean'].includes(typeof value) && !Number.isNaN(value),
 );
-/** A tag whose value is `undefined` or `null` is left out. */
+/** Accepts tags. A value may be `undefined` or `null`, in which case the tag is left out. */
 export const tagsCheck: Check = is.recordOf(
   is.such('a string', (value) => value === undefined || value === null || textCheck.holds(value)),
 );
 export const seedsCheck: Check = is.listOf(is.string);
 export const joinChecks: OptionChecks<JoinOptions> = { ...waitChecks, keepTrying: is.flag };
 
-/** `query` brings the number into its range. */
+/** Accepts a number of any size, because the query code clamps it to the valid range. */
 const amount = is.numeric(is.number({ min: -Infinity, max: Infinity }));
 
+/** The options that `createSwim` and `openSwim` have in common. */
 export const memberChecks: OptionChecks<Omit<SwimOptions, 'onError'>> = {
   name: is.string,
   tags: tagsCheck,
@@ -27,6 +28,7 @@ export const memberChecks: OptionChecks<Omit<SwimOptions, 'onError'>> = {
   config: is.recordOf(is.anything),
 };
 
+/** The options of `createSwim`. `keys` is listed only to reject it with a helpful message. */
 export const optionChecks: OptionChecks<SwimOptions & { readonly keys?: never }> = {
   ...memberChecks,
   onError: openChecks.onError,
@@ -42,7 +44,7 @@ export const portChecks: OptionChecks<SwimPorts> & Readonly<Record<string, Check
   meter: is.objectWith('drop'),
   keyring: secret(is.objectWith('seal', 'open')),
   resolve: is.function,
-  // A whole network can be passed.
+  // Allow the other properties of a network from `openNetwork`, so that it can be passed as the ports.
   ...Object.fromEntries(['self', 'bound', 'faults', 'close', 'closed'].map((name) => [name, is.anything])),
 };
 

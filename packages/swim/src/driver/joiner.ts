@@ -1,4 +1,12 @@
-// A join that retries until it succeeds: for the option `keepTrying` of `join`, and for the role of a node.
+// Joins a cluster through its seeds, and keeps retrying until that succeeds. The swim role of a grp node
+// (@grp/swim-server) uses `Joiner` directly. `join` with the option `keepTrying` uses it through `LastingJoins`.
+//
+// A `Joiner` works in two phases:
+// 1. It tries the seeds with exponential backoff until one responds. A node that is one of its own seeds may be the
+//    first node of a new cluster, so after `foundingPatienceMs` it reports that it is ready alone, and keeps trying.
+// 2. Once it has joined, it regularly contacts any seeds that are missing from the member list. The protocol itself
+//    only tries to reach members that are down, so it would never find a seed that left and came back, or one that was
+//    unreachable from the start.
 import {
   causeText,
   foundingPatienceMs,
@@ -21,68 +29,80 @@ import { checkJoined } from './requests.ts';
 /** What a `Joiner` needs. */
 export interface JoinerOptions {
   readonly swim: Pick<Swim, 'join' | 'members'>;
-  /** The user's seeds. The node is ready when one of them, or one of `remembered`, has responded. */
+  /** The seeds that the user has configured. The node is ready when one of them, or one of `remembered`, responds. */
   readonly seeds: readonly string[];
-  /** Addresses from before the restart. Without seeds, the node tries them in the background and is ready anyway. */
+  /**
+   * Addresses of members that the node knew before it restarted. If there are no seeds, the node is ready immediately
+   * and tries these addresses in the background.
+   */
   readonly remembered: readonly string[];
-  /** The node has been a member, so it has also joined when another member finds it. Default: it remembers addresses. */
+  /**
+   * Whether the node was a member before it restarted. If so, it has also joined as soon as another member finds it.
+   * The default is true if `remembered` is not empty.
+   */
   readonly wasMember?: boolean | undefined;
   /**
-   * Looks up the current addresses of the seeds. Without it, missing seeds are contacted only while there is no live
-   * member.
+   * Looks up the current addresses of the seeds. Without it, the joiner cannot tell which seeds are missing, so after
+   * the join it contacts them only while there is no other live member.
    */
   readonly resolve?: (seeds: readonly string[]) => Promise<{ readonly addresses: readonly Address[] }>;
-  /** The number of nodes with which the cluster starts (default 1). */
+  /**
+   * The number of nodes with which the cluster starts (default 1). If it is more than 1, a node is never ready alone
+   * just because its seeds are silent.
+   */
   readonly expect?: number | undefined;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
-  /** The prefix of its log events. */
+  /** The prefix of the joiner's log events. */
   readonly logPrefix: 'node' | 'swim';
-  /** The time for one attempt, and the first and the longest pause before the next one. */
+  /** The timeout of one attempt, and the initial and the longest pause between attempts. */
   readonly config: Readonly<Record<'joinTimeoutMs' | 'joinRetryMinMs' | 'joinRetryMaxMs', Millis>>;
-  /** Gets the result of the attempt that has succeeded, if there is one. */
+  /**
+   * Called when the node becomes ready, with the result of the successful attempt if there was one. A node that was
+   * ready alone gets a second call when it joins others.
+   */
   readonly onJoined: (result?: JoinResult) => void;
-  /** Called if another attempt cannot succeed: the name is taken, or a seed is invalid. */
+  /** Called if retrying cannot help, because the name is taken or a seed is invalid. */
   readonly onFatal: (error: GrpError) => void;
 }
 
 /** Pause between two checks for missing seeds. Two parts of a cluster must find each other within ten seconds. */
 const checkIntervalMs = 5_000;
-/** The most missing seeds that one check contacts. */
+/** One check contacts at most this many missing seeds. */
 const seedsPerCheckMax = 8;
-/** About so many members check their aliases in one interval, however large the cluster is. */
+/** About this many members recheck their `#aliases` in each interval, however large the cluster is. */
 const aliasCheckersMax = 16;
 
-/** Marks the options of `Swim.join`. It is a symbol, because programs cannot set it. */
+/** Marks the options of a background join. It is a private symbol so that applications cannot set it. */
 const background = Symbol('background');
 
-/** Whether a `Joiner` makes this call for a member that is ready already. */
+/**
+ * Whether these options come from a `Joiner` whose node is already ready. Such a join looks for the rest of the node's
+ * own cluster, so the node should not skip user events that it missed (see `isNewHere` in sync.ts).
+ */
 export function isBackgroundJoin(options: WaitOptions = {}): boolean {
   return background in options;
 }
 
-/**
- * Joins the cluster, and tries again with growing pauses until this succeeds. A node that is one of its own seeds may
- * be the first one of the cluster. So it is ready alone if no other seed responds within `foundingPatienceMs`.
- * Afterwards, it regularly contacts seeds that are not in the member list. Swim itself only contacts members that are
- * down, so it would not find seeds that left and returned, or that were never reachable.
- */
+/** Joins the cluster, retrying with backoff, and afterwards keeps contacting seeds that are not in the member list. */
 export class Joiner {
-  /** Why the last attempt has failed. */
+  /** The error of the most recent failed attempt. */
   lastFailure: unknown;
   readonly #options: JoinerOptions;
   readonly #abort = new AbortController();
   #started = false;
   #startedAt = 0;
   #joined = false;
+  /** The node has given up waiting for other seeds, and is ready alone as the first node of the cluster. */
   #isFirst = false;
   #isAttempting = false;
-  /** When each seed was last contacted by such a check. */
+  /** When a check for missing seeds last contacted each address. */
   readonly #triedAt = new Map<Address, Millis>();
   /**
-   * Seeds that have responded, but are in the list with another address, for example behind a load balancer. Each has the
-   * ids of the members that were live then: one of them is the seed.
+   * Seed addresses that respond but are not in the member list, because the member advertises a different address, for
+   * example behind a load balancer. Without this map, they would look missing and be contacted in every check. Each
+   * maps to the ids of the members that were live when it responded. One of those is the seed, but we don't know which.
    */
   readonly #aliases = new Map<Address, readonly string[]>();
 
@@ -90,16 +110,14 @@ export class Joiner {
     this.#options = options;
   }
 
-  /**
-   * Whether a seed has responded. A node without seeds is ready after its start, and the first node of a cluster after
-   * some time.
-   */
+  /** Whether the node has joined, has started without seeds, or has decided that it is the cluster's first node. */
   get ready(): boolean {
     return this.#joined || this.#isFirst || (this.#started && this.#options.seeds.length === 0);
   }
 
   /**
-   * Resolves after the first attempt with the user's seeds, even if it failed. Further attempts follow automatically.
+   * Resolves after the first attempt, even if it failed, or immediately if there are no seeds. Retries continue in the
+   * background.
    */
   async start(): Promise<void> {
     if (this.#started || this.#abort.signal.aborted) return;
@@ -109,26 +127,29 @@ export class Joiner {
     if (seeds.length === 0) this.#options.onJoined();
     if (seeds.length + remembered.length === 0) return;
     const first = this.#attempt(1);
-    void first.then((again) => (again ? this.#retry() : undefined)).then(() => this.#watch());
+    void first.then((shouldRetry) => (shouldRetry ? this.#retry() : undefined)).then(() => this.#watchSeeds());
     if (seeds.length > 0) await first;
   }
 
-  /** The node has joined in another way. */
+  /**
+   * Records that the node has joined, which ends the retries. The owner calls this if the node joined in some other
+   * way.
+   */
   noteJoined(result?: JoinResult): void {
     if (this.#joined) return;
     this.#joined = true;
     this.#options.onJoined(result);
   }
 
-  /** The member list has changed. A node that has been a member needs no seed once it has found another one. */
+  /** Call this when the member list changes. A former member has joined as soon as it sees another alive member. */
   noteMembers(): void {
     const { swim, remembered, wasMember = remembered.length > 0 } = this.#options;
-    // A running attempt may still find that the name is taken.
+    // Wait for an attempt that is in flight, because it may still find that the name is taken.
     if (this.#joined || !wasMember || this.#isAttempting || this.#abort.signal.aborted) return;
     if (swim.members().filter(({ status }) => status === 'alive').length > 1) this.noteJoined();
   }
 
-  /** Cancels the current attempt and all further ones. More calls do nothing. */
+  /** Cancels the current attempt and all further ones. It is idempotent. */
   stop(): void {
     this.#abort.abort();
   }
@@ -143,13 +164,13 @@ export class Joiner {
       this.noteMembers();
       if (this.#abort.signal.aborted || this.#joined) return;
       if (!(await this.#attempt(attempt))) return;
-      await this.#noteFirst();
+      await this.#becomeFirstIfAlone();
       pauseMs = Math.min(pauseMs * 2, this.#isFirst ? checkIntervalMs : config.joinRetryMaxMs);
     }
   }
 
-  /** No other seed responds, and this node is one of the seeds, so it is the first one. */
-  async #noteFirst(): Promise<void> {
+  /** Makes this node ready alone if it is one of its own seeds and no other seed has responded for long enough. */
+  async #becomeFirstIfAlone(): Promise<void> {
     const { clock, seeds, swim, resolve, expect = 1, logger, logPrefix, onJoined } = this.#options;
     if (this.#isFirst || expect > 1 || clock.now() - this.#startedAt < foundingPatienceMs) return;
     const resolved = await resolve?.(seeds).catch(() => undefined);
@@ -160,16 +181,17 @@ export class Joiner {
     onJoined();
   }
 
-  /** Contacts the user's seeds that are not in the member list. Failures are not logged. */
-  async #watch(): Promise<void> {
+  /** Runs the second phase: regularly contacts the seeds that are not in the member list. Failures are not logged. */
+  async #watchSeeds(): Promise<void> {
     const { seeds, clock, config, resolve } = this.#options;
     const { signal } = this.#abort;
     const pauseMs = resolve === undefined ? config.joinRetryMaxMs : Math.min(checkIntervalMs, config.joinRetryMaxMs);
     while (seeds.length > 0 && this.#joined) {
       await sleep(clock, pauseMs, signal);
       if (signal.aborted) return;
-      if (resolve === undefined) await this.#rejoin(this.#alive().length > 0 ? [] : seeds);
+      if (resolve === undefined) await this.#rejoin(this.#liveOthers().length > 0 ? [] : seeds);
       else {
+        // If one lookup is slow, contact the seeds that have been resolved without waiting for it.
         const onEarly = ({ addresses }: EarlySeeds): void => void this.#rejoin(this.#nextMissing(addresses));
         const resolved = await resolveEarly({ resolve, clock }, seeds, onEarly).catch(() => undefined);
         if (resolved === undefined) continue;
@@ -180,6 +202,7 @@ export class Joiner {
     }
   }
 
+  /** Contacts missing seeds. Any that responds and is still not in the list afterwards is recorded as an alias. */
   async #rejoin(missing: readonly string[]): Promise<void> {
     const { logger, logPrefix } = this.#options;
     if (missing.length === 0 || this.#abort.signal.aborted) return;
@@ -187,7 +210,7 @@ export class Joiner {
     const result = await this.#join(missing).catch(() => undefined);
     if (result === undefined || result.contacted.length === 0) return;
 
-    const ids = this.#alive().map(({ id }) => id);
+    const ids = this.#liveOthers().map(({ id }) => id);
     for (const address of this.#unlisted(result.contacted)) if (ids.length > 0) this.#aliases.set(address, ids);
     logger.log('info', `${logPrefix}.rejoined`, { through: result.contacted.join(',') });
   }
@@ -198,17 +221,18 @@ export class Joiner {
     return swim.join(seeds, { ...wait, ...(this.ready && { [background]: true }) });
   }
 
-  #alive(): readonly Member[] {
+  #liveOthers(): readonly Member[] {
     const [, ...others] = this.#options.swim.members();
     return others.filter(({ status }) => status === 'alive' || status === 'suspect');
   }
 
+  /** Returns the addresses that belong neither to this node nor to a live member. */
   #unlisted(addresses: readonly Address[]): readonly Address[] {
-    const listed = new Set([this.#options.swim.members()[0], ...this.#alive()].map((member) => member?.address));
+    const listed = new Set([this.#options.swim.members()[0], ...this.#liveOthers()].map((member) => member?.address));
     return addresses.filter((address) => !listed.has(address));
   }
 
-  /** The missing seeds that have waited longest, so that each gets its turn. */
+  /** Chooses the missing seeds to contact now. The least recently tried go first, so that each gets its turn. */
   #nextMissing(addresses: readonly Address[]): readonly Address[] {
     const next = this.#unlisted(addresses)
       .filter((address) => !this.#aliases.has(address))
@@ -218,19 +242,23 @@ export class Joiner {
     return next;
   }
 
-  /** Forgets addresses that are no seeds any more, and aliases whose member may have ended. */
+  /**
+   * Forgets addresses that are no longer seeds. Also forgets an alias if any member that could be behind it is no
+   * longer live, so that the address is contacted again.
+   */
   #forgetOutdated(seeds: ReadonlySet<Address>): void {
     for (const table of [this.#triedAt, this.#aliases]) {
       for (const address of table.keys()) if (!seeds.has(address)) table.delete(address);
     }
     if (this.#aliases.size === 0) return;
 
-    const live = new Set<string>(this.#alive().map(({ id }) => id));
+    const live = new Set<string>(this.#liveOthers().map(({ id }) => id));
+    // In a large cluster, only a random few members do this per check, or they would all contact the seed together.
     if (fraction(this.#options.random) * live.size > aliasCheckersMax) return;
     for (const [address, ids] of this.#aliases) if (ids.some((id) => !live.has(id))) this.#aliases.delete(address);
   }
 
-  /** True: the attempt failed, and another one may succeed. */
+  /** Makes one attempt to join. Returns true if it failed and should be retried. */
   async #attempt(attempt: number): Promise<boolean> {
     const { seeds, remembered, logger, logPrefix } = this.#options;
     const { signal } = this.#abort;
@@ -245,11 +273,12 @@ export class Joiner {
       const isRepeated = attempt > 1 && causeText(cause) === causeText(this.lastFailure);
       this.lastFailure = cause;
       const kind = cause instanceof GrpError ? cause.kind : 'failure';
+      // Without seeds, an invalid address can only be a remembered one, and that should not stop the node.
       if (cause instanceof GrpError && (kind === 'conflict' || (kind === 'usage' && seeds.length > 0))) {
         this.#options.onFatal(cause);
         return false;
       }
-      // The owner of this joiner warns once of seeds that do not respond.
+      // Silent seeds are logged only as `info`, because the owner of this joiner already warns about them once.
       const isSilence = cause instanceof GrpError && cause.code === 'SWIM_JOIN_FAILED';
       logger.log(seeds.length > 0 && !isRepeated && !isSilence ? 'warn' : 'info', `${logPrefix}.join-failed`, {
         attempt,
@@ -262,7 +291,7 @@ export class Joiner {
   }
 }
 
-/** Whom a join waits for. Undefined: all seeds are members already. */
+/** Describes the seeds that a slow join is waiting for, for a warning. Returns undefined if all are alive members. */
 export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[]): Stall | undefined {
   const members = swim.members();
   const silent = seeds.filter((seed) => !members.some(({ address, status }) => address === seed && status === 'alive'));
@@ -272,19 +301,23 @@ export function joinStall(swim: Pick<Swim, 'members'>, seeds: readonly string[])
   return { what: `The join of ${members[0]?.name}`, waitsFor: `a response from ${silent.join(', ')}`, hint };
 }
 
-/** Here, `swim.join` also resolves if all seeds have failed. */
+/** What `LastingJoins` needs. Unlike the public `join`, this `swim.join` resolves even if all seeds have failed. */
 type Ports = Pick<JoinerOptions, 'swim' | 'resolve' | 'clock' | 'random' | 'logger'> & { readonly stalls: Stalls };
 
 const pauses = { joinRetryMinMs: 250, joinRetryMaxMs: 10_000 };
-/** No further attempt helps with such a seed. */
+/** The error codes of a malformed seed, for which retrying cannot help. */
 const invalidSeedCodes: ReadonlySet<string> = new Set(['ADDRESS_INVALID', 'SEED_INVALID']);
 
-/** The calls of `join` with `keepTrying`. The last one that has succeeded continues to look for its seeds. */
+/**
+ * Implements `join` with `keepTrying`, by running a `Joiner` for each call. The joiner of the latest successful call
+ * stays active after the call has resolved, and keeps looking for missing seeds.
+ */
 export class LastingJoins {
   readonly #ports: Ports;
   readonly #attemptMs: Millis;
-  /** The running calls, each with the function that rejects it. */
+  /** The joiners of the pending calls, each with the function that rejects its call. */
   readonly #waiting = new Map<Joiner, (error: Error) => void>();
+  /** The joiner of the latest successful call. */
   #watching: Joiner | undefined;
 
   constructor(ports: Ports, attemptMs: Millis) {
@@ -302,6 +335,7 @@ export class LastingJoins {
       try {
         return checkJoined(result);
       } catch (cause) {
+        // Give up if every seed is malformed.
         if (failed.filter(({ code }) => invalidSeedCodes.has(code)).length === seeds.length) reject(cause);
         throw cause;
       }
@@ -339,7 +373,7 @@ export class LastingJoins {
     }
   }
 
-  /** The member has stopped or leaves. */
+  /** Stops all joiners and rejects the pending calls. Called when the member stops or begins to leave. */
   stop(error: Error): void {
     this.#watching?.stop();
     for (const [joiner, reject] of this.#waiting) {

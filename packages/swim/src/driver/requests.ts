@@ -1,3 +1,12 @@
+// Bridges the application's asynchronous calls (join, leave, queries and key management) to the protocol's state
+// machine, which knows nothing about promises.
+//
+// Each call except `leave` gets a number, its "ticket", which goes to the machine with the input. The machine's result
+// carries the same ticket, and `SwimNode` passes it to `settle` or `fail` to complete the call's promise.
+//
+// A join is the complicated case, because its seeds may need DNS lookups first. Normally the machine gets all addresses
+// together. If the lookup is slow, the addresses found so far are contacted in "early joins", which have their own
+// tickets, so that one unresolvable name does not hold up a join that another seed could complete.
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
@@ -6,6 +15,7 @@ import type { Effect, Input } from '../protocol/effects.ts';
 import { swimError } from '../errors.ts';
 import type { ResolvedSeeds, SeedResolver } from '../config.ts';
 
+/** With this many tickets pending, further calls fail with SWIM_BUSY. */
 const requestsMax = 1_024;
 /** The default port of memberlist, for seeds without one. */
 const defaultPort = 7_946;
@@ -13,28 +23,33 @@ const silentNames = 'the name service has not responded';
 
 type Joined = Extract<Effect, { type: 'joined' }>;
 
-/** One call of `contact`. */
+/** The state of one call of `contact`. */
 interface Attempt {
   readonly seeds: readonly string[];
   readonly signal: AbortSignal | undefined;
+  /** See `isBackgroundJoin` in joiner.ts. */
   readonly isBackground: boolean;
+  /** The seeds whose lookup has failed. */
   failures: ResolvedSeeds['failures'];
-  /** The seeds whose lookup is slow. */
+  /** The seeds whose lookup is slow and has not finished yet. */
   unresolved: readonly string[];
-  /** The addresses that were contacted meanwhile, and the tickets of these joins. */
+  /** The addresses that early joins have contacted. */
   readonly early: Address[];
   readonly earlyTickets: number[];
+  /** An early join has succeeded and has resolved the call. */
   hasJoinedEarly: boolean;
 }
 
-/** Promises of the application that wait for the machine. Each has a deadline, and their number is limited. */
+/** The application's calls that are waiting for a result from the machine. */
 export class Requests {
   readonly #clock: Clock;
-  /** False: too many inputs are waiting. */
+  /** Passes an input to the machine. Returns false if its inbox is full or it has stopped. */
   readonly #toMachine: (input: Input) => boolean;
   readonly #resolve: SeedResolver | undefined;
+  /** The pending calls and early joins, by ticket. */
   readonly #waiting = new Map<number, Pick<Resolvers<unknown>, 'resolve' | 'reject'>>();
   #ticket = 0;
+  /** Set by `failAll`, when the member stops. */
   #isOver = false;
   #onLeft: () => void = () => {};
 
@@ -49,8 +64,11 @@ export class Requests {
   }
 
   /**
-   * Contacts the seeds: addresses at once, and names after a lookup. `timeoutMs` includes the lookup. If it is slow,
-   * the response of another seed ends the call, and the late seeds are still contacted.
+   * Resolves the seeds and exchanges member lists with them. Returns which seeds responded and which failed, even if
+   * all of them failed (see `checkJoined`). `timeoutMs` includes the lookup.
+   *
+   * If the lookup is slow, a successful early join ends the call. The remaining seeds are still contacted once their
+   * addresses are known.
    */
   async contact(
     seeds: readonly string[],
@@ -87,11 +105,15 @@ export class Requests {
     this.#dial(ticket, attempt, resolved);
   }
 
-  /** The caller may have given up while names were resolved. */
+  /**
+   * Whether to contact the addresses that a lookup has just found. They are wanted while the call is pending, and after
+   * an early join has resolved it, but not if the call has timed out or was aborted, or the member has stopped.
+   */
   #isWanted(ticket: number, { hasJoinedEarly, signal }: Attempt): boolean {
     return this.#waiting.has(ticket) || (hasJoinedEarly && signal?.aborted !== true && !this.#isOver);
   }
 
+  /** Starts the main join once the whole lookup has finished. */
   #dial(ticket: number, attempt: Attempt, { addresses, failures }: ResolvedSeeds): void {
     attempt.failures = failures;
     attempt.unresolved = [];
@@ -100,7 +122,10 @@ export class Requests {
     this.#push({ type: 'join', ticket, addresses: rest, isBackground: attempt.isBackground });
   }
 
-  /** If none of these addresses responds, they are tried again with the others, so that the result has each failure. */
+  /**
+   * Starts an early join. Its failure does not end the call. If no early join succeeds, `#dial` tries these addresses
+   * again together with the rest, so that the result lists every seed that failed.
+   */
   #dialEarly(ticket: number, attempt: Attempt, addresses: readonly Address[]): void {
     attempt.early.push(...addresses);
     const onJoined = (joined: Joined): void => {
@@ -109,10 +134,11 @@ export class Requests {
       this.settle(ticket, joined);
     };
 
-    const own = ++this.#ticket;
-    attempt.earlyTickets.push(own);
-    this.#waiting.set(own, { resolve: (joined) => onJoined(joined as Joined), reject() {} }); // the call gets errors, too
-    this.#push({ type: 'join', ticket: own, addresses, isBackground: attempt.isBackground });
+    const earlyTicket = ++this.#ticket;
+    attempt.earlyTickets.push(earlyTicket);
+    // A rejection can be ignored here, because the call reports errors through its own ticket.
+    this.#waiting.set(earlyTicket, { resolve: (joined) => onJoined(joined as Joined), reject() {} });
+    this.#push({ type: 'join', ticket: earlyTicket, addresses, isBackground: attempt.isBackground });
   }
 
   /** Resolves when the machine has notified the other members, after `timeoutMs`, or when `signal` aborts. */
@@ -143,7 +169,7 @@ export class Requests {
     return this.#ask((ticket) => this.#push({ type: 'manage-keys', ticket, action, key }));
   }
 
-  /** Resolves the promise with this ticket. Unknown tickets have timed out. */
+  /** Resolves the promise with this ticket. An unknown ticket is ignored, because its call has already ended. */
   settle(ticket: number, value: unknown): void {
     this.#waiting.get(ticket)?.resolve(value);
     this.#waiting.delete(ticket);
@@ -162,19 +188,23 @@ export class Requests {
   }
 
   /**
-   * Ends a join at its timeout. The machine settles it with the seeds that have responded. It cannot while names are
-   * looked up, or while another member may have this node's name; then the join fails here.
+   * Ends a join that has timed out. Normally the machine responds to `end-join` immediately, and settles the call with
+   * the seeds that have responded so far, so the `fail` below does nothing. The machine cannot do that while the lookup
+   * is still running, or while it is checking whether another member has this node's name. Then the join fails here.
    */
   #endJoin(ticket: number, attempt: Attempt, timeoutMs: number): void {
     const reason = `no response within ${timeoutMs} ms`;
-    // One early address may have responded while another one is silent.
+    // End the early joins too. One of them may have reached a seed, and only be waiting for another that is silent.
     for (const one of [...attempt.earlyTickets, ticket]) this.#push({ type: 'end-join', ticket: one, reason });
 
     const reasonOf = (seed: string): string => (attempt.unresolved.includes(seed) ? silentNames : reason);
     this.fail(ticket, joinFailed(attempt.seeds.map((seed) => `${seed} (${reasonOf(seed)})`)));
   }
 
-  /** Passes the ticket of a promise to `send`, which calls the machine now or later, and after an abort to `cancel`. */
+  /**
+   * Creates a ticket and returns the promise for it. `send` must pass the ticket to the machine, now or later. If
+   * `signal` aborts, the promise is rejected and `cancel` is called with the ticket.
+   */
   async #ask<Result>(
     send: (ticket: number) => void,
     signal?: AbortSignal,
@@ -199,7 +229,10 @@ export class Requests {
   }
 }
 
-/** @throws GrpError SWIM_JOIN_FAILED */
+/**
+ * Returns the result of a join, or throws if all of its seeds have failed.
+ * @throws GrpError SWIM_JOIN_FAILED
+ */
 export function checkJoined(result: JoinResult): JoinResult {
   const { contacted, failed } = result;
   // A list of seeds that names only this node itself is fine: the first node of a cluster has no one to contact.
@@ -213,6 +246,7 @@ function joinFailed(seeds: readonly string[]): Error {
   return swimError('SWIM_JOIN_FAILED', { context: { seeds: seeds.join(', ') } });
 }
 
+/** Parses the seeds as addresses without any lookup, for a member that has no `SeedResolver`. */
 export function resolveLiteral(seeds: readonly string[]): ResolvedSeeds {
   const addresses: Address[] = [];
   const failures: ResolvedSeeds['failures'][number][] = [];

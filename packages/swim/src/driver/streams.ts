@@ -1,3 +1,14 @@
+// The TCP side of a member. The protocol uses TCP to exchange member lists and as a fallback for pings. Each connection
+// carries one request and at most one response, and is then closed.
+//
+// `StreamEdge` translates between these connections and the state machine. A number, the "ticket", ties each response
+// to its request:
+// - Outgoing: the effect `exchange` opens a connection, and leads to exactly one input, `reply` or `no-reply`.
+// - Incoming: a complete request becomes the input `request`, to which the machine responds with the effect `answer` or
+//   `hang-up`.
+//
+// Every connection has a deadline, and both the number of incoming connections and their buffered bytes are limited, so
+// a hostile or silent peer cannot exhaust this node's resources.
 import type { ByteStream, Cancel, StreamEnd, StreamHandlers } from '@grp/core';
 import { encodeStream, isMalformed, StreamReader, type StreamMessage, type Wrapping } from '@grp/memberlist-wire';
 import type { SwimConfig, SwimPorts } from '../config.ts';
@@ -6,23 +17,25 @@ import type { Effect, Input } from '../protocol/effects.ts';
 type Exchange = Extract<Effect, { type: 'exchange' }>;
 type EdgePorts = Required<Pick<SwimPorts, 'streams' | 'clock' | 'meter'>>;
 
-/** Bytes of all incomplete requests together. Enough for a few of the largest that memberlist allows (20 MiB). */
+/**
+ * The limit on the buffered bytes of all incomplete requests together. It leaves room for a few requests of the largest
+ * size that memberlist allows (20 MiB).
+ */
 const requestBytesMax = 64 * 1_048_576;
 
-/**
- * Exchanges one message in each direction over a TCP stream. Each stream has a deadline, and there are at most
- * `streamsMax` incoming ones, so hostile or silent peers can use only limited resources.
- */
+/** Sends and receives the machine's TCP messages. */
 export class StreamEdge {
   readonly #ports: EdgePorts;
   readonly #wrapping: Wrapping;
   readonly #config: SwimConfig;
-  /** Passes an input to the machine. After the machine has stopped, it does nothing, because streams end later. */
+  /** Passes an input to the machine. Streams can close after the machine has stopped, and it then does nothing. */
   readonly #push: (input: Input) => void;
-  /** Incoming streams that wait for the machine's response. */
+  /** Incoming streams that are waiting for the machine's response, by ticket. */
   readonly #waiting = new Map<number, ByteStream>();
   readonly #open = new Set<ByteStream>();
+  /** The number of open incoming streams. */
   #incoming = 0;
+  /** The bytes received so far of all incomplete requests. */
   #requestBytes = 0;
   #ticket = 0;
   #cancelAccept: Cancel = () => {};
@@ -43,6 +56,7 @@ export class StreamEdge {
     for (const stream of this.#open) stream.abort();
   }
 
+  /** Sends a request on a new connection, and passes the response, or the reason why there is none, to the machine. */
   exchange({ ticket, to, message, timeoutMs }: Exchange): void {
     const { streams, clock, meter } = this.#ports;
     const reader = new StreamReader(this.#wrapping);
@@ -71,9 +85,9 @@ export class StreamEdge {
           }
           meter.message('in', reply.type, bytes.length);
           settle({ type: 'reply', ticket, message: reply });
-          stream.end(); // the deadline remains, in case the peer does not close the stream
+          stream.end(); // keep the timer running, in case the peer never closes its side
         },
-        // The stream has ended before the message was complete.
+        // If the peer ends the stream before its response is complete, the exchange has failed.
         onEnd: () => {
           if (!settled) fail('ended');
         },
@@ -104,6 +118,7 @@ export class StreamEdge {
     stream?.end();
   }
 
+  /** Handles an incoming connection. Returns undefined to refuse it. */
   #accept(stream: ByteStream): StreamHandlers | undefined {
     const { clock, meter } = this.#ports;
     if (this.#incoming >= this.#config.streamsMax) {
@@ -114,7 +129,7 @@ export class StreamEdge {
     this.#open.add(stream);
     const ticket = ++this.#ticket;
     const reader = new StreamReader(this.#wrapping);
-    let asked = false;
+    let hasRequest = false;
     let heldBytes = 0;
     const release = (): void => {
       this.#requestBytes -= heldBytes;
@@ -126,7 +141,7 @@ export class StreamEdge {
     });
     return {
       onData: (bytes) => {
-        if (asked) return; // one request per stream
+        if (hasRequest) return; // one request per stream
         const message = reader.push(bytes);
         if (message === undefined) {
           heldBytes += bytes.length;
@@ -136,7 +151,7 @@ export class StreamEdge {
           stream.abort();
           return;
         }
-        asked = true;
+        hasRequest = true;
         release();
         if (isMalformed(message)) {
           meter.drop(`stream: ${message.malformed}`);
@@ -148,7 +163,7 @@ export class StreamEdge {
         this.#push({ type: 'request', ticket, from: stream.peer, message });
       },
       onEnd: () => {
-        if (!asked) stream.end();
+        if (!hasRequest) stream.end();
       },
       onClose: () => {
         cancelTimer();
@@ -161,7 +176,8 @@ export class StreamEdge {
   }
 
   #write(stream: ByteStream, message: StreamMessage): void {
-    // In a rush of joins, many members ask each other for a few others, so this must not cost much.
+    // A push-pull without Serf's state comes from `compareLists`. When many members join together, these messages are
+    // frequent and usually short, so they skip the cost of compression.
     const isShort = message.type === 'push-pull' && message.userState.length === 0;
     const bytes = encodeStream(message, { ...this.#wrapping, compress: this.#config.compress && !isShort });
     this.#ports.meter.message('out', message.type, bytes.length);
