@@ -1,3 +1,20 @@
+// Decides how claims about members change this node's member list (SWIM §4.2, Lifeguard §IV-B). A claim says that a
+// member is alive, suspect or dead. Claims arrive by gossip (machine.ts) and in the lists of peers (sync.ts), or result
+// from this node's own failed probes (probe.ts). A claim that changes the list is normally gossiped on.
+//
+//   Status before            Cause                                      Status after
+//   alive                    a suspect claim, or a failed probe         suspect
+//   alive or suspect         a dead claim, or the suspicion expires     down
+//   alive, suspect or down   a dead claim from the member itself        left
+//   suspect, down or left    an alive claim with a higher incarnation   alive
+//
+// Each claim carries an incarnation, a counter that the member raises to refute an accusation (a suspect or dead
+// claim). A claim with a lower incarnation than the listed one is stale. At the same incarnation, suspect overrides
+// alive, and dead overrides both. Members that are alive or suspect are called "live".
+//
+// A "start", or "run", is one lifetime of a member's process. A grp member identifies each start by its start time,
+// `startedAt`, so that a restart can be told from a refutation (docs/adr/0004-an-id-for-each-start.md). HashiCorp's
+// Serf agents can be members too, but have no start time.
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type Message } from '@grp/memberlist-wire';
 import { afterDeparture, makeRoomInList, noteLeaveIntent } from './departure.ts';
@@ -21,34 +38,33 @@ import { noteCurrent } from '../detection/sleep.ts';
 import { canSweep, drop, emitMember, isOverloaded, noteFalseAlarm, type SwimState } from '../protocol/state.ts';
 import { Suspicion } from '../detection/suspicion.ts';
 
-// Decides which messages about members are valid: alive, suspect, dead or left. SWIM §4.2, Lifeguard §IV-B.
-
 type News = Extract<Message, { type: 'alive' | 'suspect' | 'dead' }>;
 type Accusation = Omit<Extract<Message, { type: 'dead' }>, 'type'>;
 
-/** How a claim came here. */
+/** How a claim reached this node. */
 interface ClaimSource {
-  /** This node found it first, so it notifies all members at once. */
+  /** This node is the first to know, so it spreads the claim urgently instead of waiting for a gossip round. */
   readonly origin?: boolean;
-  /** The other members know it already, because this node learned it from them. */
+  /** The other members already know of this member, so its join need not be gossiped. */
   readonly known?: boolean;
-  /** The member that said so, for a direct correction. */
+  /** The source address of the datagram with the claim. If the claim is outdated, a correction is sent there. */
   readonly sender?: Address | undefined;
-  /** It is the sender's own entry in a list. */
+  /** The claim comes from the member that it is about, not from a third member. */
   readonly isFirstHand?: boolean;
 }
 
 /**
- * Above this, only the member itself can raise its incarnation, and only in small steps, so that it can still refute a
- * forged maximum. Members start at the Unix time in seconds, which reaches this value in 2097.
+ * Stops a forged accusation from using up the 32-bit incarnation, which would leave the member unable to refute it. An
+ * accusation above this limit is dropped, unless the member is already listed with that incarnation. A member's first
+ * incarnation is the Unix time in seconds, which reaches this value in 2097.
  */
 export const incarnationMax = 0xf000_0000;
-/** By how much a member's own incarnation may exceed its known one or `incarnationMax`. */
+/** How far an alive claim may exceed the limit for accusations, so that even the highest accusation can be refuted. */
 const refutationsMax = 1_024;
-/** No higher incarnation is accepted from anybody. It leaves room below the end of the 32 bits in a message. */
+/** The absolute limit for any claim. It keeps incarnations from overflowing the 32 bits that a message has for them. */
 const incarnationEnd = 0xffff_0000;
 
-/** A message or a list says that a member is alive. */
+/** Handles the claim that a member is alive: adds an unknown member, or updates a known one if the claim is newer. */
 export function onAlive(
   swim: SwimState,
   facts: MemberFacts,
@@ -56,11 +72,11 @@ export function onAlive(
 ): void {
   const { list, self, now } = swim;
   if (isOversized(facts)) return drop(swim, 'member-size');
-  // With such a member in the list, all members would refuse each other's lists.
+  // A peer refuses a whole list that contains a live member with an incompatible protocol, so never list such a member.
   if (!understands(facts.versions)) return drop(swim, 'versions');
   const record = list.get(facts.name);
-  const known = record?.incarnation ?? 0;
-  if (!isPlausible(swim, facts.incarnation, Math.max(known, incarnationMax) + refutationsMax)) return;
+  const listedIncarnation = record?.incarnation ?? 0;
+  if (!checkIncarnation(swim, facts.incarnation, Math.max(listedIncarnation, incarnationMax) + refutationsMax)) return;
   if (facts.name === self.name) return onOwnName(swim, facts);
   if (record === undefined) {
     if (!makeRoomInList(swim)) return drop(swim, 'members-limit');
@@ -76,13 +92,17 @@ export function onAlive(
   else renew(swim, record, facts, origin);
 }
 
+/** Whether `facts` describe a process at the same address as this live member, but with an earlier start time. */
 function seemsEarlierStart({ status, address, startedAt = -Infinity }: MemberRecord, facts: MemberFacts): boolean {
   return isLive(status) && address === facts.address && (readMeta(facts.meta).startedAt ?? Infinity) < startedAt;
 }
 
 /**
- * Either this is old news of a start whose incarnation ran ahead of the clock, or the member has restarted with a clock
- * that was set back. Only the member knows which, so it gets the message and some time to refute it.
+ * Delays a second-hand alive claim that has a higher incarnation than the listed start, but an earlier start time.
+ *
+ * The claim may be old gossip about a previous start, whose incarnation ran ahead of the clock because it changed its
+ * tags often. Or the member may have restarted with a clock that was set back. Only the member knows which, so this
+ * node forwards the claim to it, and gives it one probe interval to refute the claim.
  */
 function holdEarlierStart(swim: SwimState, { name, address }: MemberRecord, facts: MemberFacts): void {
   const { claims, deadlines, now, config } = swim;
@@ -94,7 +114,7 @@ function holdEarlierStart(swim: SwimState, { name, address }: MemberRecord, fact
   }
 }
 
-/** The time of `holdEarlierStart` is over. After a refutation, the data is stale. */
+/** Applies the claim that `holdEarlierStart` delayed. If the member has refuted it since, it is dropped as stale. */
 export function releaseEarlierStart(swim: SwimState, name: string): void {
   const facts = swim.claims.earlierStarts.get(name);
   invariant(facts !== undefined, 'the data of an earlier start is held until its deadline');
@@ -102,40 +122,47 @@ export function releaseEarlierStart(swim: SwimState, name: string): void {
   onAlive(swim, facts, { isFirstHand: true });
 }
 
-/** A member suspects another one, or confirms a suspicion. */
+/** Handles a suspect claim. The first one starts a suspicion, and those of other accusers confirm it. */
 export function onSuspect(
   swim: SwimState,
   { node, incarnation, from }: Accusation,
   { origin = false, sender }: ClaimSource = {},
 ): void {
-  const record = accusedRecord(swim, node, incarnation, from);
+  const record = screenAccusation(swim, node, incarnation, from);
   if (record === undefined) return;
   if (!isLive(record.status)) return correctSender(swim, record, sender);
-  // A greater incarnation means that the member has refuted the old suspicion. This is a new one.
+  // A higher incarnation means that the member has refuted any earlier suspicion, so this claim starts a new one.
   if (incarnation > record.incarnation) endSuspicion(swim, record);
   const suspicion = swim.claims.suspicions.get(node);
   if (suspicion === undefined) {
     startSuspicion(swim, record, { node, incarnation, from }, origin);
-    checkSuspicion(swim, record);
+    probeSuspect(swim, record);
   } else if (suspicion.confirm(from)) {
     scheduleSuspicion(swim, record, suspicion);
     const part = encodeMessage({ type: 'suspect', node, incarnation, from });
+    // Each confirmation has its own key in the gossip queue, so that it does not replace those of other accusers.
     spread(swim, `${node}|${from}`, part, { urgent: origin });
   }
 }
 
-/** Probes a member as soon as another member suspects it. In a large cluster only a few members do this. */
-function checkSuspicion(swim: SwimState, record: MemberRecord): void {
+/**
+ * Probes a new suspect immediately, so that the suspicion is soon confirmed or refuted. In a large cluster, each member
+ * does this only by chance, so that the suspect gets about `confirmersMax` probes in total.
+ */
+function probeSuspect(swim: SwimState, record: MemberRecord): void {
   if (isOverloaded(swim)) return;
   const { config, list, random } = swim;
   const share = config.confirmersMax / Math.max(1, list.liveCount);
   if (share >= 1 || random.nextU32() < share * 0x1_0000_0000) startProbe(swim, record, 'stream');
 }
 
-/** A member is declared down. If `from` equals `node`, the member has left. */
+/**
+ * Handles a dead claim. If `from` equals `node`, or a Serf leave intent announced it, the member has left. Otherwise it
+ * is declared down.
+ */
 export function onDead(swim: SwimState, accusation: Accusation, { origin = false, sender }: ClaimSource = {}): void {
   const { node, incarnation, from } = accusation;
-  const record = accusedRecord(swim, node, incarnation, from);
+  const record = screenAccusation(swim, node, incarnation, from);
   if (record === undefined) return;
   if (isOtherStart(record, accusation)) return onEndOfOtherStart(swim, record, accusation);
   if (!isLive(record.status) && !isLateLeave(record, accusation)) return;
@@ -154,36 +181,48 @@ export function onDead(swim: SwimState, accusation: Accusation, { origin = false
   if (!record.isUnconfirmed) spread(swim, node, part, { urgent: origin, twice: true, alsoTo: record.address });
   if (left) tellLeaver(swim, record, part, sender);
   afterDeparture(swim, record);
-  if (intent?.prune === true) noteLeaveIntent(swim, node, true);
+  if (intent?.prune === true) noteLeaveIntent(swim, node, { prune: true });
 }
 
-/** Whether a verdict has arrived while this node was paused. The member may have been paused, too. */
+/**
+ * Whether a datagram probably waited in the socket while this member of a small cluster was paused. The accused member
+ * may have been paused too, so the caller treats a dead claim in such a datagram as a mere suspicion.
+ */
 function hasWaitedInSocket(swim: SwimState, sender: Address | undefined): boolean {
   return canSweep(swim) && sender !== undefined && swim.now - swim.resumedAt < swim.config.probeTimeoutMinMs;
 }
 
 /**
- * A member that has left gets no gossip, so it is sent its leave directly. If it has returned with an old incarnation, it
- * learns which one it must exceed.
+ * Forwards a leave that a third member reported to the member that left, which no longer gets gossip. If that member
+ * has restarted with a lower incarnation, this tells it which incarnation it must exceed.
  */
 function tellLeaver(swim: SwimState, { address }: MemberRecord, leave: Uint8Array, sender: Address | undefined): void {
   if (sender !== undefined && sender !== address) sendDatagram(swim, address, [leave], { piggyback: false });
 }
 
-/** Serf agents and members of 0.5.0 do not say which start has ended. Then the incarnation alone decides. */
+/**
+ * Whether the accusation is about a different start of the member from the listed one. Serf agents and grp 0.5.0 do not
+ * name the start, so their accusations are judged by the incarnation alone.
+ */
 export function isOtherStart(record: MemberRecord, { startedAt }: Accusation): boolean {
   return startedAt !== undefined && startedAt !== record.startedAt;
 }
 
-/** A grp member was declared down during a pause, and has left afterwards. */
+/**
+ * Whether this is the leave of a grp member that is already listed as down, for example because it was paused and left
+ * after it resumed. A leave that does not name its start must have exactly the listed incarnation.
+ */
 function isLateLeave(record: MemberRecord, { node, from, incarnation, startedAt }: Accusation): boolean {
   if (record.status !== 'down' || record.startedAt === undefined || from !== node) return false;
   return startedAt !== undefined || incarnation === record.incarnation;
 }
 
 /**
- * Invariant: an end changes only the start that it names. Example: bob sets many tags, leaves with incarnation 160, and
- * restarts with 130. The new start gets the old leave, so that it exceeds 160; nobody reports that it has left.
+ * Handles a dead claim about a different start from the listed one. Such a claim must not end the listed start.
+ *
+ * For example, bob changes his tags many times, leaves with incarnation 160, and restarts with incarnation 130. The old
+ * leave is still being gossiped, and by its incarnation it would end the new start. Instead, this node forwards it to
+ * bob, who refutes it with 161.
  */
 function onEndOfOtherStart(swim: SwimState, record: MemberRecord, { incarnation, from, startedAt }: Accusation): void {
   const { name, address, status } = record;
@@ -193,17 +232,19 @@ function onEndOfOtherStart(swim: SwimState, record: MemberRecord, { incarnation,
   }
   if ((startedAt ?? 0) < (record.startedAt ?? 0)) return;
 
+  // A later start has come and gone, so the listed start has probably ended too. One probe decides.
   record.isSuperseded = true;
   startProbe(swim, record, 'stream');
 }
 
 /**
- * Returns true for known news. A member hears the same news many times, so this check comes first. Wrong news that
- * must be corrected does not count as known.
+ * Whether a message only repeats what this node knows. Gossip delivers each message many times, so the machine calls
+ * this cheap check first. Returns false for an alive or suspect claim about a member that is down or has left, because
+ * its sender needs a correction.
  */
 export function isKnownNews(swim: SwimState, news: News): boolean {
   const { node, incarnation } = news;
-  // There are few suspects and failed members, so their maps are faster to search than the list.
+  // Few members are suspect or down, so a lookup in their maps is faster than one in the whole list.
   if (news.type === 'dead') return news.from !== node && swim.list.down.get(node)?.incarnation === incarnation;
   if (news.type === 'suspect') return swim.claims.suspicions.get(node)?.knows(incarnation, news.from) === true;
   const id = messageId(news);
@@ -214,20 +255,25 @@ export function isKnownNews(swim: SwimState, news: News): boolean {
   return isKnown;
 }
 
-/** Whether the message that this member is alive would change nothing. */
+/** Whether an alive claim with this name and incarnation would change nothing. */
 export function isKnownAlive(swim: SwimState, name: string, incarnation: number): boolean {
   const { list, self } = swim;
   const record = list.get(name);
   return record?.incarnation === incarnation && isLive(record.status) && record !== self;
 }
 
-/** A probe of this node got no response. `refused`: the host responded that nothing listens at that address. */
+/**
+ * Accuses a member because this node's probe of it has failed. Normally this starts or confirms a suspicion. The
+ * evidence is `refused` if the member's host refused the TCP connection, which usually means that the process has
+ * ended.
+ */
 export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent' | 'refused'): void {
   const { self, now } = swim;
   const claimant = swim.claims.claimants.get(record);
   if (claimant !== undefined && now <= claimant.until && claimant.facts.incarnation > record.incarnation) {
-    // The member has restarted, and its old process does not respond. So there is no reason to wait.
-    replaceFacts(swim, record, claimant.facts, true);
+    // A new process has claimed the name (see `renew`), and the old one does not respond. The member has evidently
+    // restarted at another address, so there is no need to wait for a suspicion to expire.
+    replaceFacts(swim, record, claimant.facts, { origin: true });
     return;
   }
   const accusation = { node: record.name, incarnation: record.incarnation, from: self.name };
@@ -240,18 +286,19 @@ export function accuse(swim: SwimState, record: MemberRecord, evidence: 'silent'
   scheduleSuspicion(swim, record, suspicion);
 }
 
-/** The member responded to a probe, so another node cannot take its name. */
+/** Called when a member responds to a probe. The listed start is still running, so no other start may replace it. */
 export function dismissClaimant(swim: SwimState, record: MemberRecord): void {
   swim.claims.claimants.delete(record);
   record.isSuperseded = false;
 }
 
-/** The suspicion's deadline has come without a refutation. */
+/** Declares a suspect down, because its deadline has come without a refutation. */
 export function expireSuspicion(swim: SwimState, name: string): void {
   const record = suspectNamed(swim, name);
   const suspicion = swim.claims.suspicions.get(name);
   invariant(suspicion !== undefined, 'a deadline ends with its suspicion');
-  // An outage ends later if one of its members was heard in the meantime.
+  // In an outage (see outage.ts), the deadline depends on when the silent members were last heard. If one of them was
+  // heard after the deadline was set, the deadline may have moved.
   if (suspicion.wasInOutage && swim.now < suspicionDeadline(swim, suspicion)) {
     return scheduleSuspicion(swim, record, suspicion);
   }
@@ -259,24 +306,28 @@ export function expireSuspicion(swim: SwimState, name: string): void {
   onDead(swim, { node, incarnation, from: swim.self.name }, { origin: true });
 }
 
-/** This node was paused for `lostMs`. Suspects get this time in addition. */
+/** Extends every suspicion by the time for which this node was paused and could not read refutations. */
 export function postponeSuspicions(swim: SwimState, lostMs: number): void {
   swim.resumedAt = swim.now;
   for (const suspicion of swim.claims.suspicions.values()) suspicion.postpone(lostMs);
   scheduleSuspicions(swim);
 }
 
-function isPlausible(swim: SwimState, incarnation: number, max: number): boolean {
+/** Returns whether the incarnation is within the limits. If it is not, counts the message as dropped. */
+function checkIncarnation(swim: SwimState, incarnation: number, max: number): boolean {
   if (incarnation <= Math.min(max, incarnationEnd)) return true;
   drop(swim, 'incarnation-limit');
   return false;
 }
 
-/** The record that an accusation is about, unless it is this node (which refutes), unknown, or of an older run. */
-function accusedRecord(swim: SwimState, node: string, incarnation: number, from: string): MemberRecord | undefined {
+/**
+ * Returns the record of the accused member, or undefined if the caller should ignore the accusation. An accusation that
+ * is invalid, stale or about an unknown member is counted as dropped. An accusation of this node is refuted here.
+ */
+function screenAccusation(swim: SwimState, node: string, incarnation: number, from: string): MemberRecord | undefined {
   const { list, self, leaving } = swim;
   const record = list.get(node);
-  if (!isPlausible(swim, incarnation, Math.max(record?.incarnation ?? 0, incarnationMax))) return undefined;
+  if (!checkIncarnation(swim, incarnation, Math.max(record?.incarnation ?? 0, incarnationMax))) return undefined;
   if (from.length > nameLengthMax) {
     drop(swim, 'member-size');
   } else if (record === undefined) {
@@ -305,6 +356,7 @@ function startSuspicion(swim: SwimState, record: MemberRecord, accusation: Accus
   swim.claims.suspicions.set(record.name, suspicion);
   list.setStatus(record, 'suspect', accusation.incarnation, now);
   scheduleSuspicion(swim, record, suspicion);
+  // The new suspect may have started or widened an outage, which changes the deadlines of the other suspects too.
   if (suspicion.wasInOutage) scheduleSuspicions(swim);
   emitMember(swim, 'suspect', record);
   spread(swim, record.name, encodeMessage({ type: 'suspect', ...accusation }), { urgent: origin });
@@ -324,6 +376,7 @@ function suspectNamed(swim: SwimState, name: string): MemberRecord {
   return record;
 }
 
+/** Calculates when the suspicion expires, and records in it whether it is part of an outage. */
 function suspicionDeadline(swim: SwimState, suspicion: Suspicion): Millis {
   const [first = suspicion] = swim.claims.suspicions.values();
   const outage = currentOutage(swim, first.startedAt);
@@ -332,6 +385,7 @@ function suspicionDeadline(swim: SwimState, suspicion: Suspicion): Millis {
   return suspicion.deadline(swim.health.intervalFactor, outage);
 }
 
+/** Removes the member's claimant and its suspicion, if any, including the confirmations that are queued for gossip. */
 function endSuspicion(swim: SwimState, record: MemberRecord): void {
   swim.claims.claimants.delete(record);
   const suspicion = swim.claims.suspicions.get(record.name);
@@ -342,7 +396,9 @@ function endSuspicion(swim: SwimState, record: MemberRecord): void {
   for (const accuser of suspicion.accusers()) swim.gossip.queue.drop(`${record.name}|${accuser}`);
 }
 
-/** Tells the application and the other members of a new member, or of a new run of a known one. */
+/**
+ * Tells the application and the other members that a member has joined: a new one, a new start, or one that had left.
+ */
 function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, isKnown = false): void {
   swim.changedAt = swim.now;
   swim.claims.leaveIntents.delete(record.name);
@@ -355,7 +411,10 @@ function announceMember(swim: SwimState, record: MemberRecord, origin: boolean, 
   afterJoin(swim, record);
 }
 
-/** A member joined or returned. After a partition, others are probably reachable again as well. */
+/**
+ * Called when a member has joined or returned. Applies a Serf intent that arrived ahead of it, and brings forward the
+ * next attempt to reach failed members: if a partition has just healed, they are probably reachable again too.
+ */
 function afterJoin(swim: SwimState, record: MemberRecord): void {
   const { deadlines, now, config } = swim;
   applyEarlyIntent(swim, record.name);
@@ -363,28 +422,33 @@ function afterJoin(swim: SwimState, record: MemberRecord): void {
   if (healAt !== undefined) deadlines.set('heal', Math.min(healAt, now + config.gossipIntervalMs));
 }
 
-/** A greater incarnation: a refutation, new tags, a return, or a new run under the same name. */
+/** Handles an alive claim with a higher incarnation: a refutation, new tags, a return, or a new start. */
 function renew(swim: SwimState, record: MemberRecord, facts: MemberFacts, origin: boolean): void {
   if (isLive(record.status) && !isSameRun(record, facts) && record.address !== facts.address) {
-    // Either two living nodes have the same name, or the known one has crashed unnoticed. So the known one is probed
-    // first.
+    // Either two running nodes have the same name, or the listed one has crashed unnoticed. Probe it to find out.
     drop(swim, 'name-conflict');
-    // A grp member insists on its name only after it has probed the known one. A Serf agent does not check, so it
-    // must wait until the known one is down.
+    // A grp member checks for itself whether the other node is running (name-guard.ts), so one failed probe is enough
+    // to give it the name. A Serf agent makes no such check, and must wait until the listed member is down.
     if (readMeta(facts.meta).startedAt !== undefined) noteClaimant(swim, record, facts);
     startProbe(swim, record);
     return;
   }
-  replaceFacts(swim, record, facts, origin);
+  replaceFacts(swim, record, facts, { origin });
 }
 
+/** Remembers a "claimant": a new process that takes over the member's name if a probe of the member fails soon. */
 function noteClaimant(swim: SwimState, record: MemberRecord, facts: MemberFacts): void {
   const { now, config } = swim;
   swim.claims.claimants.set(record, { facts, until: now + 2 * config.probeIntervalMs });
 }
 
-/** Replaces the known data of a member by new data. */
-function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts, origin: boolean): void {
+/** Marks the member as alive with the facts of a newer claim, and tells the application and the other members. */
+function replaceFacts(
+  swim: SwimState,
+  record: MemberRecord,
+  facts: MemberFacts,
+  { origin }: { origin: boolean },
+): void {
   const { list, now } = swim;
   invariant(facts.incarnation > record.incarnation, 'only a greater incarnation makes a member alive again');
   const { startedAt } = readMeta(facts.meta);
@@ -397,6 +461,7 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
     emitMember(swim, 'down', record);
     afterDeparture(swim, record);
   }
+  // If the same start is alive although its host refused a connection, the refusal must have come from a firewall.
   if (!sameRun) record.refusal = 'none';
   else if (record.refusal === 'seen' && startedAt !== undefined) record.refusal = 'blocked';
   const oldMeta = record.meta;
@@ -420,37 +485,45 @@ function replaceFacts(swim: SwimState, record: MemberRecord, facts: MemberFacts,
 }
 
 /**
- * Corrects a member that still believes a failed member to be alive or suspect. The failed member itself is notified,
- * too: a Serf agent restarts with incarnation 1 and must exceed its old one.
+ * Sends a dead claim back to a peer that still reports a departed member as alive or suspect. The peer may be that
+ * member itself: a Serf agent restarts with incarnation 1, and has to learn which incarnation it must exceed.
  */
 function correctSender(swim: SwimState, record: MemberRecord, sender: Address | undefined): void {
   if (sender === undefined) return;
   const { name, status } = record;
   if (status === 'down' && record.isUnconfirmed) return;
-  if (record.isForcedOut && sender !== record.address) return; // the sender may still reach it
+  // The member was removed after a failure and did not leave by itself, so the sender may still be able to reach it.
+  if (record.isForcedOut && sender !== record.address) return;
   const from = status === 'left' && !record.isForcedOut ? name : swim.self.name;
   sendDatagram(swim, sender, [encodeDead(record, from)], { piggyback: false });
 }
 
+/** Whether the facts describe the listed start. Serf agents have no start time, so their addresses are compared. */
 function isSameRun(record: MemberRecord, { address, meta }: MemberFacts): boolean {
   const { startedAt } = readMeta(meta);
   return startedAt === record.startedAt && (startedAt !== undefined || record.address === address);
 }
 
-/** Ids from 1 for `alive` messages, as keys of `RedundantAlives`. Equal messages usually are the same object. */
+/**
+ * Numbers alive messages from 1, for the cache `RedundantAlives` in members.ts. Looking them up by identity works
+ * because equal messages are usually the same object.
+ */
 const messageIds = new WeakMap<Message, number>();
 let lastMessageId = 0;
 
 function messageId(message: Message): number {
   let id = messageIds.get(message);
-  if (id === undefined) messageIds.set(message, (id = ++lastMessageId));
+  if (id === undefined) {
+    id = ++lastMessageId;
+    messageIds.set(message, id);
+  }
   return id;
 }
 
-/** The results of `factsOf`, because the members of a simulation receive the same messages. */
+/** Caches the results of `factsOf`, so that the members of a simulation share one object for each message. */
 const knownFacts = new WeakMap<Message, MemberFacts>();
 
-/** The data about a member in an alive message. */
+/** Returns what an alive message says about its member. */
 export function factsOf(message: Extract<Message, { type: 'alive' }>): MemberFacts {
   let facts = knownFacts.get(message);
   if (facts !== undefined) return facts;
@@ -460,7 +533,7 @@ export function factsOf(message: Extract<Message, { type: 'alive' }>): MemberFac
   return facts;
 }
 
-/** Whether the message is about the status of a member. */
+/** Whether the message is a claim about a member's status. */
 export function isNews(message: Message): message is News {
   return message.type === 'suspect' || message.type === 'dead' || message.type === 'alive';
 }

@@ -1,11 +1,15 @@
+// Handles a member from the time it is declared down or leaves until it is forgotten.
+//
+// A departed member stays in the list for `forgetDownMs` or `forgetLeftMs`, so that stale gossip cannot add it again
+// and so that this node can try to reconnect to a failed one. Two things can happen to it before then:
+// - It is "forced out": it was down, and a leave intent (serf/intents.ts) changes its status to `left`.
+// - It is "pruned": it is hidden from the application, although its record stays. `swim.forget()` causes both.
 import { invariant } from '@grp/core';
 import { isLive, type MemberRecord } from './members.ts';
 import { reportUnreachedJoiner } from '../detection/reachability.ts';
 import { emitMember, type SwimState } from '../protocol/state.ts';
 
-// What happens to a member after it has failed or left, until it is forgotten.
-
-/** The member was declared down or has left. */
+/** Cleans up after a member was declared down or has left, and schedules when it is forgotten. */
 export function afterDeparture(swim: SwimState, record: MemberRecord): void {
   const { deadlines, now, config } = swim;
   invariant(record !== swim.self && !isLive(record.status), 'only another member that is down or has left is gone');
@@ -17,24 +21,27 @@ export function afterDeparture(swim: SwimState, record: MemberRecord): void {
   if (record.status === 'down') scheduleHeal(swim);
 }
 
-/** There is a failed member that this one should try to reach. */
+/** Schedules the next attempt to reach a failed member (`heal` in reconnect.ts), unless one is already scheduled. */
 export function scheduleHeal({ deadlines, now, config }: SwimState): void {
   if (deadlines.get('heal') === undefined) deadlines.set('heal', now + config.healIntervalMs);
 }
 
 /**
- * Somebody says that this member leaves. With `prune`, as from `forget`, it is also removed from the list. A member that
- * is down is forced out: the application gets `leave`, and this node no longer tries to reach it.
+ * Applies a leave intent to a member. For a live member, the intent is at most remembered until its dead claim arrives.
+ * A member that is down is forced out: the application gets `leave`, and this node stops trying to reach it. With
+ * `prune`, a departed member is also pruned.
  *
- * Invariant: such a member is passed on as failed, never as left. Example: ann is cut off, lists bob as down, and forgets
- * him. The others would believe that bob has left, but they check a failure themselves.
+ * A member that was forced out is reported to peers as failed, never as left, because peers verify a failure but simply
+ * believe a leave. For example, ann is cut off, lists bob as down, and forgets him. If she later reported that he had
+ * left, the others would remove him although he is running.
  */
-export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): void {
+export function noteLeaveIntent(swim: SwimState, name: string, { prune }: { prune: boolean }): void {
   const { list, now } = swim;
   const record = list.get(name);
   if (record === undefined) return;
   if (isLive(record.status)) {
-    // Without Serf agents, no join intent would cancel it if it belongs to an earlier start.
+    // The intent may be about an earlier start of the member, in which case a join intent must cancel it. Join intents
+    // are only sent while the cluster has Serf agents, so without them the intent is ignored.
     if (list.hasSerfAgents) swim.claims.leaveIntents.set(name, { prune });
     return;
   }
@@ -48,9 +55,9 @@ export function noteLeaveIntent(swim: SwimState, name: string, prune: boolean): 
 }
 
 /**
- * Removes the member from the list at once. Its record stays for as long as that of other members that left. Without
- * it, old gossip would add the member again, and a Serf agent that returns would not learn which incarnation it must
- * exceed.
+ * Hides a departed member from the application immediately. Its record stays as long as that of any member that left.
+ * Without the record, stale gossip would add the member again, and a Serf agent that returns would not learn which
+ * incarnation it must exceed.
  */
 function pruneMember(swim: SwimState, record: MemberRecord): void {
   if (swim.claims.pruned.has(record)) return;
@@ -58,17 +65,17 @@ function pruneMember(swim: SwimState, record: MemberRecord): void {
   emitMember(swim, 'forget', record);
 }
 
-/** False for a member that was pruned: kept as one that left, shown to nobody. */
+/** Whether the application may see this member, which is the case unless it was pruned. */
 export function isListed(swim: SwimState, record: MemberRecord): boolean {
   return !swim.claims.pruned.has(record);
 }
 
-/** All members that the application may see, including this node and those that are gone. */
+/** All members that the application may see, including this node and departed members. */
 export function listedMembers(swim: SwimState): MemberRecord[] {
   return [...swim.list.all()].filter((record) => isListed(swim, record));
 }
 
-/** If the list is full, forgets the member that has been gone for longest. False: it is full of live members. */
+/** If the list is full, forgets the member that departed longest ago. Returns false if all its members are live. */
 export function makeRoomInList(swim: SwimState): boolean {
   const { list, config, self } = swim;
   if (list.size < config.membersMax) return true;
@@ -79,7 +86,7 @@ export function makeRoomInList(swim: SwimState): boolean {
   return true;
 }
 
-/** Removes a member that is gone from the list. */
+/** Deletes the record of a departed member. The application gets `forget`, unless it already did at a prune. */
 export function forgetMember(swim: SwimState, name: string): void {
   const { list, claims, intents } = swim;
   const record = list.get(name);
@@ -92,7 +99,7 @@ export function forgetMember(swim: SwimState, name: string): void {
   intents.statuses.delete(name);
 }
 
-/** The intent has had its effect. Its time still counts against older intents. */
+/** Marks the member's leave intent as used. Its Lamport time is kept, so that older intents are still ignored. */
 function endLeaveIntent(swim: SwimState, name: string): void {
   const status = swim.intents.statuses.get(name);
   if (status?.leaving === true) swim.intents.statuses.set(name, { time: status.time, leaving: false });

@@ -1,23 +1,39 @@
+// The member list: one record for each member that this node knows, including itself. This file only stores the
+// records. claims.ts and departure.ts decide when they change.
+//
+// Besides the lookups by name and by address, `MemberList` maintains two views of the "live" members, which are those
+// that are alive or suspect:
+// - The "ring" has their names in sorted order, and determines who probes whom in each round
+//   (docs/adr/0006-a-shared-probe-schedule.md).
+// - The "digest" is the XOR of a hash of each one's name and incarnation. Acks carry it, so that two members notice
+//   cheaply when their lists differ (docs/adr/0003-list-digest-in-acks.md).
+//
+// A member is either a grp member or an agent of HashiCorp's Serf. Only grp members announce a start time, which
+// identifies one "start", or lifetime, of their process. So `startedAt === undefined` is the test for a Serf agent.
 import { equalBytes } from '@grp/core/wire';
 import { below, invariant, shuffle, type Address, type Millis, type NodeId, type Random } from '@grp/core';
 import { decodeTags, encodeTags, type NodeState } from '@grp/memberlist-wire';
 import type { Member, MemberStatus, Tags } from '../api.ts';
 import { memberHash, type RoundTrip } from '../protocol/rules.ts';
 
-/** The tag that contains `startedAt` (ms, base 36). Only grp members have it, not Serf agents. */
+/** The tag in which a grp member announces its start time, in Unix milliseconds and base 36. */
 export const startTag = 'grp';
+/** The largest size of a member's meta, which is memberlist's name for the bytes that hold the encoded tags. */
 export const metaBytesMax = 512;
-/** The longest name of a member, as in Serf. memberlist has no limit, so a peer could store any data here. */
+/** The longest member name, as in Serf. memberlist has no limit, so a peer could otherwise store any data in a name. */
 export const nameLengthMax = 128;
-/** Slots of `RedundantAlives`: enough for 1,000 members with one message each. */
+/** The size of the cache `RedundantAlives`. It is enough for 1,000 members with one message each. */
 const slotCount = 1_024;
-/** A host has few interfaces. The limit keeps a gateway that changes its port repeatedly from filling the list. */
+/**
+ * The most unadvertised addresses that are kept for one member. A host has few interfaces, but a NAT gateway that keeps
+ * changing its port could otherwise add addresses without limit.
+ */
 const otherAddressesMax = 4;
 
-/** The record of one member. There is one for each name, for the latest known start. */
+/** What this node knows about one member. There is one record for each name, and it describes the latest start. */
 export interface MemberRecord {
   readonly name: string;
-  /** The data that this record was made from. All members of a simulation share it. */
+  /** The data of the last accepted alive claim. In a simulation, all members share this object. */
   facts: MemberFacts;
   address: Address;
   status: MemberStatus;
@@ -26,58 +42,70 @@ export interface MemberRecord {
   versions: Uint8Array;
   tags: Tags;
   startedAt: number | undefined;
+  /** When the status was last set. */
   changedAt: Millis;
-  /** When its last datagram or response arrived here. Kept up to date only up to `sweepMembersMax` members. */
+  /**
+   * When this node last had a sign of life from the member. In a cluster of more than `sweepMembersMax` members, only
+   * successful probes and new incarnations update it, and other datagrams do not.
+   */
   heardAt: Millis;
-  /** It was declared down in a wide outage. This node may be cut off itself, so it notifies nobody. */
+  /**
+   * This node declared the member down while at least half of the cluster was silent. This node may be the one that is
+   * cut off, so it does not gossip that verdict.
+   */
   isUnconfirmed: boolean;
-  /** It has the status `left` only because somebody has removed it after a failure: see `noteLeaveIntent`. */
+  /** The member failed, and has the status `left` only because somebody then removed it. See `noteLeaveIntent`. */
   isForcedOut: boolean;
-  /** This node has slept, and has had no news of the member since: `sleep.ts`. */
+  /** This node was suspended for a long time, and has had no news of the member since. See sleep.ts. */
   isOutdated: boolean;
-  /** A later start of the member has ended, so one failed probe shows that this start has ended, too. */
+  /** A later start of the member is reported dead, so one failed probe is enough to declare this start down. */
   isSuperseded: boolean;
-  /** Its last direct ack shows that it does not know the source address of this node's datagrams. */
+  /** The member's last direct ack was empty, which means that it does not recognize this node's source address. */
   doesNotKnowUs: boolean;
-  /** The next ping names this node, because the member may not know its source address. */
+  /** The next ping must include this node's name and address, because the member may not recognize its source. */
   needsName: boolean;
-  /** Probes since its last direct ack that succeeded only over TCP. */
+  /** How many probes have succeeded only over TCP since the member's last direct ack. Detects blocked UDP. */
   streamAcks: number;
   roundTrip: RoundTrip | undefined;
   /**
-   * Whether the member's host has refused a connection since its start (`seen`). Usually, the process has ended then.
-   * If the member is alive after all, a firewall refuses the connections (`blocked`), and later refusals are ignored.
+   * `seen` means that the member's host has refused a TCP connection during this start, which usually shows that the
+   * process has ended. If the member then turns out to be alive, a firewall must be refusing the connections. The value
+   * becomes `blocked`, and later refusals are ignored.
    */
   refusal: 'none' | 'seen' | 'blocked';
-  /** The probe cycle in which it was last probed. */
+  /** The cycle in which the schedule last chose this member. See `MemberList.scheduled`. */
   probedCycle: number;
-  /** Its index in `MemberList.live()`; −1 if it is this node or not live. */
+  /** The member's index in `MemberList.live()`, or −1 if it is this node or is not live. */
   liveIndex: number;
-  /** The id of its message in `RedundantAlives`; 0 before the first. */
+  /** The id of the last message about this member that was cached in `RedundantAlives`, or 0 if there was none. */
   redundantAlive: number;
 }
 
-/** The data about a member in a message. */
+/** What an alive message or an entry in a peer's list says about a member. */
 export type MemberFacts = Omit<NodeState, 'state'> & { readonly state?: NodeState['state'] };
 
-/** What the meta of a member contains. */
+/** The decoded meta of a member. */
 interface Meta {
   readonly tags: Tags;
   readonly startedAt: number | undefined;
 }
 
-/** The results of `readMeta`, because members hear the same data many times. */
+/** Caches the results of `readMeta`, which is called many times for the same bytes. */
 const decodedMetas = new WeakMap<Uint8Array, Meta>();
 
-/** Splits a member's meta into its tags and its start time. If meta is not a map of tags, both are missing. */
+/** Splits a member's meta into its tags and its start time. Malformed meta has no tags and no start time. */
 export function readMeta(meta: Uint8Array): Meta {
   let decoded = decodedMetas.get(meta);
-  if (decoded === undefined) decodedMetas.set(meta, (decoded = decodeMeta(meta)));
+  if (decoded === undefined) {
+    decoded = decodeMeta(meta);
+    decodedMetas.set(meta, decoded);
+  }
   return decoded;
 }
 
 function decodeMeta(meta: Uint8Array): Meta {
   const decoded = decodeTags(meta);
+  // A decoding error looks like a tag named `malformed`. If the start tag is there too, it really is a tag.
   if ('malformed' in decoded && typeof decoded.malformed === 'string' && !(startTag in decoded)) {
     return { tags: {}, startedAt: undefined };
   }
@@ -104,11 +132,12 @@ export function isLive(status: MemberStatus): boolean {
 }
 
 /**
- * A cache of `alive` messages that would change nothing, by the id of the message. Gossip repeats each message many
- * times, and this lookup is faster than that of the member, above all in simulations, whose lists do not fit into the
- * CPU's cache. An id has one slot, which a later id may take. A miss only costs the lookup of the member.
+ * A direct-mapped cache of the ids of alive messages that are known to change nothing (see `isKnownNews` in claims.ts).
+ * Gossip repeats each message many times, and this lookup is faster than finding the member's record. That matters most
+ * in simulations, whose lists do not fit into the CPU's cache. An id may evict another, but a miss only costs the
+ * lookup of the record.
  *
- * Invariant: a member has at most one entry, and each change of its record deletes it.
+ * A member has at most one entry, which must be deleted whenever its status or its facts change.
  */
 class RedundantAlives {
   readonly #slots = new Uint32Array(slotCount);
@@ -128,31 +157,28 @@ class RedundantAlives {
   }
 }
 
-/**
- * The member list: all members that are not forgotten yet, including this node, with the digest and the probe order.
- */
+/** All members that have not been forgotten yet, including this node. */
 export class MemberList {
   readonly #random: Random;
   readonly #self: string;
   readonly #records = new Map<string, MemberRecord>();
   readonly #byAddress = new Map<Address, MemberRecord>();
-  /** Addresses from which members respond without announcing them. */
+  /** Addresses that members have responded from but do not advertise, oldest first. See `learnAddress`. */
   readonly #otherAddresses = new Map<Address, MemberRecord>();
-  /** Live other members in no order, to choose one at random in O(1). */
+  /** The live members except this node. They are in an unordered array, so that a random pick costs O(1). */
   readonly #live: MemberRecord[] = [];
-  /** Their hashes in the digest. */
+  /** The hash that each member in `#live` contributes to the digest, at the same index. */
   readonly #hashes: number[] = [];
   /** Members that are down and not forgotten yet, by name. */
   readonly down = new Map<string, MemberRecord>();
+  /** The number of live Serf agents. */
   #serfAgents = 0;
-  /**
-   * The names of the live members, including this one, in order. All members have the same ring, and use it for the
-   * probe schedule.
-   */
+  /** The sorted names of the live members, including this node. */
   readonly #ring: string[] = [];
-  /** The index of this member in the ring. */
+  /** The index of this node in the ring. */
   #ownIndex = 0;
   readonly redundantAlives = new RedundantAlives();
+  /** The number of the current probe cycle. Incrementing it marks all members as not yet probed. */
   #cycle = 1;
   digest = 0;
 
@@ -166,12 +192,12 @@ export class MemberList {
     return this.#records.size;
   }
 
-  /** Whether there is a live Serf agent, which needs messages that grp members ignore. */
+  /** Whether any live member is a Serf agent. Agents need some messages that grp members do not. */
   get hasSerfAgents(): boolean {
     return this.#serfAgents > 0;
   }
 
-  /** The number of live members, including this node while it is one. */
+  /** The number of live members. It always includes this node, even after it has left. */
   get liveCount(): number {
     return this.#live.length + Number(this.#records.has(this.#self));
   }
@@ -180,14 +206,14 @@ export class MemberList {
     return this.#records.get(name);
   }
 
-  /** The member that is at this address, or that has responded to a probe from there. */
+  /** Returns the member that advertises this address, or that has responded to a probe from it. */
   at(address: Address): MemberRecord | undefined {
     return this.#byAddress.get(address) ?? this.#otherAddresses.get(address);
   }
 
   /**
-   * The member has responded from an address that it does not advertise, because its host has several interfaces or is
-   * behind a gateway. From now on, messages from there count as its own.
+   * Records that the member has responded from an address that it does not advertise, because its host has several
+   * interfaces or is behind a NAT gateway. From now on, messages from that address are attributed to the member.
    */
   learnAddress(record: MemberRecord, address: Address): void {
     const known = [...this.#otherAddresses].filter(([, owner]) => owner === record);
@@ -199,14 +225,14 @@ export class MemberList {
     return this.#records.values();
   }
 
-  /** All members by name. */
+  /** All members, sorted by name. */
   sorted(): MemberRecord[] {
     const gone = [...this.#records.values()].filter(({ status }) => !isLive(status));
     const live = this.#ring.map((name) => this.#records.get(name) as MemberRecord);
     return [...live, ...gone].toSorted((a, b) => (a.name < b.name ? -1 : 1)); // fast, because the ring is sorted
   }
 
-  /** Live members except this node. The array is valid only until the next change. */
+  /** The live members except this node. The array is not a copy, so it is valid only until the list changes. */
   live(): readonly MemberRecord[] {
     return this.#live;
   }
@@ -242,12 +268,12 @@ export class MemberList {
     };
     this.#records.set(record.name, record);
     this.#byAddress.set(record.address, record);
-    if (isLive(status)) this.#enter(record);
+    if (isLive(status)) this.#addToLive(record);
     this.#toggleInDigest(record);
     return record;
   }
 
-  /** Stores the address and meta from a message with a higher incarnation. */
+  /** Stores the address, incarnation, versions and meta of a newer claim. Does not change the status. */
   refresh(record: MemberRecord, facts: MemberFacts): void {
     invariant(facts.incarnation >= record.incarnation, 'an incarnation never decreases');
     this.redundantAlives.delete(record);
@@ -268,7 +294,7 @@ export class MemberList {
       const { tags, startedAt } = readMeta(facts.meta);
       record.tags = tags;
       record.startedAt = startedAt;
-      // A Serf agent may now have the name of a former grp node, or the other way round.
+      // The name may have passed from a grp member to a Serf agent, or the other way round.
       if (record.liveIndex >= 0) this.#serfAgents += Number(record.startedAt === undefined) - Number(wasSerfAgent);
     }
     this.#toggleInDigest(record);
@@ -286,15 +312,15 @@ export class MemberList {
     record.changedAt = now;
     if (status === 'down') this.down.set(record.name, record);
     else this.down.delete(record.name);
-    if (nowLive && !wasLive) this.#enter(record);
-    if (wasLive && !nowLive) this.#leave(record);
+    if (nowLive && !wasLive) this.#addToLive(record);
+    if (wasLive && !nowLive) this.#removeFromLive(record);
     this.#toggleInDigest(record);
   }
 
   forget(record: MemberRecord): void {
     this.redundantAlives.delete(record);
     this.#toggleInDigest(record);
-    if (isLive(record.status)) this.#leave(record);
+    if (isLive(record.status)) this.#removeFromLive(record);
     this.down.delete(record.name);
     this.#records.delete(record.name);
     this.#releaseAddress(record);
@@ -302,10 +328,14 @@ export class MemberList {
   }
 
   /**
-   * The member to probe in a round. SWIM §4.3 shuffles the members in each cycle. Here, the member at position p of the
-   * sorted ring probes position p + 1 + r mod (n−1) in round r. If members agree on the round, each is probed exactly once
-   * in it, each time by another one, so a crash is never overlooked for seconds by chance. If they do not agree, each
-   * member still probes every other one once per cycle, because it skips those that it has probed.
+   * Returns the member that this node should probe in a round, or undefined if this node is alone or has left.
+   *
+   * SWIM §4.3 has each member shuffle its list, so a crashed member can go unprobed for seconds by chance. Here, in
+   * round r, the member at position p of a ring of n probes position p + 1 + (r mod (n − 1)). If the members agree on
+   * the round and the ring, each is probed exactly once per round, by a different member each time.
+   *
+   * In case they disagree, this node also skips members that it has already probed in the current "cycle". A new cycle
+   * begins once it has probed all the others, or when the ring changes.
    */
   scheduled(round: number): MemberRecord | undefined {
     const ring = this.#ring;
@@ -321,7 +351,7 @@ export class MemberList {
     return undefined;
   }
 
-  /** The members that another live member has to probe in these rounds. */
+  /** Returns the members that the schedule assigns to another live member in these rounds, except this node. */
   scheduledFor({ name }: MemberRecord, rounds: readonly number[]): MemberRecord[] {
     const ring = this.#ring;
     const position = ring.indexOf(name);
@@ -329,14 +359,14 @@ export class MemberList {
     return this.#live.filter((record) => targets.includes(record.name));
   }
 
-  /** Marks the member as probed in this cycle. */
+  /** Like `scheduled`, but also marks the member as probed in this cycle. */
   nextToProbe(round: number): MemberRecord | undefined {
     const record = this.scheduled(round);
     if (record !== undefined) record.probedCycle = this.#cycle;
     return record;
   }
 
-  /** Up to `count` different live others that pass the test, in random order. */
+  /** Picks up to `count` distinct live members that `accept` allows, in random order. Never picks this node. */
   sampleLive(count: number, accept: (record: MemberRecord) => boolean = () => true): MemberRecord[] {
     const chosen: MemberRecord[] = [];
     const total = this.#live.length;
@@ -349,14 +379,14 @@ export class MemberList {
     return chosen;
   }
 
-  /** The hashes of the live others, 4 bytes each. */
+  /** Encodes the hashes of the live members except this node, 4 bytes each. A peer passes them to `missingIn`. */
   hashes(): Uint8Array {
     const view = new DataView(new ArrayBuffer(4 * this.#hashes.length));
     for (let index = 0; index < this.#hashes.length; index++) view.setInt32(4 * index, this.#hashes[index] as number);
     return new Uint8Array(view.buffer);
   }
 
-  /** The live others whose hashes are not among these. */
+  /** Returns the live members, except this node, that are missing from a peer's `hashes()`. */
   missingIn(hashes: Uint8Array): MemberRecord[] {
     const view = new DataView(hashes.buffer, hashes.byteOffset);
     const known = new Set<number>();
@@ -364,7 +394,7 @@ export class MemberList {
     return this.#live.filter((_, index) => !known.has(this.#hashes[index] as number));
   }
 
-  /** The member as `members()` returns it. `wallMs` converts a time of the machine into wall-clock time. */
+  /** Returns the member as the application sees it. `wallMs` converts the machine's time into wall-clock time. */
   view(record: MemberRecord, wallMs: (at: Millis) => number): Member {
     return {
       id: memberId(record),
@@ -379,11 +409,11 @@ export class MemberList {
     };
   }
 
-  #enter(record: MemberRecord): void {
+  #addToLive(record: MemberRecord): void {
     const index = this.#ringIndex(record.name);
     invariant(this.#ring[index] !== record.name, 'a member is in the ring only once');
     this.#ring.splice(index, 0, record.name);
-    this.#cycle++; // all positions have changed, so the record of probed members is no longer valid
+    this.#cycle++; // the positions in the ring have shifted, so start a new cycle
     if (record.name === this.#self) {
       this.#ownIndex = index;
       return;
@@ -393,7 +423,7 @@ export class MemberList {
     record.liveIndex = this.#live.push(record) - 1;
   }
 
-  /** The index in the ring at which a name is or would be. */
+  /** Finds the index in the ring at which a name is, or at which it would be inserted. */
   #ringIndex(name: string): number {
     let low = 0;
     let high = this.#ring.length;
@@ -406,8 +436,8 @@ export class MemberList {
   }
 
   /**
-   * This member no longer has its address. If a live member has the same one, lookups find that member from now on. Two
-   * records share an address if a node has restarted with a new name, or somebody sent wrong data.
+   * Removes the member from the lookup by address. If a live member has the same address, lookups find that member from
+   * now on. Two records share an address if a node has restarted under a new name, or if a peer sent wrong data.
    */
   #releaseAddress(record: MemberRecord): void {
     const { address } = record;
@@ -422,7 +452,10 @@ export class MemberList {
     for (const [address, owner] of this.#otherAddresses) if (owner === record) this.#otherAddresses.delete(address);
   }
 
-  /** Adds a live member to the digest, or takes it out again. Called before and after each change. */
+  /**
+   * XORs a live member's hash into the digest. Call it before a change to take the old hash out, and after the change
+   * to put the new hash in.
+   */
   #toggleInDigest(record: MemberRecord): void {
     if (!isLive(record.status)) return;
     const hash = memberHash(record.name, record.incarnation) | 0;
@@ -430,7 +463,7 @@ export class MemberList {
     if (record.liveIndex >= 0) this.#hashes[record.liveIndex] = hash;
   }
 
-  #leave(record: MemberRecord): void {
+  #removeFromLive(record: MemberRecord): void {
     const position = this.#ringIndex(record.name);
     invariant(this.#ring[position] === record.name, 'each live member is in the ring');
     this.#ring.splice(position, 1);
@@ -441,6 +474,7 @@ export class MemberList {
     invariant(this.#live[index] === record, 'a live member knows its index');
     if (record.startedAt === undefined) this.#serfAgents--;
     record.liveIndex = -1;
+    // Fill the gap with the last element, so that no other index changes.
     const last = this.#live.pop() as MemberRecord;
     const hash = this.#hashes.pop() as number;
     if (last === record) return;

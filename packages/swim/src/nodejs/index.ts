@@ -1,7 +1,8 @@
 /**
  * Opens a member of a cluster on the sockets of Node.js.
  *
- * {@link openSwim} returns an {@link OpenedSwim}, with which you join, list the members and listen.
+ * {@link openSwim} returns an {@link OpenedSwim}, with which you join a cluster, list its members and listen for
+ * events.
  *
  * @module
  */

@@ -1,8 +1,9 @@
 /**
  * Membership and failure detection by gossip.
  *
- * {@link openSwim} opens your own member, a {@link Swim}. {@link Member} is an entry of its list, and {@link SwimEvent}
- * reports a change. In a browser, use {@link createSwim}, which runs a member on your own network and clock.
+ * {@link openSwim} starts your own member, a {@link Swim}. {@link Member} is an entry in its member list, and
+ * {@link SwimEvent} reports a change. In a browser, use {@link createSwim}, which runs a member on a network and a
+ * clock that you supply.
  *
  * @module
  */

@@ -6,19 +6,22 @@ import { memberChecks } from '../driver/checks.ts';
 import { SwimNode } from '../create-swim.ts';
 import type { SwimOptions } from '../config.ts';
 
-/** The port of memberlist, for seeds without one. */
+/** The standard port of HashiCorp's memberlist. It is used for seeds that are given without a port. */
 const defaultPort = 7_946;
 
 /** The options of a member. Only `bind` is required. */
 export interface OpenSwimOptions extends NetworkOptions, SwimOptions {
-  /** Keys of 16, 24 or 32 bytes, or their base64, that encrypt all messages. All members need a common key. The first one encrypts. */
+  /**
+   * Encrypts all messages. Each key has 16, 24 or 32 bytes, and may be given in base64. The first key encrypts, and any
+   * of them can decrypt. All members need a common key.
+   */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
 }
 
 /**
- * Opens sockets and starts one member of a swim cluster. `leave()` and `close()` release the sockets, and the
- * process can end.
- * @throws GrpError as `openNetwork` and `createSwim`, KEY_SIZE
+ * Opens the sockets and starts one member of a swim cluster. The member is alone until it joins others or they join it.
+ * `leave()` and `close()` release the sockets, so that the process can exit.
+ * @throws GrpError KEY_SIZE, and the errors of `openNetwork` and `createSwim`
  * @example
  * const swim = await openSwim({ name: 'ann', bind: '127.0.0.1:0' });
  * swim.on('down', ({ member }) => console.log(`${member.name} has failed`));
@@ -39,8 +42,8 @@ export async function openSwim(options: OpenSwimOptions): Promise<OpenedSwim> {
       ...(given.logger && { logger: guardedLogger(given.logger) }),
     };
     const resolve = (seeds: readonly string[]) => resolveSeeds(seeds, { defaultPort });
-    const who = { name, tags, label, preset, config, onError };
-    const swim = new SwimNode({ ...ports, resolve }, who, () => network.close());
+    const memberOptions = { name, tags, label, preset, config, onError };
+    const swim = new SwimNode({ ...ports, resolve }, memberOptions, () => network.close());
     swim.start();
     return swim;
   } catch (cause) {

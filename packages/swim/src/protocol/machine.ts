@@ -1,3 +1,15 @@
+// The entry point of the protocol: one member of a swim cluster as a deterministic state machine. It implements SWIM
+// with the Lifeguard extensions in the wire format of HashiCorp's memberlist, and Serf's events and queries on top.
+// PROTOCOL.md in this package describes the protocol.
+//
+// The machine does no I/O. Its host (create-swim.ts, or a simulator) calls `step` with the inputs and the current time,
+// performs the returned effects (effects.ts), and calls again by `nextDeadline()` at the latest. Each step:
+// 1. checks whether it is late, which shows that this process was paused or is overloaded;
+// 2. handles the inputs, and then the deadlines that are due;
+// 3. sends the urgent gossip that has accumulated.
+//
+// This file mostly dispatches. The rules are functions in membership/, detection/, dissemination/ and serf/, which all
+// work on one `SwimState` (state.ts).
 import type { Address, Machine, Millis, Wake } from '@grp/core';
 import type { Message } from '@grp/memberlist-wire';
 import type { Member } from '../api.ts';
@@ -47,8 +59,8 @@ import { endJoin, onExchangeReply, onPushPull, settleJoins, startJoin } from '..
 const fromOthers: ReadonlySet<string> = new Set(['wake', 'datagram', 'request', 'reply', 'no-reply']);
 
 /**
- * One member of a swim cluster as a deterministic machine: SWIM with Lifeguard in memberlist's format, with the
- * functions of Serf.
+ * One member of a swim cluster as a deterministic state machine without I/O. It speaks SWIM with Lifeguard in
+ * memberlist's wire format, and supports Serf's user events, queries and key management.
  */
 export class SwimMachine implements Machine<Input, Effect> {
   readonly #swim: SwimState;
@@ -92,14 +104,14 @@ export class SwimMachine implements Machine<Input, Effect> {
     return list.view(self, wallMs);
   }
 
-  /** This member first, then by name. */
+  /** Returns the member list: this member first, and then the others sorted by name. */
   members(): Member[] {
     const { list, self, wallMs } = this.#swim;
     const others = list.sorted().filter((record) => record !== self && isListed(this.#swim, record));
     return [self, ...others].map((record) => list.view(record, wallMs));
   }
 
-  /** Estimated round trip to a member, from coordinates. */
+  /** Estimates the round-trip time to a member from network coordinates. */
   estimatedRttMs(name: string): number | undefined {
     return this.#swim.coordinates.estimateMs(name);
   }
@@ -108,7 +120,7 @@ export class SwimMachine implements Machine<Input, Effect> {
     return this.#swim.health.score;
   }
 
-  /** The others respond to this node but list it as down, because they cannot reach it at its address. */
+  /** Whether the others respond to this node but list it as down, because they cannot reach its advertised address. */
   get isUnreached(): boolean {
     return this.#swim.reachability.isUnreached;
   }
@@ -169,9 +181,11 @@ function onStart(swim: SwimState): void {
 }
 
 function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, { type: 'datagram' }>): void {
-  // Whether the sender is a member; undefined until a message needs to know. With a key, the encryption proves it.
-  // Without one, only the source address does.
+  // Most messages are accepted only from members. With a keyring, successful decryption proves that the sender is one.
+  // Without it, the source address must be in the list, which is looked up only once a message needs it.
   let isProven = swim.keyring !== undefined ? true : undefined;
+  // To prevent traffic amplification, an unknown address gets at most one ack per datagram, no larger than the
+  // datagram.
   let responseBytesMax = bytes;
   const sender = canSweep(swim) ? swim.list.at(from) : undefined;
   if (sender !== undefined) sender.heardAt = swim.now;
@@ -179,14 +193,17 @@ function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, {
     if (message.type === 'ping') {
       if (message.node === swim.self.name) noteReached(swim);
       onPing(swim, message, from, responseBytesMax);
-      responseBytesMax = 0; // an unproven sender gets one response for each datagram, even if it contains many pings
+      responseBytesMax = 0;
       continue;
     }
     if (isNews(message) && isKnownNews(swim, message)) continue;
+    // An ack to an outstanding ping needs no proof, because only a receiver of the ping knows its random sequence
+    // number.
     if (message.type === 'ack' && onHeardAck(swim, message.sequence)) continue;
     if (message.type === 'ack' && awaitsAck(swim, message.sequence)) {
       onAck(swim, message, from);
-      isProven ||= undefined; // the ack may have shown whose address this is, so a `false` is checked again
+      // The ack may have revealed that this address belongs to a member, so repeat a lookup that has failed.
+      if (isProven === false) isProven = undefined;
       continue;
     }
     isProven ??= swim.list.at(from) !== undefined;
@@ -205,10 +222,11 @@ function onMessage(swim: SwimState, message: Exclude<Message, { type: 'ping' }>,
   if (message.type === 'user') return receiveSerf(swim, message.body, from);
 }
 
+/** Answers a request that a peer has sent over TCP, or hangs up. */
 function onRequest(swim: SwimState, { ticket, from, message }: Extract<Input, { type: 'request' }>): void {
   const { self, leaving } = swim;
   if (message.type === 'push-pull' && !leaving) {
-    // A joining node uses the address of its seed list, which may differ from the advertised one.
+    // A joining node dials the address in its seed list, so a join does not prove that the advertised address works.
     if (!message.join) noteReached(swim);
     onPushPull(swim, ticket, from, message);
   } else if (message.type === 'ping' && message.node === self.name) {
@@ -223,6 +241,10 @@ function onRequest(swim: SwimState, { ticket, from, message }: Extract<Input, { 
   }
 }
 
+/**
+ * Passes the reply to a TCP request, or the reason why there is none, to the part that owns the ticket: a probe, the
+ * check for a rival with this node's name, or an exchange of lists.
+ */
 function onExchanged(
   swim: SwimState,
   ticket: number,
@@ -230,7 +252,10 @@ function onExchanged(
 ): void {
   const failure = outcome === 'refused' || outcome === 'reset' ? outcome : 'silent';
   if (onProbeReply(swim, ticket, typeof outcome === 'string' ? failure : outcome)) return;
-  if (!onRivalReply(swim, ticket, outcome) && onExchangeReply(swim, ticket, outcome)) announceSelf(swim);
+  if (!onRivalReply(swim, ticket, outcome)) {
+    const hasSeedResponded = onExchangeReply(swim, ticket, outcome);
+    if (hasSeedResponded) announceSelf(swim);
+  }
   settleJoins(swim);
 }
 
@@ -275,13 +300,16 @@ function onDeadline(swim: SwimState, key: DeadlineKey): void {
   }
 }
 
-/** This process was paused. Missing responses from this time say nothing about the other members. */
+/**
+ * Called when this process was paused for `lostMs`. It could not read any responses during that time, so their absence
+ * must not be held against the other members.
+ */
 function onStall(swim: SwimState, lostMs: Millis): void {
   const { health, deadlines, now, config } = swim;
   health.worsen();
-  swim.reachability.acksSinceProbed = 0; // missing probes of the others prove nothing
+  swim.reachability.acksSinceProbed = 0; // probes from the others may have gone unread too
   abandonProbes(swim);
   postponeSuspicions(swim, lostMs);
-  // Reads the datagrams that arrived during the pause before it judges any member.
+  // Delay the next probe round, so that the datagrams that arrived during the pause are read first.
   deadlines.set('round', now + config.probeTimeoutMinMs);
 }

@@ -1,12 +1,15 @@
-// The rules of SWIM and Lifeguard as pure functions. SWIM: Das, Gupta, Motivala, DSN 2002. Lifeguard: Dadgar, Phillips,
-// Currey, 2018.
+// The formulas of the protocol, and two small estimators: `RoundTrip` and `LocalHealth`. Nothing here depends on the
+// rest of a member's state.
+//
+// The section numbers refer to "SWIM" (Das, Gupta and Motivala, DSN 2002) and "Lifeguard" (Dadgar, Phillips and Currey,
+// 2018). In the formulas, n is the number of members.
 import { fnv1a } from '@grp/core/wire';
 
 /**
- * The few values of ln(c+1) / ln(k+1) that are needed, as a table, so that all JavaScript engines have exactly the same
- * ones.
+ * `confirmationShares[k][c]` is ln(c + 1) / ln(k + 1), for c of k needed confirmations. It is a table because the
+ * result of `Math.log` may differ between JavaScript engines.
  */
-const confirmed: readonly (readonly number[])[] = [
+const confirmationShares: readonly (readonly number[])[] = [
   [1],
   [0, 1],
   [0, 0.6309297535714574, 1],
@@ -24,42 +27,48 @@ const confirmed: readonly (readonly number[])[] = [
 export interface SuspicionWait {
   readonly minMs: number;
   readonly maxMs: number;
-  /** Other members that have confirmed the suspicion. */
+  /** How many members besides the first accuser have confirmed the suspicion. */
   readonly confirmations: number;
-  /** Confirmations that reduce the time to `minMs`. */
+  /** How many confirmations it takes to reduce the wait to `minMs`. */
   readonly needed: number;
 }
 
-/** How long a suspect can refute, from the first suspicion on. Lifeguard §IV-B: max − (max − min)·ln(c+1)/ln(k+1). */
+/**
+ * How long a suspect has to refute a suspicion, measured from its beginning. With c of k needed confirmations, this is
+ * max − (max − min) · ln(c + 1) / ln(k + 1) (Lifeguard §IV-B).
+ */
 export function suspicionMs({ minMs, maxMs, confirmations, needed }: SuspicionWait): number {
-  const row = confirmed[Math.min(needed, confirmed.length - 1)] ?? [1];
+  const row = confirmationShares[Math.min(needed, confirmationShares.length - 1)] ?? [1];
   const share = row[Math.min(confirmations, row.length - 1)] ?? 1;
   return Math.round(maxMs - (maxMs - minMs) * share);
 }
 
-/** The number of confirmations to wait for. In a small cluster, there may be no other members that could confirm. */
+/** The number of confirmations to wait for. The suspect and its first accuser cannot confirm, hence the limit. */
 export function confirmationsNeeded(wanted: number, liveCount: number): number {
   return Math.max(0, Math.min(wanted, liveCount - 2));
 }
 
-/** Multiplies a time by log10 n for large clusters, because messages need about log n rounds to reach all members. */
+/** Multiplies a duration by log10 n above ten members, because gossip needs about log n rounds to reach everyone. */
 export function scaledByMembers(baseMs: number, memberCount: number): number {
   return Math.round(baseMs * Math.max(1, Math.log10(Math.max(1, memberCount))));
 }
 
-/** How often one piece of news is sent by one member: factor × ⌈log10(n + 1)⌉. SWIM §4.1. */
+/** How many times each member sends a gossip message: factor × ⌈log10(n + 1)⌉ (SWIM §4.1). */
 export function retransmitLimit(factor: number, memberCount: number): number {
   return factor * Math.ceil(Math.log10(memberCount + 1));
 }
 
-/** Each exchange of whole lists costs O(n). Above 32 members, the interval is multiplied by ⌈log2(n/32)⌉ + 1. */
+/**
+ * The time between push-pulls, which are exchanges of whole member lists. Each costs O(n), so above 32 members the
+ * interval is multiplied by ⌈log2(n / 32)⌉ + 1.
+ */
 export function pushPullIntervalMs(baseMs: number, memberCount: number): number {
   return memberCount <= 32 ? baseMs : baseMs * (Math.ceil(Math.log2(memberCount / 32)) + 1);
 }
 
 /**
- * The hash of one live member. The digest of a list is the exclusive or of all hashes, so each change costs O(1).
- * FNV-1a with a final mix, 32 bits.
+ * Hashes a member's name and incarnation into 32 bits, using FNV-1a with a final mix. The digest of a member list is
+ * the XOR of the hashes of its live members, so it can be updated in O(1).
  */
 export function memberHash(name: string, incarnation: number): number {
   let hash = fnv1a(name);
@@ -70,10 +79,10 @@ export function memberHash(name: string, incarnation: number): number {
   return (hash ^ (hash >>> 16)) >>> 0;
 }
 
-/** The smoothed round trip and the timeout that follows from it, as in RFC 6298 §2. */
+/** Estimates the round-trip time and derives a timeout from it, as TCP does (RFC 6298 §2). */
 export class RoundTrip {
   smoothedMs: number;
-  /** The shortest measured round trip, in which both sides responded without delay. */
+  /** The shortest round trip so far, which is the best estimate of the network's delay alone. */
   leastMs: number;
   #varianceMs: number;
 
@@ -94,19 +103,19 @@ export class RoundTrip {
   }
 }
 
-/** Adds a measurement. The first one creates the object. */
+/** Adds a sample to `roundTrip` and returns it. Creates the estimator if this is the first sample. */
 export function observed(roundTrip: RoundTrip | undefined, sampleMs: number): RoundTrip {
   if (roundTrip === undefined) return new RoundTrip(sampleMs);
   roundTrip.observe(sampleMs);
   return roundTrip;
 }
 
-/** The memberlist protocol that this node sends; it understands 1 to 5. */
+/** The version of memberlist's protocol that this node sends. It understands versions 1 to 5. */
 export const protocolSpoken = 2;
 
 /**
- * Whether a member with these versions understands this node. Members without versions count as compatible, as in
- * memberlist.
+ * Whether a member understands the protocol that this node sends. `versions` begins with the lowest and the highest
+ * version that the member supports. As in memberlist, a member that announces no versions is assumed to be compatible.
  */
 export function understands(versions: Uint8Array): boolean {
   const { length, 0: min = 0, 1: max = 0 } = versions;
@@ -114,14 +123,14 @@ export function understands(versions: Uint8Array): boolean {
 }
 
 /**
- * The health of this node, from 0 (good) to `max`: Lifeguard's local health multiplier minus one (§IV-A). If nacks are
- * missing, if the node has to refute, or if it was paused, its own observations are less reliable. Then it probes more
- * slowly and waits longer.
+ * How far this node can trust its own observations. The score goes from 0 (healthy) to `max`, and is Lifeguard's local
+ * health multiplier minus one (§IV-A). It rises when nacks are missing, when this node has to refute a suspicion, and
+ * when it was paused. It falls with each successful probe. An unhealthy node probes less often and waits longer.
  */
 export class LocalHealth {
   readonly #max: number;
   score = 0;
-  /** See `noteFalseAlarm`. */
+  /** Whether this node probably runs on an overloaded machine. See `noteFalseAlarm` in state.ts. */
   isStrained = false;
 
   constructor(max: number) {
@@ -134,9 +143,11 @@ export class LocalHealth {
   }
 
   /**
-   * Intervals and the time to refute are multiplied by this factor, at most 2 unless the member is strained.
-   * Lifeguard uses the factor of the timeouts, because members may be slow. Here, a member notices by late timers that
-   * it is slow. The remaining cause is packet loss, and rarer probes do not help against that.
+   * The probe interval and the time to refute are multiplied by this factor. It is at most 2, or 4 while strained.
+   *
+   * Lifeguard applies the full `factor` here too, to protect others from a slow node. But this node detects its own
+   * slowness from late timers. The remaining cause of a bad score is packet loss, which rarer probes do not help
+   * against.
    */
   get intervalFactor(): number {
     return Math.max(Math.min(2, this.factor), this.#leastFactor);

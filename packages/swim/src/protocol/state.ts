@@ -1,3 +1,11 @@
+// The state of one member's protocol machine (machine.ts). The rules that change it are functions in the other files,
+// which take a `SwimState` as their first argument. Each group of fields below names the file that explains it.
+//
+// The end of this file has the helpers that emit effects, and the rules by which a node decides that it is overloaded.
+//
+// All times of type `Millis` are on the machine's monotonic clock, which `wallMs` converts to wall-clock time. A "step"
+// is one call of `SwimMachine.step`. A "ticket" is the number that matches a reply to its request (effects.ts). "Live"
+// members are those that are alive or suspect.
 import { Deadlines, type Address, type Keyring, type Millis, type Random } from '@grp/core';
 import type { NodeState } from '@grp/memberlist-wire';
 import type { SwimConfig } from '../config.ts';
@@ -9,73 +17,76 @@ import { LocalHealth, type RoundTrip } from './rules.ts';
 import { EventState, IntentState, QueryState } from '../serf/state.ts';
 import type { Suspicion } from '../detection/suspicion.ts';
 
-// What a member knows. The rules are functions in the other files: each takes this state first.
-
-/** Versions of protocol and delegate: lowest, highest, current (1, 5, 2 and 2, 5, 5), as Serf agents announce them. */
+/**
+ * The versions that this node announces, which are those of a Serf agent. They are the lowest, highest and current
+ * version of memberlist's protocol (1, 5, 2), and then of Serf's (2, 5, 5).
+ */
 const versions = Uint8Array.of(1, 5, 2, 2, 5, 5);
 
-/** The options of the machine of one member. */
+/** The options of a `SwimMachine`. */
 export interface MachineOptions {
   readonly name: string;
   readonly address: Address;
+  /** The member's encoded tags, including the tag with its start time. */
   readonly meta: Uint8Array;
   readonly incarnation: number;
   readonly config: SwimConfig;
   readonly random: Random;
-  /** Bytes for messages in one datagram, including their overhead. */
+  /** How many bytes of a datagram are available for messages, including the overhead of each message. */
   readonly datagramBytes: number;
-  /** Converts a time of the machine into wall-clock time. */
+  /** Converts a time on the machine's monotonic clock into wall-clock time. */
   readonly wallMs: (at: Millis) => number;
-  /** How far the real wall clock is ahead of `wallMs` now. It jumps when the host was suspended. Default: 0. */
+  /**
+   * Returns how far the real wall clock is now ahead of `wallMs`. A jump reveals that the host was suspended, on
+   * systems whose monotonic clock stops meanwhile. Default: always 0.
+   */
   readonly wallLeadMs?: (() => number) | undefined;
   readonly keyring?: Keyring | undefined;
 }
 
-/** Everything that one member knows. */
+/** Everything that one member knows. The fields that come from `MachineOptions` are described there. */
 export class SwimState {
   readonly config: SwimConfig;
   readonly random: Random;
-  /** Converts a time of the machine into wall-clock time. */
   readonly wallMs: (at: Millis) => number;
-  /** Bytes for messages in one datagram, including their overhead. */
   readonly datagramBytes: number;
-  /** The keys that encrypt this node's traffic. Key queries of the cluster change them. */
+  /** The keys that encrypt this node's traffic. Any member can change them with a key query (serf/keys.ts). */
   readonly keyring: Keyring | undefined;
-  /** See `MachineOptions`. */
   readonly wallLeadMs: () => number;
+  /** What `wallLeadMs` returned in the previous step. */
   lastWallLeadMs = 0;
   /** The time of this step. */
   now: Millis = 0;
   readonly deadlines = new Deadlines<DeadlineKey>();
   /** The effects of this step, in order. */
   effects: Effect[] = [];
-  /** The number of the last exchange that this node has started. */
+  /** The ticket of the last TCP exchange that this node started. */
   lastTicket = 0;
   readonly list: MemberList;
   readonly self: MemberRecord;
   readonly health: LocalHealth;
   readonly coordinates: CoordinateClient;
-  /** The start of this node in the machine's time, which never jumps. */
+  /** When this node started. Unlike `self.startedAt`, this is not a wall-clock time. */
   startedAt: Millis = 0;
-  /** When this node last continued after a pause. */
+  /** When this node last resumed after a pause, that is, when a timer last fired more than `stallMs` late. */
   resumedAt: Millis = -Infinity;
-  /** When a timer was last late by a fifth of `stallMs`. */
+  /** When a timer last fired more than a fifth of `stallMs` late. */
   lateAt: Millis = -Infinity;
-  /** See `noteFalseAlarm`. */
+  /** Until when this node is strained. This field and the next two belong to `noteFalseAlarm`. */
   strainedUntil: Millis = -Infinity;
-  /** The last member that has refuted a suspicion, and when. */
+  /** The last member that refuted an accusation, and when it did. */
   falseAlarm: { readonly name: string; readonly at: Millis } | undefined = undefined;
-  /** When two members have last refuted suspicions in quick succession. */
+  /** When two different members last refuted accusations in quick succession. */
   alarmBurstAt: Millis = -Infinity;
-  /** When the list last changed. Lists are compared only some time after a change. */
+  /** When the member list last changed. Until a change has had time to spread, a differing digest is expected. */
   changedAt: Millis = 0;
   /** The application has asked this node to leave. This is final. */
   leaving = false;
-  /** Gossip rounds in which this node has announced its leave. */
+  /** How many gossip intervals have passed since this node first announced its leave. */
   leaveRounds = 0;
-  /** True while an input of this node's own application is processed: its messages are new to all members. */
+  /** Whether the current input comes from this node's application. If so, its Serf messages are sent urgently. */
   isOriginating = false;
-  /** Set while another node may have this node's name: `name-guard.ts`. */
+  /** Set while another node may be using this node's name. See name-guard.ts. */
   rival: Rival | undefined = undefined;
   readonly gossip: GossipState;
   readonly claims = new ClaimState();
@@ -104,7 +115,10 @@ export class SwimState {
   }
 }
 
-/** The names of the deadlines. A colon is followed by the name of a member, or the sequence number of a ping. */
+/**
+ * The names of the machine's timers. `onDeadline` in machine.ts shows what each one does. The part after a colon is the
+ * name of a member or the sequence number of a ping.
+ */
 export type DeadlineKey =
   | 'round'
   | 'gossip'
@@ -118,17 +132,17 @@ export type DeadlineKey =
   | `${'suspicion' | 'forget' | 'hint' | 'earlier'}:${string}`
   | `${'probe' | 'again' | 'relay' | 'relay-end'}:${number}`;
 
-/** The news that this node passes on: `gossip.ts`. */
+/** The messages that this node is passing on. See gossip.ts. */
 class GossipState {
   readonly queue: GossipQueue;
-  /** Sent at the end of this step. */
+  /** Messages to send at the end of this step, without waiting for a gossip round. */
   urgent: Urgent[] = [];
-  /** Sent once more after a gossip interval. */
+  /** Urgent messages to send a second time after one gossip interval. */
   repeated: Urgent[] = [];
-  /** Joins since the time `joinsFrom`, which is at most a second ago. */
+  /** The number of joins in the one-second window that began at `joinsFrom`. */
   joins = 0;
   joinsFrom: Millis = 0;
-  /** When this member last heard of very many joins. */
+  /** When this node last saw a "rush": so many joins in one second that comparing lists is faster than gossip. */
   rushAt: Millis = -Infinity;
 
   constructor(broadcastsMax: number) {
@@ -136,90 +150,103 @@ class GossipState {
   }
 }
 
-/** A message to all members at once, and to one more address that may not be a live member. */
+/** An encoded message that goes directly to all live members if the cluster is small, and to `alsoTo` in any case. */
 interface Urgent {
   readonly part: Uint8Array;
   readonly alsoTo: Address | undefined;
 }
 
-/** What was said about other members: `claims.ts`. */
+/** The state of the claims that members are alive, suspect or dead. See claims.ts. */
 class ClaimState {
-  /** By name, the oldest first. A member has a suspicion exactly while its status is `suspect`. */
+  /** The open suspicions by member name, oldest first. A member has one exactly while its status is `suspect`. */
   readonly suspicions = new Map<string, Suspicion>();
-  /** Members whose Serf agent said that they leave: their end counts as a leave, not as a failure. */
+  /** Live members for which a Serf leave intent has arrived. Their dead claim then makes them `left`, not `down`. */
   readonly leaveIntents = new Map<string, { readonly prune: boolean }>();
-  /** Members that have left and are no longer shown. */
+  /** Departed members that are hidden from the application, although their records are kept. See departure.ts. */
   readonly pruned = new Set<MemberRecord>();
-  /** A second node with the name of a live member. It replaces the known one when that one no longer responds. */
+  /**
+   * New processes that claim a live member's name from another address. If a probe of the member fails before `until`,
+   * the claimant replaces it.
+   */
   readonly claimants = new Map<MemberRecord, { readonly facts: MemberFacts; readonly until: Millis }>();
-  /** By name: data with an earlier start time and a higher incarnation, while the known start can still refute it. */
+  /** The alive claims that `holdEarlierStart` is delaying, by member name. */
   readonly earlierStarts = new Map<string, MemberFacts>();
 }
 
-/** The failure detector: `ping.ts`, `probe.ts` and `relay.ts`. */
+/** The state of the failure detector. See ping.ts, probe.ts and relay.ts. */
 class ProbingState {
   /** The running probes. Each is in both maps. */
   readonly bySequence = new Map<number, Probe>();
   readonly byTarget = new Map<string, Probe>();
-  /** Pings on behalf of other members, by this node's own sequence number. */
+  /** Pings that this node has sent on behalf of other members, by the sequence number that this node chose. */
   readonly relayed = new Map<number, { requester: Address; sequence: number; target: Address }>();
-  /** Members with a hint that must wait, because the last one was too recent. */
+  /** Members whose probe for a hint is delayed, because the previous hint came less than `hintIntervalMs` ago. */
   readonly hinted = new Set<string>();
-  /** The round trip to all members together, for those that were not probed yet. */
+  /** The round-trip time over all members. It is the estimate for members that have not been measured yet. */
   roundTrip: RoundTrip | undefined = undefined;
-  /** The number of the round that is scheduled, or was last. */
+  /** The number of the probe round that was scheduled last. */
   round = 0;
+  /** When this node last began a "sweep": extra probes of members that may have failed along with a silent one. */
   sweptAt: Millis = -Infinity;
 }
 
-/** A running probe. */
+/**
+ * A running probe. It starts with a direct ping, and is "widened" if that gets no ack in time: it then also asks other
+ * members (relays) to ping the target, and pings the target over TCP.
+ */
 export interface Probe {
   readonly sequence: number;
-  /** The name of its deadline. */
+  /** The key of the probe's timer in `SwimState.deadlines`. */
   readonly deadline: DeadlineKey;
   readonly target: MemberRecord;
+  /** The target's incarnation when the probe began. If it has changed since, a failure does not accuse the target. */
   readonly incarnation: number;
   readonly startedAt: Millis;
   readonly endsAt: Millis;
   /** Relays that have sent neither an ack nor a nack yet. */
   relays: Set<Address>;
   relaysAsked: number;
-  /** The probe has become indirect: it also runs through relays and over TCP. */
+  /** Whether the probe has been widened. */
   isWide: boolean;
   widenedAt: Millis;
-  /** A response to the first ping is on time until then. */
+  /** When the first, direct ping times out. */
   readonly directUntil: Millis;
-  /** The next ack may be late or may respond to a repeated ping, so it gives no round trip. */
+  /** The first ping has timed out or was repeated, so an ack can no longer be used to measure the round trip. */
   isLate: boolean;
-  /** It only asks whether the target is still there, and silence counts for nothing: see `wakeUp`. */
+  /** If the direct ping gets no ack, the probe ends without accusing the target. See `wakeUp` in sleep.ts. */
   isQuiet: boolean;
-  /** In a sweep, the probe without a response that has started it. */
+  /** If this probe is part of a sweep, the unanswered probe that triggered the sweep. */
   cause: Probe | undefined;
+  /** The state of the ping over TCP. */
   stream: 'unused' | 'open' | 'silent' | 'refused';
   dialledAt: Millis;
   /** How long the host took to refuse the connection. */
   refusedMs: Millis;
-  /** The last exchange over TCP. */
+  /** The ticket of the latest ping over TCP. */
   ticket: number;
+  /** How many times the ping over TCP was retried after a connection reset. */
   redials: number;
 }
 
-/** The exchange of whole lists: `exchange.ts` and `sync.ts`. */
+/** The state of joins and of exchanges of whole member lists (push-pulls). See exchange.ts and sync.ts. */
 class SyncState {
-  /** By ticket. */
+  /** The running exchanges, by ticket. */
   readonly exchanges = new Map<number, Exchange>();
   readonly joins = new Set<Join>();
-  /** A join before this time is the first one: no seed has responded yet, and no member has been known for long. */
+  /**
+   * A join that begins before this time is treated as this node's first. That period ends when a seed responds, or
+   * `streamTimeoutMs` after this node first learned of another member.
+   */
   newUntil: Millis = Infinity;
-  /** The earliest time for another exchange because of a different digest. */
+  /** Rate limit: the earliest time at which a peer's differing digest may trigger another exchange. */
   digestSyncAt: Millis = 0;
-  /** The earliest time for another correction of a peer with wrong data. */
+  /** Rate limit: the earliest time for another exchange to correct what a peer's list says about this node. */
   contradictAt: Millis = 0;
-  /** When a member last sent an ack with the digest of this list. */
+  /** When an ack last carried the same digest as this node's list. */
   agreedAt: Millis = -Infinity;
-  /** Periodic exchanges that were skipped since the last one, because digests were equal. */
+  /** How many periodic exchanges in a row were skipped because the digests were equal. */
   skipped = 0;
-  /** The random part of the first interval after which this member exchanges lists; undefined afterwards. */
+  /** The random fraction of an interval after which the first periodic exchange is due. Undefined after that. */
   firstShare: number | undefined = undefined;
 }
 
@@ -227,69 +254,78 @@ class SyncState {
 export interface Exchange {
   readonly to: Address;
   readonly join: boolean;
-  /** The peer sends only members that this one does not know. */
+  /** This node has sent only hashes of its members, and the peer replies with just the members that are missing. */
   readonly compares?: boolean;
-  /** It belongs to this node's first join, so the user events from before are skipped. */
+  /** The exchange is part of this node's first join, so the cluster's earlier user events are not delivered. */
   readonly isFirst?: boolean;
-  /** This node looks for its own cluster by itself, so no user event is skipped. */
+  /** This node is contacting its own cluster again by itself, so all missed user events are delivered. */
   readonly isRejoin?: boolean;
 }
 
-/** The search for failed members: `reconnect.ts`. */
+/** The state of the attempts to reach failed members again. See reconnect.ts. */
 class ReconnectState {
-  /** Failed members that are only in the lists of others, by name, with the time of the failure. */
+  /** Failed members that this node knows only from the lists of others, by name. `changedAt` is when they failed. */
   readonly heard = new Map<string, { readonly node: NodeState; readonly changedAt: Millis }>();
-  /** The last ping to one of them. */
+  /** The last ping to a member in `heard`. */
   ping: { readonly sequence: number; readonly address: Address } | undefined = undefined;
   attempts = 0;
 }
 
-/** One `join` of the application: the seeds without a response, and the results of the others. */
+/** A running join, which exchanges lists with each seed. */
 export interface Join {
   readonly ticket: number;
-  /** By the ticket of the exchange. */
+  /** The seeds that have not responded yet, by the ticket of their exchange. */
   readonly open: Map<number, Address>;
   readonly contacted: Address[];
   readonly failed: { readonly address: Address; readonly reason: string }[];
 }
 
-/** Another member with this node's name that is alive in somebody's list at another address. */
+/** Another node that a peer lists as alive under this node's name, at a different address. */
 export interface Rival {
   readonly address: Address;
   readonly incarnation: number;
-  /** Whether the rival is older by the wall clocks of both. This counts if the rival does not send its age. */
+  /**
+   * Whether the rival has the earlier start time. This decides if its age is unknown or nearly equal to this node's.
+   */
   readonly isOlderByClock: boolean;
-  /** `younger`: it is running and will stop by itself. */
+  /** `asked`: the first ping is in flight. `silent`: it got no ack. `younger`: the rival is running and must stop. */
   state: 'asked' | 'silent' | 'younger';
-  /** Of the running request to it. */
+  /** The ticket of the ping to the rival, while one is in flight. */
   ticket: number | undefined;
 }
 
-/** Whether members can be reached at their advertised addresses: `reachability.ts`. */
+/** Tracks whether members can be reached at their advertised addresses. See reachability.ts. */
 class ReachabilityState {
-  /** Probes of this node that others have responded to since one of them last probed it. */
+  /** How many of this node's probes have succeeded since another member last reached this node. */
   acksSinceProbed = 0;
   /** Whether the others respond to this node but list it as down, because they cannot reach it. */
   isUnreached = false;
-  /** Members that joined through this node from another host than they advertise, and have not responded yet. */
+  /**
+   * Members that joined through this node from a different host from the advertised one, and have not responded to a
+   * probe yet. Maps each name to the host that the join came from.
+   */
   readonly joinedFrom = new Map<string, string>();
 }
 
-/** Whether the cluster is small enough for one member to probe all others at once. */
+/** Whether the cluster is small enough for one member to probe all the others concurrently. */
 export function canSweep({ list, config }: SwimState): boolean {
   return list.liveCount <= config.sweepMembersMax;
 }
 
-/** After a pause, a member counts as overloaded for this many probe intervals. */
+/** For how many probe intervals a pause, a late timer or a false alarm is considered recent. */
 const overloadIntervals = 5;
-/** A member is strained for so many probe intervals after the last false alarm. */
+/** For how many probe intervals a false alarm can make this node strained. */
 const strainIntervals = 15;
-/** A burst of false alarms counts for so many probe intervals. Strain hides the overload, so this outlasts it. */
+/**
+ * For how many probe intervals a burst of false alarms is remembered. This is longer than the strain lasts, because
+ * strain makes false alarms rarer even while the overload continues.
+ */
 const burstIntervals = 120;
 
 /**
- * Whether this member of a large cluster has just been paused, and so starts no probes besides its regular ones. If all
- * members share an overloaded machine, each suspicion would cause sixteen TCP probes, and these the next suspicions.
+ * Whether this node should avoid the extra probes that suspicions and hints trigger, because the cluster is large and
+ * this node is strained or was recently paused. If all members share an overloaded machine, each suspicion would
+ * otherwise cause about `confirmersMax` TCP probes, whose load would cause further suspicions.
  */
 export function isOverloaded({ list, config, now, resumedAt, health }: SwimState): boolean {
   if (health.isStrained) return true;
@@ -297,12 +333,15 @@ export function isOverloaded({ list, config, now, resumedAt, health }: SwimState
 }
 
 /**
- * Another member has refuted a suspicion. This member of a large cluster probably shares an overloaded machine with it if
- * it was paused itself, or if its timers are late and false alarms about different members have come in a burst and
- * continue. It is then strained: it probes a quarter as often, and waits four times as long.
+ * Records a "false alarm": another member has refuted an accusation. In a large cluster, this may mean that both
+ * members run on an overloaded machine. This node then becomes "strained", which means that it probes a quarter as
+ * often and waits four times as long. That happens in two cases:
+ * - This node was recently paused itself.
+ * - Its timers are late, false alarms about different members have come in a burst, and they are still coming.
  *
- * Invariant: neither packet loss alone, nor a busy event loop with one slow neighbour at a time, makes a member strained.
- * Example: bob pauses, and cid ten seconds later. If all busy members were strained then, they would find a crash late.
+ * Packet loss alone must not cause strain, and neither must a busy event loop with one slow peer at a time. For
+ * example, bob pauses, and cid pauses ten seconds later. If that strained all busy members, they would detect a real
+ * crash late.
  */
 export function noteFalseAlarm(swim: SwimState, name: string): void {
   const { config, now, lateAt, resumedAt, falseAlarm: last } = swim;
@@ -326,7 +365,7 @@ export function emit(swim: SwimState, effect: Effect): void {
   swim.effects.push(effect);
 }
 
-/** Counts a message that cannot be used. */
+/** Reports that a message was dropped, so that the host can count it under `reason`. */
 export function drop(swim: SwimState, reason: string): void {
   swim.effects.push({ type: 'drop', reason });
 }

@@ -1,3 +1,8 @@
+// Serf's user events: small named messages that the application broadcasts to all members.
+//
+// An event spreads by gossip. A member that misses it can still get it in a push-pull (an exchange of whole member
+// lists), which carries the sender's recent events. So the same event usually arrives many times. To deliver it only
+// once, each member remembers the events of the last 512 Lamport times (lamport.ts), and drops any that are older.
 import { equalBytes } from '@grp/core/wire';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';
 import type { SwimState } from '../protocol/state.ts';
@@ -6,40 +11,41 @@ import { eventAcceptBytesMax, eventBytesMax, eventMemoryBytesMax, eventsPerTimeM
 import { broadcast, output, refuse } from './send.ts';
 import type { SeenEvent } from './state.ts';
 
-// User events. Each member hears each event at least once, by gossip or in a push-pull. It hands the event to its
-// application once, while the event's Lamport time is among the last 512.
-
 type EventMessage = Extract<SerfMessage, { type: 'user-event' }>;
 type SharedEvents = Pick<Extract<SerfMessage, { type: 'push-pull' }>, 'eventTime' | 'events'>;
 
-/** What an event takes on the wire, in bytes, at any time below 2³²; at most `eventBytesMax` may be sent. */
+/** The encoded size of an event, assuming the largest 32-bit Lamport time. It must not exceed `eventBytesMax`. */
 export function userEventBytes(name: string, payload: Uint8Array): number {
   return encodeSerf({ type: 'user-event', time: 0xffff_ffff, name, payload, coalesce: false }).length;
 }
 
-/** Notifies everyone, this node's own application too. What is too long is refused and counted. */
+/** Broadcasts an event, and delivers it to this node's application too. An oversized event is counted as dropped. */
 export function sendEvent(swim: SwimState, name: string, payload: Uint8Array, coalesce: boolean): void {
   if (userEventBytes(name, payload) > eventBytesMax) {
     refuse(swim, 'event-too-long');
     return;
   }
   const message: EventMessage = { type: 'user-event', time: swim.events.clock.take(), name, payload, coalesce };
-  if (takeEvent(swim, message)) broadcastEvent(swim, encodeSerf(message));
+  if (deliverIfNew(swim, message)) broadcastEvent(swim, encodeSerf(message));
 }
 
-/** An event that came by gossip; `body` is passed on as it is. */
+/** Handles a gossiped event. If it is new, delivers it and passes on its original encoding, `body`. */
 export function receiveEvent(swim: SwimState, message: EventMessage, body: Uint8Array): void {
-  if (!takeEvent(swim, message)) return;
+  if (!deliverIfNew(swim, message)) return;
   if (body.length <= passOnBytesMax) broadcastEvent(swim, body.slice());
   else refuse(swim, 'too-long-to-pass-on');
 }
 
+/** Returns the event clock and the recent events, for this node's side of a push-pull. */
 export function eventState(swim: SwimState): SharedEvents {
   const events = swim.events.recent.entries().map(({ time, seen }) => ({ time, events: seen }));
   return { eventTime: swim.events.clock.time, events };
 }
 
-/** Takes the events of a push-pull that are new here. With `ignoreOld` none of those that the peer knows already. */
+/**
+ * Delivers the events in a peer's push-pull that this node has missed. With `ignoreOld`, all events from before the
+ * peer's current time are skipped instead, even if they arrive again later.
+ */
 export function mergeEvents(swim: SwimState, { eventTime, events }: SharedEvents, ignoreOld: boolean): void {
   // The peer's clock shows the time of its next event, which nobody has sent yet.
   if (isLamportTime(eventTime) && eventTime > 0) {
@@ -48,13 +54,13 @@ export function mergeEvents(swim: SwimState, { eventTime, events }: SharedEvents
   }
   for (const { time, events: atTime } of events) {
     for (const { name, payload } of atTime) {
-      takeEvent(swim, { type: 'user-event', time, name, payload, coalesce: false });
+      deliverIfNew(swim, { type: 'user-event', time, name, payload, coalesce: false });
     }
   }
 }
 
-/** True for an event that is new: it has been handed to the application. */
-function takeEvent(swim: SwimState, { time, name, payload, coalesce }: EventMessage): boolean {
+/** Remembers an event and delivers it to the application. Returns false if it is a duplicate or was dropped. */
+function deliverIfNew(swim: SwimState, { time, name, payload, coalesce }: EventMessage): boolean {
   if (!isLamportTime(time)) return refuse(swim, 'time-limit');
   const size = name.length + payload.length;
   if (size > eventAcceptBytesMax) return refuse(swim, 'event-too-long');
@@ -78,7 +84,10 @@ function remember(swim: SwimState, time: number, event: SeenEvent, size: number)
   swim.events.bytes += size;
 }
 
-/** Closes the oldest times until `size` more bytes fit; never `time` itself nor what came after it. */
+/**
+ * Discards the oldest events until `size` more bytes fit within `eventMemoryBytesMax`, and returns whether they do.
+ * Only events from before `time` are discarded.
+ */
 function makeRoom(swim: SwimState, time: number, size: number): boolean {
   if (swim.events.bytes + size <= eventMemoryBytesMax) return true;
   for (const { time: oldest } of swim.events.recent.entries()) {
@@ -89,6 +98,7 @@ function makeRoom(swim: SwimState, time: number, size: number): boolean {
   return swim.events.bytes + size <= eventMemoryBytesMax;
 }
 
+/** Forgets the events from before this Lamport time, and rejects such events from now on. */
 function closeBefore(swim: SwimState, before: number): void {
   swim.events.recent.closeBefore(before);
   swim.events.bytes = 0;

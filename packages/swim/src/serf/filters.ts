@@ -1,18 +1,18 @@
+// The filters by which a query selects members: a list of names, and regular expressions for the values of tags. A
+// member must match all of a query's filters. Filters come from peers, so their number and their cost are limited.
 import { decodeFilter, encodeFilter, isMalformed } from '@grp/memberlist-wire';
 import { RE2JS } from 're2js';
 import type { QueryOptions, Tags } from '../api.ts';
 import type { MemberRecord } from '../membership/members.ts';
 import { filtersMax, filterStepsMax } from './limits.ts';
 
-// The filters by which a query selects members: by name, and by patterns for tags.
-
-/** Which members a query is for, as the wire has it: each filter is one more condition. */
+/** Encodes the options `names` and `tags` of a query as Serf's filters. */
 export function encodeFilters({ names = [], tags = {} }: QueryOptions): Uint8Array[] {
   const filters = Object.entries(tags).map(([tag, expression]) => encodeFilter({ type: 'tag', tag, expression }));
   return names.length === 0 ? filters : [encodeFilter({ type: 'nodes', names }), ...filters];
 }
 
-/** Why no grp member can read the filters of this query. Undefined: they can. */
+/** Returns the reason why grp members would reject the filters of this query, or undefined if they are valid. */
 export function filterProblem({ names = [], tags = {} }: QueryOptions): string | undefined {
   const patterns = Object.entries<string | number | boolean>(tags);
   if (patterns.length + Math.min(1, names.length) > filtersMax) return `it has more than ${filtersMax} filters`;
@@ -20,10 +20,10 @@ export function filterProblem({ names = [], tags = {} }: QueryOptions): string |
   return tag === undefined ? undefined : `the pattern ${expression} for the tag ${tag} is invalid or too large`;
 }
 
-/** Does the query concern this member? `undefined`: to find out would take too long. */
+/** Returns whether a query selects this member, or undefined if matching its tags would take too many steps. */
 type Selector = (member: Pick<MemberRecord, 'name' | 'tags'>) => boolean | undefined;
 
-/** A tag that the member does not have counts as the empty text, as in Serf. `undefined`: a filter cannot be read. */
+/** Decodes and compiles the filters of a query. Returns undefined if there are too many, or if one is invalid. */
 export function readFilters(filters: readonly Uint8Array[]): Selector | undefined {
   if (filters.length > filtersMax) return undefined;
   const names: ReadonlySet<string>[] = [];
@@ -45,6 +45,7 @@ export function readFilters(filters: readonly Uint8Array[]): Selector | undefine
 function matchTags(filters: readonly { tag: string; pattern: Pattern }[], tags: Tags): boolean | undefined {
   let stepsLeft = filterStepsMax;
   for (const { tag, pattern } of filters) {
+    // As in Serf, a missing tag is treated as an empty string.
     const value = (Object.hasOwn(tags, tag) ? tags[tag] : undefined) ?? '';
     stepsLeft -= pattern.stepsMax(value);
     if (stepsLeft < 0) return undefined;
@@ -58,16 +59,16 @@ const expressionLengthMax = 256;
 /** The largest compiled expression, in instructions. */
 const instructionsMax = 2_000;
 
-/** A tag filter's pattern, ready to be matched any number of times. */
+/** The compiled regular expression of a tag filter. */
 interface Pattern {
-  /** An upper limit of the steps that a match with this text takes. */
+  /** An upper bound on the number of steps that it takes to match this text. */
   stepsMax(text: string): number;
   matches(text: string): boolean;
 }
 
 /**
- * Reads a regular expression of Go (RE2), as Serf does. Undefined: it is invalid or exceeds a limit. RE2 follows all
- * alternatives at once, so no expression of a peer can stall this node.
+ * Compiles a regular expression in Go's syntax (RE2), which Serf uses. Returns undefined if it is invalid or exceeds a
+ * limit. RE2 matches in linear time, so a peer cannot stall this node with catastrophic backtracking.
  */
 export function readPattern(expression: string): Pattern | undefined {
   if (expression.length > expressionLengthMax) return undefined;

@@ -1,3 +1,17 @@
+// Serf's join and leave intents. An intent is a gossiped message that announces that a member is joining or leaving.
+// Serf agents need intents to tell a leave from a failure. Each intent has a Lamport time, and the newest one about a
+// member wins, in whatever order they arrive.
+//
+// Grp members do not need intents among themselves, so they gossip them only while the cluster has Serf agents. The
+// exception is a "prune": a leave intent that also removes a departed member from all lists, sent by `swim.forget()`.
+//
+// Two things complicate the rules:
+// - A push-pull (an exchange of whole member lists) contains no intents, only each member's latest time and the names
+//   of the members that have left. The receiver assumes that each leave came one tick after that time (`mergeIntents`).
+//   So the time of a member that has left rises with every push-pull.
+// - An intent does not say which run of a member's process it is about, and a grp member may have restarted without
+//   sending a join intent. So a leave intent that comes from a push-pull, or that arrived before the member joined, is
+//   not applied to a grp member. Only its time is stored, for the benefit of Serf agents.
 import { encodeSerf, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
 import { isListed, listedMembers, noteLeaveIntent } from '../membership/departure.ts';
 import { isLive, type MemberRecord } from '../membership/members.ts';
@@ -7,35 +21,25 @@ import { intentNameLengthMax, passOnBytesMax, recentIntentMs, recentIntentsMax }
 import { broadcast, refuse } from './send.ts';
 import type { IntentStatus } from './state.ts';
 
-// Serf's join and leave intents, which distinguish a leave from a failure. Each has a Lamport time. The newest intent
-// about a member counts, in whatever order they arrive.
-//
-// A push-pull has no intents, only each member's last time and the names of those that have left. Its receiver dates
-// each leave one later than that time (`mergeIntents`). So the time of a member that has left rises with every
-// push-pull, and several rules here allow for that.
-//
-// An intent names no start, and grp members send their joins only while there are Serf agents. So the times of a grp
-// member are kept for these agents, but no intent from a list or from before its join makes it leave.
-
 type Leave = Extract<SerfMessage, { type: 'leave' }>;
 type Join = Extract<SerfMessage, { type: 'join' }>;
 type MemberState = Pick<Extract<SerfMessage, { type: 'push-pull' }>, 'time' | 'statusTimes' | 'leftMembers'>;
-/** The first byte of a leave intent. */
+/** The first byte of an encoded leave intent. */
 const leaveType = 0;
 
-/** Tells Serf agents that this node is a member. Does nothing once it leaves. */
+/** Tells Serf agents that this node has joined. Does nothing if this node is leaving. */
 export function sendJoinIntent(swim: SwimState): void {
   if (swim.leaving) return;
   const { name } = swim.self;
-  // Skips one time, because the join must be newer than the leave of an earlier run of this node. A push-pull may have
-  // dated that leave with exactly the next time.
+  // Skip one tick. The join must be newer than the leave of an earlier run of this node, and a push-pull may have given
+  // that leave exactly the clock's next time.
   swim.intents.clock.take();
   const time = swim.intents.clock.take();
   swim.intents.statuses.set(name, { time, leaving: false });
   broadcastIntent(swim, encodeSerf({ type: 'join', time, node: name }), name);
 }
 
-/** Tells Serf agents that the coming end of this node is a leave, not a failure. */
+/** Tells Serf agents that this node is about to leave, so that they do not report it as failed. */
 export function sendLeaveIntent(swim: SwimState): void {
   const { name } = swim.self;
   const time = swim.intents.clock.take();
@@ -47,15 +51,16 @@ export function sendLeaveIntent(swim: SwimState): void {
 export function sendPruneIntent(swim: SwimState, name: string): void {
   const status = swim.list.get(name)?.status;
   if (status !== 'down' && status !== 'left' && !swim.reconnect.heard.has(name)) return;
-  // The prune must be newer than the leave, which a push-pull may have dated one later at other members.
+  // The prune must be newer than the leave, whose time may be one tick higher at other members after a push-pull.
   swim.intents.clock.witness((swim.intents.statuses.get(name)?.time ?? 0) + 1);
   const message = { type: 'leave', time: swim.intents.clock.take(), node: name, prune: true } as const;
-  if (takeLeave(swim, message)) broadcastIntent(swim, encodeSerf(message), name, true);
+  if (applyLeave(swim, message)) broadcastIntent(swim, encodeSerf(message), name, { isPrune: true });
 }
 
 /**
- * A peer lists this member as down. If it is forgotten here, the peer has missed that, and a member of 0.6.0 cannot learn
- * it from a list. Not with Serf agents: they would also remove a member that has just returned.
+ * Called when a peer's list has this member as down. If this node has pruned the member, the peer has missed the prune,
+ * so it is sent again: grp 0.6.0 cannot learn of a prune from a list. This is skipped if the cluster has Serf agents,
+ * because they would remove the member even if it has just returned.
  */
 export function repeatPrune(swim: SwimState, { name, incarnation }: NodeState): void {
   const member = swim.list.get(name);
@@ -63,28 +68,30 @@ export function repeatPrune(swim: SwimState, { name, incarnation }: NodeState): 
   if (member.isForcedOut && !isListed(swim, member)) sendPruneIntent(swim, name);
 }
 
+/** Handles a gossiped intent. If it is new, passes on its original encoding, `body`. */
 export function receiveIntent(swim: SwimState, message: Leave | Join, body: Uint8Array): void {
-  const news = message.type === 'leave' ? takeLeave(swim, message) : takeJoin(swim, message);
-  if (!news) return;
+  const isNew = message.type === 'leave' ? applyLeave(swim, message) : applyJoin(swim, message);
+  if (!isNew) return;
   if (body.length <= passOnBytesMax) {
-    broadcastIntent(swim, body.slice(), message.node, 'prune' in message && message.prune);
+    broadcastIntent(swim, body.slice(), message.node, { isPrune: 'prune' in message && message.prune });
   } else refuse(swim, 'too-long-to-pass-on');
 }
 
-/** A member has joined or returned. An intent that arrived before it counts now. */
+/** Called when a member has joined or returned. Applies the intent that `keepEarly` has buffered for it, if any. */
 export function applyEarlyIntent(swim: SwimState, name: string): void {
   const early = swim.intents.early.get(name);
   const known = swim.intents.statuses.get(name);
   swim.intents.early.delete(name);
-  const current = early !== undefined && swim.now - early.heardAt <= recentIntentMs;
-  if (current && early.time > (known?.time ?? 0)) {
+  const isRecent = early !== undefined && swim.now - early.heardAt <= recentIntentMs;
+  if (isRecent && early.time > (known?.time ?? 0)) {
     swim.intents.statuses.set(name, { time: early.time, leaving: early.leaving });
-    if (early.leaving && swim.list.get(name)?.startedAt === undefined) noteLeaveIntent(swim, name, false);
+    if (early.leaving && swim.list.get(name)?.startedAt === undefined) noteLeaveIntent(swim, name, { prune: false });
   } else if (known !== undefined) {
     swim.intents.statuses.set(name, { time: known.time, leaving: false }); // it left or failed, and is back
   }
 }
 
+/** Returns the intent clock, each member's latest time and the members that have left, for a push-pull. */
 export function intentState(swim: SwimState): MemberState {
   const statusTimes = new Map<string, number>();
   const leftMembers: string[] = [];
@@ -97,21 +104,23 @@ export function intentState(swim: SwimState): MemberState {
   return { time: swim.intents.clock.time, statusTimes, leftMembers };
 }
 
+/** Derives intents from a peer's `intentState`, and applies them without gossiping them. */
 export function mergeIntents(swim: SwimState, { time, statusTimes, leftMembers }: MemberState): void {
   if (isLamportTime(time) && time > 0) swim.intents.clock.witness(time - 1);
-  // A push-pull has no time for a leave, so this takes the earliest possible one: the member's last time plus 1.
+  // As in Serf, each leave is assumed to have happened one tick after the member's latest time.
   for (const node of leftMembers) {
-    takeLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false }, 'list');
+    applyLeave(swim, { type: 'leave', time: (statusTimes.get(node) ?? 0) + 1, node, prune: false }, 'list');
   }
   const left = new Set(leftMembers);
   for (const [node, statusTime] of statusTimes) {
-    if (!left.has(node)) takeJoin(swim, { type: 'join', time: statusTime, node });
+    if (!left.has(node)) applyJoin(swim, { type: 'join', time: statusTime, node });
   }
 }
 
 /**
- * Applies a forced leave or a prune that this node has missed. `gone` are the members that have left or were forced out in
- * the peer's list. The pruned ones among them are missing in its Serf state.
+ * Applies the forced leaves and prunes that a peer's push-pull shows and that this node has missed. `gone` has the
+ * members that the peer lists as left, including failed members that it has forced out (departure.ts). If the peer's
+ * Serf state does not mention such a member at all, the peer has pruned it.
  */
 export function mergePrunes(
   swim: SwimState,
@@ -123,13 +132,13 @@ export function mergePrunes(
     const member = swim.list.get(name);
     if (member?.incarnation !== incarnation || isLive(member.status) || member === swim.self) continue;
     const isPruned = !shown.has(name) && !statusTimes.has(name);
-    noteLeaveIntent(swim, name, isPruned);
+    noteLeaveIntent(swim, name, { prune: isPruned });
   }
 }
 
-/** Applies a leave intent. True: it is new, so it is gossiped on. */
-function takeLeave(swim: SwimState, { time, node, prune }: Leave, via: 'gossip' | 'list' = 'gossip'): boolean {
-  if (!isValid(swim, time, node)) return false;
+/** Applies a leave intent. Returns true if it is new and should be gossiped on. */
+function applyLeave(swim: SwimState, { time, node, prune }: Leave, via: 'gossip' | 'list' = 'gossip'): boolean {
+  if (!checkIntent(swim, time, node)) return false;
   swim.intents.clock.witness(time);
   if (node === swim.self.name) {
     // The intent is from an earlier run of this node, or forged. A newer join intent refutes it.
@@ -141,34 +150,35 @@ function takeLeave(swim: SwimState, { time, node, prune }: Leave, via: 'gossip' 
   if (member === undefined) return keepEarly(swim, node, { time, leaving: true }) || wasHeardOf;
   const status = swim.intents.statuses.get(node);
   if (time <= (status?.time ?? 0)) {
-    if (!prune || !takesOldPrune(swim, member)) return false;
-    noteLeaveIntent(swim, node, true);
+    if (!prune || !acceptsOldPrune(swim, member)) return false;
+    noteLeaveIntent(swim, node, { prune: true });
     return true;
   }
-  // Stores the new time for any status. Otherwise, members would forward two successive leave intents forever.
+  // Store the time whatever the member's status is. Otherwise, members would forward two successive leave intents
+  // forever.
   swim.intents.statuses.set(node, { time, leaving: true });
-  if (via === 'gossip' || member.startedAt === undefined) noteLeaveIntent(swim, node, prune);
+  if (via === 'gossip' || member.startedAt === undefined) noteLeaveIntent(swim, node, { prune });
   return true;
 }
 
 /**
- * Whether a prune counts although its time is old. Its sender cannot know the newest time of a grp member, nor that of a
- * member that has left, which rises with each push-pull.
+ * Whether to apply a prune although its Lamport time is stale. The sender cannot know the newest time of a grp member,
+ * whose join intents are usually not sent, or of a member that has left, whose time rises with each push-pull.
  */
-function takesOldPrune(swim: SwimState, member: MemberRecord): boolean {
+function acceptsOldPrune(swim: SwimState, member: MemberRecord): boolean {
   const { status, startedAt } = member;
   if (status === 'left') return isListed(swim, member);
   return status === 'down' && startedAt !== undefined;
 }
 
-/** Applies a join intent. True: it is new, so it is gossiped on. */
-function takeJoin(swim: SwimState, { time, node }: Join): boolean {
-  if (!isValid(swim, time, node)) return false;
+/** Applies a join intent. Returns true if it is new and should be gossiped on. */
+function applyJoin(swim: SwimState, { time, node }: Join): boolean {
+  if (!checkIntent(swim, time, node)) return false;
   swim.intents.clock.witness(time);
   const member = swim.list.get(node);
-  // The intent is buffered until the member is alive here, also if it is listed as left. Example: bob has left, and
-  // rejoins at time 7. If 7 were stored now, the next push-pull would say "bob, 7, left". Its receiver would date the
-  // leave 8, and that would override the join.
+  // Buffer the intent if the member is unknown or still listed as left. For example, bob has left, and rejoins at time
+  // 7. If 7 were stored before his alive message arrives, the next push-pull would say "bob, 7, left". Its receiver
+  // would assume a leave at time 8, which would override the join.
   if (node !== swim.self.name && (member === undefined || member.status === 'left')) {
     return time > (swim.intents.statuses.get(node)?.time ?? 0) && keepEarly(swim, node, { time, leaving: false });
   }
@@ -179,7 +189,10 @@ function takeJoin(swim: SwimState, { time, node }: Join): boolean {
   return true;
 }
 
-/** Buffers an intent that has arrived before its member is alive here. False: it is no newer than the buffered one. */
+/**
+ * Buffers an intent that has overtaken its member's alive message, and evicts expired or excess entries. Returns false
+ * if the intent is no newer than the one that is already buffered.
+ */
 function keepEarly(swim: SwimState, name: string, status: IntentStatus): boolean {
   const known = swim.intents.early.get(name);
   if (known !== undefined && status.time <= known.time) return false;
@@ -195,15 +208,16 @@ function keepEarly(swim: SwimState, name: string, status: IntentStatus): boolean
   return true;
 }
 
-function isValid(swim: SwimState, time: number, name: string): boolean {
+/** Returns whether an intent's time and name are within the limits. If they are not, counts it as dropped. */
+function checkIntent(swim: SwimState, time: number, name: string): boolean {
   if (!isLamportTime(time)) return refuse(swim, 'time-limit');
   if (name === '' || name.length > intentNameLengthMax) return refuse(swim, 'name-length');
   return true;
 }
 
-function broadcastIntent(swim: SwimState, body: Uint8Array, name: string, isPrune = false): void {
+function broadcastIntent(swim: SwimState, body: Uint8Array, name: string, { isPrune = false } = {}): void {
   // Only Serf agents need intents, except for a prune. For grp members, the messages `alive` and `dead` are enough.
   if (!swim.list.hasSerfAgents && !isPrune) return;
-  // A leave intent must arrive before the end of the member. Otherwise, a Serf agent counts the leave as a failure.
+  // A leave intent is always urgent. If the member's dead message overtook it, a Serf agent would report a failure.
   broadcast(swim, body, `serf|intent|${name}`, swim.isOriginating || body[0] === leaveType);
 }

@@ -1,3 +1,6 @@
+// Answers Serf's internal queries, whose names begin with `_serf_` and which the application never sees. Most of them
+// manage the encryption keys: a member asks all members to list, install, use or remove a key, and `reportKeys` sums up
+// their responses.
 import { GrpError, type Keyring } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed, type SerfMessage } from '@grp/memberlist-wire';
 import type { KeyReport, QueryResult } from '../api.ts';
@@ -7,12 +10,12 @@ import { refuse } from './send.ts';
 
 export type KeyAction = keyof typeof keyQueries;
 
-/** The internal query that carries each action, without its prefix. */
+/** The name of the internal query for each key action, without the prefix `_serf_`. */
 export const keyQueries = { list: 'list-keys', install: 'install-key', use: 'use-key', remove: 'remove-key' } as const;
 
 type KeyResponseFields = Omit<Extract<SerfMessage, { type: 'key-response' }>, 'type'>;
 
-/** Executes a key request of another member. Always responds, also after a failure. */
+/** Applies a key request to this node's keyring. Returns the encoded response, which reports success or failure. */
 function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, request: Uint8Array): Uint8Array {
   const decoded = decodeSerf(request);
   if (isMalformed(decoded) || decoded.type !== 'key-request') return failed('the key request cannot be read');
@@ -20,13 +23,13 @@ function changeKeyring(keyring: Keyring, action: Exclude<KeyAction, 'list'>, req
     keyring[action](decoded.key);
   } catch (cause) {
     if (!(cause instanceof GrpError)) throw cause;
-    // As at Serf's agents: a removal that is repeated, because one member missed it, succeeds at all the others.
+    // As in Serf, removing an unknown key succeeds. So a removal that one member missed can be repeated without errors.
     if (action !== 'remove' || cause.code !== 'KEY_UNKNOWN') return failed(cause.message);
   }
   return encodeResponse({ result: true, message: '', keys: [] });
 }
 
-/** This member's keys, the primary first: as many as fit into one response. */
+/** Returns a response with this node's keys, the primary key first. Keys that do not fit are left out. */
 function listKeys(keyring: Keyring, self: string): Uint8Array {
   const all = keyring.keys().map((key) => btoa(String.fromCharCode(...key)));
   const primaryKey = all[0] ?? '';
@@ -42,7 +45,7 @@ function failed(message: string): Uint8Array {
   return encodeResponse({ result: false, message, keys: [] });
 }
 
-/** What the members responded to a key request, added up. */
+/** Sums up the responses to a key request: how many members have each key, and which members reported errors. */
 export function reportKeys(responses: QueryResult['responses'], members: number): KeyReport {
   const keys = new Map<string, number>();
   const errors = new Map<string, string>();
@@ -63,8 +66,8 @@ function encodeResponse(response: KeyResponseFields): Uint8Array {
 }
 
 /**
- * The response to a query that agents ask of each other and no application sees (`_serf_…`). Undefined: there is none.
- * @param name without its prefix
+ * Executes an internal query. Returns the response, or undefined if none should be sent.
+ * @param name the name of the query, without the prefix `_serf_`
  */
 export function respondToInternal(swim: SwimState, name: string, payload: Uint8Array): Uint8Array | undefined {
   const { keyring } = swim;
@@ -79,7 +82,10 @@ export function respondToInternal(swim: SwimState, name: string, payload: Uint8A
   return action === 'list' ? listKeys(keyring, swim.self.name) : changeKeyring(keyring, action, payload);
 }
 
-/** Two nodes claim one name: where does this node see it? A claimant itself has no vote. */
+/**
+ * Answers the query with which a Serf agent resolves a name conflict, by saying which member this node lists under the
+ * name. This node has no vote if the name is its own.
+ */
 function whoIs(swim: SwimState, name: string): Uint8Array | undefined {
   const member = name === swim.self.name ? undefined : swim.list.get(name);
   if (member === undefined) return undefined;
@@ -87,5 +93,5 @@ function whoIs(swim: SwimState, name: string): Uint8Array | undefined {
   return encodeSerf({ type: 'conflict', member: { name, address, tags, versions, status: statuses[status] } });
 }
 
-/** Suspicion is memberlist's business: to Serf a suspect is alive. */
+/** Translates a member's status into Serf's terms. Serf does not know suspects, and treats them as alive. */
 const statuses = { alive: 'alive', suspect: 'alive', down: 'failed', left: 'left' } as const;

@@ -1,29 +1,31 @@
+// Lamport clocks, which order Serf's intents, user events and queries, and a sliding window over a clock's recent
+// times, which is used to detect duplicate events and queries.
 import { recentTimesCount } from './limits.ts';
 
 /**
- * The greatest Lamport time that is taken from anyone. Serf counts to 2⁶⁴; here a forged time must leave room for exact
- * whole numbers. A clock that gets there stays there.
+ * The highest Lamport time that this node accepts. Serf counts up to 2⁶⁴, but here even a forged time must stay well
+ * within JavaScript's safe integers. A clock that reaches this value stops there.
  */
 const lamportTimeMax = 2 ** 52;
 
-/** A Lamport clock (Lamport 1978). `time` is what the next message carries; it starts at 1, as Serf's clocks do. */
+/** A Lamport clock (Lamport 1978). `time` is the time that the next message will carry. As in Serf, it starts at 1. */
 export class LamportClock {
   time = 1;
 
-  /** Gives the time for one message and moves past it. */
+  /** Returns the time for a new message, and advances the clock. */
   take(): number {
     const time = this.time;
     this.witness(time);
     return time;
   }
 
-  /** A message of `time` was seen: whatever is said from now on comes after it. */
+  /** Advances the clock past the time of a message that was seen, so that later messages are ordered after it. */
   witness(time: number): void {
     if (time >= this.time) this.time = Math.min(time + 1, lamportTimeMax);
   }
 }
 
-/** True for a time that a clock may witness. */
+/** Whether a time from a peer is valid, and so may be passed to `witness`. */
 export function isLamportTime(time: number): boolean {
   return Number.isSafeInteger(time) && time >= 0 && time <= lamportTimeMax;
 }
@@ -34,20 +36,20 @@ interface Slot<Seen> {
 }
 
 /**
- * What was seen at each of a clock's last 512 times. A time that has fallen out of this window is over: nothing of it is
- * taken any more, so that nothing is ever taken twice.
+ * A ring buffer of what was seen at each of a clock's last 512 times. A time that has left this window is "over".
+ * Callers must reject messages with such a time, because they can no longer tell whether these are duplicates.
  */
 export class RecentTimes<Seen> {
   readonly #clock: LamportClock;
   readonly #slots: (Slot<Seen> | undefined)[] = [];
-  /** Times before this one are over even when the window would still hold them. */
+  /** Times before this are over, even if they are still within the window. */
   #minTime = 0;
 
   constructor(clock: LamportClock) {
     this.#clock = clock;
   }
 
-  /** Times before `time` are over from now on. */
+  /** Declares all times before `time` over, and forgets what was seen at them. */
   closeBefore(time: number): void {
     this.#minTime = Math.max(this.#minTime, time);
     for (const [index, slot] of this.#slots.entries()) {
@@ -64,7 +66,10 @@ export class RecentTimes<Seen> {
     return slot?.time === time ? slot.seen : undefined;
   }
 
-  /** Puts what belongs to `time`, which the clock has witnessed and which is not over; gives what had to go for it. */
+  /**
+   * Stores what was seen at `time`, and returns the entry that this evicts, if any. The clock must have witnessed
+   * `time`, and `time` must not be over.
+   */
   set(time: number, seen: Seen): Seen | undefined {
     const index = time % recentTimesCount;
     const gone = this.#slots[index]?.seen;
@@ -72,7 +77,7 @@ export class RecentTimes<Seen> {
     return gone;
   }
 
-  /** What is still in the window, the oldest first. */
+  /** Returns the entries whose times are not over, oldest first. */
   entries(): Slot<Seen>[] {
     const open = this.#slots.filter((slot) => slot !== undefined && !this.isOver(slot.time)) as Slot<Seen>[];
     return open.toSorted((a, b) => a.time - b.time);

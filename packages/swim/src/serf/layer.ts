@@ -1,3 +1,9 @@
+// The entry point of the Serf layer. HashiCorp's Serf adds join and leave intents (intents.ts), user events
+// (events.ts), queries (queries.ts) and key management (keys.ts) to the membership protocol, memberlist. This layer
+// does the same, so that Serf agents from 0.9.4 to 0.10.x accept this node as one of them.
+//
+// Serf's data travels in memberlist's user messages, and in the "user state" of a push-pull (an exchange of whole
+// member lists). Invalid data from a peer is dropped and counted, and never causes an exception.
 import type { Address } from '@grp/core';
 import { decodeSerf, encodeSerf, isMalformed, type NodeState, type SerfMessage } from '@grp/memberlist-wire';
 import type { SwimState } from '../protocol/state.ts';
@@ -9,12 +15,9 @@ import { responseBytesMax } from './limits.ts';
 import { askQuery, internalPrefix, receiveQuery, takeResponse } from './queries.ts';
 import { refuse, sendTo } from './send.ts';
 
-// What a Serf agent does above memberlist: intents, user events, queries and key management. Agents of 0.9.4 to 0.10.x
-// take this node for one of their own. Whatever peers send is handled or counted, never thrown.
-
 type Relay = Extract<SerfMessage, { type: 'relay' }>;
 
-/** The body of a user message of memberlist, by gossip or straight from `from`. */
+/** Decodes the body of a memberlist user message, and dispatches the Serf message in it. */
 export function receiveSerf(swim: SwimState, body: Uint8Array, from: Address): void {
   const message = decodeSerf(body);
   if (isMalformed(message)) {
@@ -26,18 +29,19 @@ export function receiveSerf(swim: SwimState, body: Uint8Array, from: Address): v
   if (message.type === 'query') return receiveQuery(swim, message, body, from);
   if (message.type === 'query-response') return takeResponse(swim, message);
   if (message.type === 'relay') return onRelay(swim, message);
-  refuse(swim, 'serf-out-of-place'); // belongs into a response or a push-pull
+  refuse(swim, 'serf-out-of-place'); // the other types are valid only inside a query, a response or a push-pull
 }
 
-/** The user state of this node's side of a push-pull. */
+/** Encodes the user state that this node sends in a push-pull. */
 export function localSerfState(swim: SwimState): Uint8Array {
   const queryTime = swim.queries.clock.time;
   return encodeSerf({ type: 'push-pull', ...intentState(swim), ...eventState(swim), queryTime });
 }
 
 /**
- * The user state of the other side, after its member list has been merged. `isFirstJoin`: this node is new, so
- * events from before are not replayed. `gone`: see `mergePrunes`.
+ * Merges the user state of a peer's push-pull. The peer's member list must have been merged first.
+ * @param isFirstJoin this node is new to the cluster, so earlier user events are not delivered
+ * @param gone the members that the peer lists as left: see `mergePrunes`
  */
 export function mergeSerfState(
   swim: SwimState,
@@ -57,7 +61,7 @@ export function mergeSerfState(
   mergeEvents(swim, message, isFirstJoin);
 }
 
-/** Has every member, this one included, execute a key action; `key-report` or `refused` with this ticket follows. */
+/** Asks all members, including this node, to execute a key action. The output `key-report` or `refused` follows. */
 export function manageKeys(
   swim: SwimState,
   ticket: number,
@@ -69,7 +73,10 @@ export function manageKeys(
   askQuery(swim, ticket, name, { payload }, 'keys');
 }
 
-/** Passes a response on for another member; nothing else, and to nobody but members. */
+/**
+ * Forwards a query response on behalf of another member. Only responses are forwarded, and only to members, so that a
+ * peer cannot use this node to send arbitrary data to arbitrary addresses.
+ */
 function onRelay(swim: SwimState, { to, body }: Relay): void {
   const message = decodeSerf(body);
   if (isMalformed(message) || message.type !== 'query-response' || body.length > responseBytesMax) {

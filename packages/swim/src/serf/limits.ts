@@ -1,50 +1,56 @@
+// The limits of the Serf layer. Some are the defaults of Serf 0.9.4 to 0.10.x, which this node must share to work with
+// Serf agents. The others keep a hostile peer from using up this node's memory or CPU.
 import { encodeSerf } from '@grp/memberlist-wire';
 
-// What Serf's agents agree on (0.9.4 … 0.10.x defaults), and the bounds that keep hostile peers from growing our buffers.
-
-/** Times of each clock for which events and queries are remembered, so that none is taken twice. Serf's buffer size. */
+/** For how many Lamport times events and queries are remembered, to detect duplicates. This is Serf's buffer size. */
 export const recentTimesCount = 512;
-/** A user event that this node sends, encoded, in bytes. */
+/** The largest encoded user event that this node sends. */
 export const eventBytesMax = 512;
-/** Name and payload of a user event from elsewhere: the hard ceiling of Serf's own setting. */
+/** The largest name plus payload of an event that this node accepts. Serf cannot be configured to send more. */
 export const eventAcceptBytesMax = 9_216;
-/** A query that this node asks, encoded, in bytes. */
+/** The largest encoded query that this node sends. */
 export const queryBytesMax = 1_024;
-/** A response that this node gives, encoded, in bytes; also a response wrapped for a relay. */
+/** The largest encoded response that this node sends. The limit also applies to a response wrapped for a relay. */
 export const responseBytesMax = 1_024;
-/** What a response takes on the wire, in bytes, from a member of this name; at most `responseBytesMax` are sent. */
+/** The encoded size of a response from the member `from`, assuming the largest 32-bit time and id. */
 export function responseBytes(from: string, payload: Uint8Array): number {
   return encodeSerf({ type: 'query-response', time: 0xffff_ffff, id: 0xffff_ffff, from, flags: 0, payload }).length;
 }
 
-/** A longer body is taken but not passed on: this always fits one datagram, also with encryption and a label. */
+/**
+ * The largest message that this node gossips on. It fits into one datagram even with encryption and a label. A larger
+ * message is handled locally but not passed on.
+ */
 export const passOnBytesMax = 1_100;
-/** Query timeout = gossip interval × this × ⌈log10(n + 1)⌉. Serf's QueryTimeoutMult. */
+/** Serf's QueryTimeoutMult. A query's default timeout is the gossip interval × this factor × ⌈log10(n + 1)⌉. */
 export const queryTimeoutFactor = 16;
-/** No query, ours or another's, stays open longer than an hour. */
+/** The longest time that a query stays open, whether this node or a peer has asked it. */
 export const queryTimeoutMsMax = 3_600_000;
 
-/** Different events at one Lamport time; only members that speak at the same instant share one. */
+/** The most events with the same Lamport time. Events share a time only if members send them concurrently. */
 export const eventsPerTimeMax = 256;
-/** All remembered events together; beyond it the oldest times are closed. */
+/** The total size of all remembered events. Beyond it, the oldest events are discarded. */
 export const eventMemoryBytesMax = 1_048_576;
-/** Different queries at one Lamport time. */
+/** The most queries with the same Lamport time. */
 export const queriesPerTimeMax = 256;
-/** Queries of others that may still get a response; the oldest is evicted. */
+/** The most received queries that may await the application's response. Beyond it, the oldest is evicted. */
 export const openQueriesMax = 1_024;
-/** Queries that wait for the join of their sender; the oldest is evicted. */
+/** The most queries that may wait for their sender to become a known member. Beyond it, the oldest is evicted. */
 export const earlyQueriesMax = 64;
-/** Own queries that are open at once. */
+/** The most queries that this node may have in flight. Further queries are refused. */
 export const askedMax = 256;
-/** Members through which a response to an own query is sent besides. */
+/** The highest `relayCount` of this node's queries: how many members relay an extra copy of each response. */
 export const relayCountMax = 5;
-/** Filters in one query that are looked at; more never match. */
+/** The most filters in one query. A query with more does not select this node. */
 export const filtersMax = 16;
-/** Steps that matching one query's patterns may take: about 10 ms at most. `^(web|db)-[0-9]+$` on `web-17` takes 105. */
+/**
+ * The most steps that matching one query's patterns may take, which is about 10 ms of work. For comparison, matching
+ * `^(web|db)-[0-9]+$` against `web-17` is charged 105 steps.
+ */
 export const filterStepsMax = 200_000;
-/** Intents about members that are not known here yet; the oldest is evicted. */
+/** The most intents that are buffered for members that have not joined yet. Beyond it, the oldest is evicted. */
 export const recentIntentsMax = 1_024;
-/** An intent about an unknown member is remembered this long. Serf's RecentIntentTimeout. */
+/** How long such an intent is buffered. This is Serf's RecentIntentTimeout. */
 export const recentIntentMs = 300_000;
-/** Names in intents; Serf's own ceiling is 128 bytes. */
+/** The longest member name in an intent. Serf itself limits names to 128 bytes. */
 export const intentNameLengthMax = 255;

@@ -1,3 +1,15 @@
+// Serf's queries: a member gossips a request to the whole cluster, and collects the responses.
+//
+// 1. The asker gossips the query (`askQuery`). Its Lamport time and a random id identify it.
+// 2. Each member ignores duplicates, and gossips a new query on (`receiveQuery`).
+// 3. If the query's filters select the member, it sends an acknowledgement if one was requested, and passes the query
+// to its application. Internal queries, such as those that manage keys, are answered by keys.ts instead.
+// 4. The response goes to the asker in a datagram (`respond`). It may be lost, so the asker can request that extra
+// copies are relayed through `relayCount` other members.
+// 5. The asker reports the result at the deadline, or as soon as all the selected members that it knows have responded.
+//
+// Beware of two similar names in the state: `queries.open` has the queries that this node has asked, and
+// `queries.openQueries` has those that it may still respond to.
 import { invariant, sample, type Address, type Millis } from '@grp/core';
 import { encodeSerf, type Endpoint, type SerfMessage } from '@grp/memberlist-wire';
 import type { QueryOptions } from '../api.ts';
@@ -22,16 +34,13 @@ import {
 import { broadcast, output, refuse, sendTo } from './send.ts';
 import type { OpenQuery, Asked, Purpose, QueryMessage } from './state.ts';
 
-// Serf's queries. One of this node is open until its deadline, or until all members that could respond have done so.
-// One of another member is handled once and gossiped on. It gets a response if its filters select this node.
-
 type ResponseMessage = Extract<SerfMessage, { type: 'query-response' }>;
 const queryFlags = { acknowledge: 1, noBroadcast: 2 } as const;
 export const internalPrefix = '_serf_';
 
 /**
- * The default timeout, as in Serf: gossip interval × 16 × ⌈log10(n + 1)⌉. It uses whole numbers, because `Math.log10`
- * may differ between engines.
+ * The default timeout, as in Serf: gossip interval × 16 × ⌈log10(n + 1)⌉ for n members. The logarithm is calculated
+ * with integers, because the result of `Math.log10` may differ between JavaScript engines.
  */
 export function queryTimeoutMs(gossipIntervalMs: Millis, memberCount: number): Millis {
   let digits = 0;
@@ -40,8 +49,8 @@ export function queryTimeoutMs(gossipIntervalMs: Millis, memberCount: number): M
 }
 
 /**
- * Starts a query. The output `query-result`, `key-report` or `refused` with this ticket follows, perhaps before this
- * returns.
+ * Starts a query. The output `query-result`, `key-report` or `refused` with this ticket follows, possibly before this
+ * function returns.
  */
 export function askQuery(
   swim: SwimState,
@@ -61,7 +70,8 @@ export function askQuery(
   swim.queries.open.set(key, { ticket, purpose, ...expectedResponses(swim, options, message) });
   swim.queries.deadlines.set(key, swim.now + message.timeoutMs);
   broadcast(swim, body, broadcastKey(message));
-  if (isNew(swim, message) && selectsThisNode(swim, message)) takeQuery(swim, message); // this node is asked like everyone else
+  // This node answers its own query like any other member.
+  if (recordIfNew(swim, message) && selectsThisNode(swim, message)) handleQuery(swim, message);
 }
 
 /** Ends a query of this node without a result. */
@@ -73,18 +83,20 @@ export function cancelQuery({ queries }: SwimState, ticket: number): void {
   }
 }
 
+/** Records a response or an acknowledgement for a query of this node, and ends the query if it was the last one. */
 export function takeResponse(swim: SwimState, response: ResponseMessage): void {
   const key = queryKeyOf(response);
   const asked = swim.queries.open.get(key);
   if (asked === undefined) {
-    refuse(swim, 'no-such-query'); // over, or never asked
+    refuse(swim, 'no-such-query'); // the query has ended, or this node never asked it
     return;
   }
-  const news =
+  const wasAwaited =
     (response.flags & queryFlags.acknowledge) === 0
       ? storeResponse(swim, asked, response)
-      : takeAck(swim, asked, response);
-  if (news && asked.endsEarly && asked.awaited.size === 0 && asked.unacknowledged.size === 0) finishQuery(swim, key);
+      : storeAck(swim, asked, response);
+  const isComplete = asked.awaited.size === 0 && asked.unacknowledged.size === 0;
+  if (wasAwaited && asked.endsEarly && isComplete) finishQuery(swim, key);
 }
 
 export function expireQueries(swim: SwimState): void {
@@ -93,22 +105,23 @@ export function expireQueries(swim: SwimState): void {
   for (let key = deadlines.takeDue(now); key !== undefined; key = deadlines.takeDue(now)) finishQuery(swim, key);
 }
 
-/** A query that came by gossip; `body` is passed on as it is. */
+/** Handles a gossiped query. If it is new, passes on its original encoding, `body`, and answers it if selected. */
 export function receiveQuery(swim: SwimState, message: QueryMessage, body: Uint8Array, from: Address): void {
-  if (!isNew(swim, message)) return;
+  if (!recordIfNew(swim, message)) return;
   if ((message.flags & queryFlags.noBroadcast) === 0) {
     if (body.length <= passOnBytesMax) broadcast(swim, body.slice(), broadcastKey(message));
     else refuse(swim, 'too-long-to-pass-on');
   }
   if (!selectsThisNode(swim, message)) return;
-  // Responses go to members, or back where the query came from: a forged source must not aim the cluster at a third party.
+  // Respond only to a member, or to the address that the datagram came from. Otherwise, a forged source in a query
+  // could make the whole cluster flood a third party.
   const { address } = message.source;
-  if (address === from || swim.list.at(address) !== undefined) takeQuery(swim, message);
+  if (address === from || swim.list.at(address) !== undefined) handleQuery(swim, message);
   else if (body.length <= passOnBytesMax) keepEarly(swim, message);
   else refuse(swim, 'query-source');
 }
 
-/** The query may have overtaken the join of its sender. */
+/** Buffers a query from an unknown address, because it may have overtaken the news that its sender has joined. */
 function keepEarly(swim: SwimState, message: QueryMessage): void {
   const { early } = swim.queries;
   early.set({ ...message, filters: [], payload: new Uint8Array(message.payload) }, deadlineOf(swim, message));
@@ -119,7 +132,7 @@ function keepEarly(swim: SwimState, message: QueryMessage): void {
   refuse(swim, 'query-source');
 }
 
-/** Takes the queries whose senders have joined meanwhile, and drops those that are over. */
+/** Handles the buffered queries whose senders have joined by now, and drops those that have expired. */
 export function takeEarlyQueries(swim: SwimState): void {
   const { early } = swim.queries;
   if (early.size === 0) return;
@@ -128,7 +141,7 @@ export function takeEarlyQueries(swim: SwimState): void {
     if (!isOver && swim.list.at(query.source.address) === undefined) continue;
     early.delete(query);
     if (isOver) refuse(swim, 'query-source');
-    else takeQuery(swim, query, deadline);
+    else handleQuery(swim, query, deadline);
   }
 }
 
@@ -136,7 +149,10 @@ function deadlineOf({ now }: SwimState, { timeoutMs }: QueryMessage): Millis {
   return now + bounded(timeoutMs, 0, queryTimeoutMsMax);
 }
 
-/** Responds to a query once, and only before its deadline. A response that is too long is dropped and counted. */
+/**
+ * Sends the application's response to a query. Does nothing if the query was already answered or has expired. An
+ * oversized response is counted as dropped.
+ */
 export function respond(swim: SwimState, queryKey: string, payload: Uint8Array): void {
   const query = swim.queries.openQueries.get(queryKey);
   if (query === undefined) return;
@@ -166,6 +182,7 @@ function queryMessage(swim: SwimState, name: string, options: QueryOptions): Que
   };
 }
 
+/** Works out which members a new query has to wait for, by applying its filters to this node's member list. */
 function expectedResponses(
   swim: SwimState,
   options: QueryOptions,
@@ -173,11 +190,11 @@ function expectedResponses(
 ): Omit<Asked, 'ticket' | 'purpose'> {
   const awaited = new Set<string>();
   const selects = readFilters(filters);
-  let known = selects !== undefined;
+  let isSelectionKnown = selects !== undefined;
   for (const member of listedMembers(swim)) {
     if (member.status !== 'alive' && member.status !== 'suspect') continue;
     const selected = selects?.(member);
-    if (selected === undefined) known = false;
+    if (selected === undefined) isSelectionKnown = false;
     else if (selected) awaited.add(member.name);
   }
   const memberCount = swim.list.liveCount;
@@ -186,21 +203,22 @@ function expectedResponses(
     acknowledgements: new Set(),
     responses: new Map(),
     unacknowledged: new Set(options.acknowledge === true ? awaited : []),
-    endsEarly: known && awaited.size > 0,
+    endsEarly: isSelectionKnown && awaited.size > 0,
     awaited,
-    responsesMax: Math.max(64, 2 * memberCount), // members may join while it is open
+    responsesMax: Math.max(64, 2 * memberCount), // members may join while the query is open
     responseBytes: 0,
   };
 }
 
-/** Records an acknowledgement. True if the query was waiting for it, so false for a relayed duplicate. */
-function takeAck(swim: SwimState, asked: Asked, { from }: ResponseMessage): boolean {
+/** Records an acknowledgement. Returns true if the query was still waiting for it. */
+function storeAck(swim: SwimState, asked: Asked, { from }: ResponseMessage): boolean {
   if (asked.acknowledgements.has(from)) return false;
   if (asked.acknowledgements.size >= asked.responsesMax) return refuse(swim, 'responses-limit');
   asked.acknowledgements.add(from);
   return asked.unacknowledged.delete(from);
 }
 
+/** Records a member's first response. Returns true if the query was still waiting for it. */
 function storeResponse(swim: SwimState, asked: Asked, { from, payload }: ResponseMessage): boolean {
   if (asked.responses.has(from)) return false;
   const bytes = asked.responseBytes + payload.length;
@@ -228,7 +246,8 @@ function finishQuery(swim: SwimState, key: string): void {
   }
 }
 
-function isNew(swim: SwimState, { time, id }: QueryMessage): boolean {
+/** Marks a query as seen. Returns false if it is a duplicate, is too old, or exceeds a limit. */
+function recordIfNew(swim: SwimState, { time, id }: QueryMessage): boolean {
   if (!isLamportTime(time)) return refuse(swim, 'time-limit');
   swim.queries.clock.witness(time);
   if (swim.queries.recent.isOver(time)) return refuse(swim, 'query-old');
@@ -245,7 +264,8 @@ function selectsThisNode(swim: SwimState, { filters }: QueryMessage): boolean {
   return readFilters(filters)?.(swim.self) ?? refuse(swim, 'filter');
 }
 
-function takeQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf(swim, query)): void {
+/** Acknowledges a query that selects this node. Answers an internal query, and passes any other to the application. */
+function handleQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf(swim, query)): void {
   const { time, id, source, relayCount, name, flags } = query;
   const payload = query.payload.slice();
   const openQuery: OpenQuery = { time, id, source, relayCount, deadline };
@@ -262,6 +282,7 @@ function takeQuery(swim: SwimState, query: QueryMessage, deadline = deadlineOf(s
   output(swim, { type: 'query', queryKey, name, payload, from: source.name });
 }
 
+/** Frees a slot in `openQueries` by removing the expired queries, or else the oldest one. */
 function makeRoom(swim: SwimState): void {
   const { now } = swim;
   for (const [key, { deadline }] of swim.queries.openQueries) if (deadline < now) swim.queries.openQueries.delete(key);
@@ -286,7 +307,10 @@ function sendResponse(
   if (relayCount > 0) relayResponse(swim, source, relayCount, body);
 }
 
-/** Sends the response through others too, in case the direct way loses it; not in a cluster too small to be worth it. */
+/**
+ * Sends copies of a response through `relayCount` random members, in case the direct datagram is lost. Does nothing if
+ * there are fewer other members than that.
+ */
 function relayResponse(swim: SwimState, source: Endpoint, relayCount: number, body: Uint8Array): void {
   if (swim.list.liveCount < relayCount + 1) return;
   const wrapped = encodeSerf({ type: 'relay', to: source.address, toName: source.name, body });
@@ -301,7 +325,7 @@ function relayResponse(swim: SwimState, source: Endpoint, relayCount: number, bo
   for (const address of sample(swim.queries.relayRandom, others, relayCount)) sendTo(swim, address, wrapped);
 }
 
-/** NaN becomes `min`. */
+/** Clamps a value to the range. NaN becomes `min`. */
 function bounded(value: number, min: number, max: number): number {
   return value > min ? Math.min(value, max) : min;
 }

@@ -1,34 +1,32 @@
+// The state of the Serf layer (layer.ts). It is part of `SwimState`.
 import { Deadlines, type Millis, type Random } from '@grp/core';
 import type { SerfMessage } from '@grp/memberlist-wire';
 import { LamportClock, RecentTimes } from './lamport.ts';
 
-// The parts of a member's state that belong to Serf's functions. `SwimState` contains them.
-
-/** Join and leave intents: `intents.ts`. */
+/** The state of join and leave intents. See intents.ts. */
 export class IntentState {
   readonly clock = new LamportClock();
-  /** By the name of a known member. */
+  /** The latest intent about each known member, by name. */
   readonly statuses = new Map<string, IntentStatus>();
-  /** By the name of a member that is not known yet, the oldest first. */
+  /** Intents that have overtaken their member's alive message, by name and oldest first. */
   readonly early = new Map<string, EarlyIntent>();
 }
 
-/** What the latest intent about a known member was. */
+/** The Lamport time of the latest intent about a member, and whether that intent announces a leave. */
 export interface IntentStatus {
   readonly time: number;
   readonly leaving: boolean;
 }
 
-/** An intent about a member that is not known yet. */
 interface EarlyIntent extends IntentStatus {
   readonly heardAt: Millis;
 }
 
-/** User events: `events.ts`. */
+/** The state of user events. See events.ts. */
 export class EventState {
   readonly clock = new LamportClock();
   readonly recent = new RecentTimes<SeenEvent[]>(this.clock);
-  /** The size of the events in `recent`. */
+  /** The total size of the names and payloads in `recent`. */
   bytes = 0;
   /** How many events this node has gossiped. The number gives each its own key in the gossip queue. */
   sent = 0;
@@ -39,18 +37,19 @@ export interface SeenEvent {
   readonly payload: Uint8Array;
 }
 
-/** Queries: `queries.ts`. */
+/** The state of queries. See queries.ts. */
 export class QueryState {
   readonly relayRandom: Random;
   readonly idRandom: Random;
   readonly clock = new LamportClock();
-  /** This node's own queries, by their keys. Each has a deadline with the same key. */
+  /** The unfinished queries that this node has asked, by query key. Each has an entry in `deadlines`. */
   readonly open = new Map<string, Asked>();
   readonly deadlines = new Deadlines<string>();
-  /** The ids of the queries that this node has seen. */
+  /** The ids of the queries seen at each recent Lamport time, to detect duplicates. */
   readonly recent = new RecentTimes<Set<number>>(this.clock);
+  /** The received queries that the application has not responded to yet, by query key and oldest first. */
   readonly openQueries = new Map<string, OpenQuery>();
-  /** Queries whose sender is not a member here yet, with their deadlines, the oldest first. */
+  /** Queries whose sender is not a known member yet, with their deadlines, oldest first. */
   readonly early = new Map<QueryMessage, Millis>();
 
   constructor(random: Random) {
@@ -60,21 +59,28 @@ export class QueryState {
 }
 
 export type QueryMessage = Extract<SerfMessage, { type: 'query' }>;
+/** Whether a query was asked by the application or manages keys. This decides how its result is reported. */
 export type Purpose = 'query' | 'keys';
 
-/** A query of this node that is open. */
+/** An unfinished query that this node has asked. */
 export interface Asked {
   readonly ticket: number;
   readonly purpose: Purpose;
+  /** The number of live members when the query began. */
   readonly memberCount: number;
   readonly acknowledgements: Set<string>;
   readonly responses: Map<string, Uint8Array>;
-  /** Live members that are meant and have not responded, or not acknowledged: when nobody is left, it is over early. */
+  /** The selected live members that have not responded yet. */
   readonly awaited: Set<string>;
+  /** The selected live members that have not acknowledged yet. Empty if no acknowledgements were requested. */
   readonly unacknowledged: Set<string>;
-  /** False when it cannot be known here who is meant. */
+  /**
+   * Whether the query ends as soon as both sets are empty. It waits for its deadline instead if this node could not
+   * evaluate the filters, or if they select no member that it knows.
+   */
   readonly endsEarly: boolean;
   readonly responsesMax: number;
+  /** The total size of the payloads in `responses`. */
   responseBytes: number;
 }
 
