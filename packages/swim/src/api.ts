@@ -195,7 +195,11 @@ export interface Swim {
    * @throws GrpError SWIM_EVENT_TOO_LONG (512 bytes)
    */
   sendEvent(name: string, payload: Uint8Array, options?: { readonly coalesce?: boolean }): void;
-  /** Asks members and collects the responses until the deadline. @throws GrpError SWIM_FILTER_INVALID */
+  /**
+   * Sends a query to the members, and collects responses until all that were asked have responded or the deadline
+   * has passed.
+   * @throws GrpError SWIM_FILTER_INVALID
+   */
   query(name: string, options?: QueryOptions): Promise<QueryResult>;
   /**
    * Manages the encryption keys of all members. To rotate a key, `install` the new one, `use` it for encrypting, and
@@ -226,8 +230,8 @@ export interface Swim {
   /**
    * Reports that a member, given by name or id, seems to have failed. This node probes it immediately: directly,
    * through other members and over TCP. A hint alone never declares a member down, and hints start at most one probe
-   * per member every `hintIntervalMs`. The hint is ignored if the member is unknown, is down or has left, or if the id
-   * belongs to an earlier run.
+   * per member every `hintIntervalMs`. The hint is ignored if the member is unknown, is down or has left, if the id
+   * belongs to an earlier run, or if this node is overloaded.
    */
   hint(member: NodeId | string): void;
 }

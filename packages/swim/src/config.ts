@@ -82,7 +82,7 @@ export const swimConfig = defineConfig(
      * (Lifeguard §IV-A).
      */
     healthMax: setting(8, 'points', [0, 32]),
-    /** A timer that fires later than this shows that the process was paused. Probes in flight are then abandoned. */
+    /** If a timer is late by more than this, the process assumes that it was paused and abandons its probes. */
     stallMs: setting(250, 'ms', [20, 60_000]),
     /** Timeout for one request and its response over TCP, including the time to connect. */
     streamTimeoutMs: setting(10_000, 'ms', [100, 120_000]),
@@ -93,8 +93,8 @@ export const swimConfig = defineConfig(
     /** How long a member that has left stays in the list, because outdated messages about it may still arrive. */
     forgetLeftMs: setting(600_000, 'ms', [1_000, 2_147_483_647]),
     /**
-     * Limit on the length of the member list. A full list forgets the member that has been down or left for longest. If
-     * all members are live, it refuses new ones.
+     * Limit on the length of the member list. A full list forgets the member that failed or left longest ago. If all
+     * members are live, it refuses new ones.
      */
     membersMax: setting(10_000, 'members', [2, 1_048_576]),
     /** Limit on the messages waiting to be gossiped. A full queue drops those that have been sent most often. */

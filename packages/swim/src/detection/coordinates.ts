@@ -109,7 +109,8 @@ export class CoordinateClient {
   }
 
   /**
-   * Sets the adjustment to half of the average prediction error. It is half because a distance adds those of both ends.
+   * Sets the adjustment to half of the average prediction error. It is halved because a distance includes the
+   * adjustments of both nodes.
    */
   #adjust(other: Coordinate, seconds: number): void {
     this.#adjustments[this.#nextAdjustment] = seconds - rawDistanceSeconds(this.#coordinate, other);

@@ -1,8 +1,8 @@
 // Starts a probe, which checks whether a member is still running. A probe begins with a ping over UDP, and sometimes
 // with one over TCP as well. The target's ack repeats the ping's random sequence number, which identifies the probe.
 //
-// Probes are started by the regular schedule, by hints and suspicions, and by the search for failed members. Whatever
-// started it, probe.ts handles a probe's later steps and its result.
+// Most probes are started by the regular schedule. Others follow a hint or a suspicion, for example, or check whether a
+// failed member has returned. In every case, probe.ts handles the probe's later steps and its result.
 import { invariant, type Address, type Millis } from '@grp/core';
 import { encodeMessage, type StreamMessage } from '@grp/memberlist-wire';
 import { sendDatagram } from '../dissemination/gossip.ts';
@@ -75,7 +75,7 @@ export function openStream(swim: SwimState, probe: Probe): void {
 /** How long to wait for a direct ack. It follows the measured round trips, and grows if this node's health is poor. */
 export function probeTimeoutMs(swim: SwimState, target: MemberRecord): Millis {
   const { config, health } = swim;
-  // If no round trip to this member has been measured yet, allow twice the timeout for the members in general.
+  // If no round trip to this member has been measured yet, use twice the timeout derived from all members.
   const measured = target.roundTrip?.timeoutMs ?? 2 * (swim.probing.roundTrip?.timeoutMs ?? config.probeTimeoutMaxMs);
   return health.factor * Math.min(config.probeTimeoutMaxMs, Math.max(config.probeTimeoutMinMs, measured));
 }

@@ -8,9 +8,9 @@
 // 3. The probe fails at the end of the interval, or earlier if no ack can be expected any more. The target then becomes
 //    a suspect (claims.ts).
 //
-// Two things start probes outside the schedule. A "hint" is the application's report that a member seems to have
-// failed. A "sweep" follows a probe that gets no response, and checks whether other members have failed at the same
-// time.
+// This file also starts probes outside the schedule, for hints and sweeps. A "hint" is the application's report that a
+// member seems to have failed. A "sweep" follows a probe that gets no response, and checks whether other members have
+// failed at the same time.
 //
 // All members share the schedule, so that each is probed once per round (docs/adr/0006-a-shared-probe-schedule.md).
 import { invariant, type Address, type Millis } from '@grp/core';
@@ -38,8 +38,8 @@ import { emit, canSweep, drop, type Probe, isOverloaded, type SwimState } from '
 /** Why a ping over TCP got no response. `reset` means that the connection was accepted and then closed. */
 type StreamFailure = 'refused' | 'reset' | 'silent';
 /**
- * How often a reset connection is retried. The kernel closes the port of a killed process with some delay, so the first
- * connection may be reset and the next one refused, which shows that the process has ended.
+ * How many times a reset connection is retried. The kernel closes the port of a killed process with some delay, so the
+ * first connection may be reset and the next one refused, which shows that the process has ended.
  */
 const redialsMax = 2;
 /** A round tries at most this many members to find one that is not being probed already. */
@@ -48,8 +48,8 @@ const targetAttemptsMax = 3;
 /** Starts the probe of the current round, and schedules the next round. */
 export function probeRound(swim: SwimState): void {
   const { list, now, config } = swim;
-  // Catch up with the clock, unless the timer is only slightly late. Otherwise a busy member would skip its target
-  // whenever the probe is due near the end of a round.
+  // Catch up with the clock, unless the timer is only slightly late. Without that exception, a busy member would skip
+  // its target whenever the probe is due near the end of a round.
   if (swim.probing.round < clockRound(swim, now - config.stallMs)) swim.probing.round = clockRound(swim);
   // If the target is already being probed, give this round to the next member in the schedule.
   for (let attempt = 0; attempt < targetAttemptsMax; attempt++) {
@@ -421,7 +421,8 @@ function onResponse(swim: SwimState, target: MemberRecord, payload: Uint8Array, 
     return;
   }
   // Detect a member that has restarted without seeds. It knows nobody, so it sends no digest that could differ from
-  // ours. Instead, its UDP acks are empty, and its TCP acks show an uptime shorter than we have had it in this status.
+  // ours. Instead, its UDP acks are empty, and the uptime in its TCP acks shows that it started after our last change
+  // of its status.
   const doesNotKnowUs = payload.length === 0 && roundTripMs !== undefined;
   if (roundTripMs !== undefined) target.doesNotKnowUs = doesNotKnowUs;
   const hasRestarted = (readAge(payload) ?? Infinity) < swim.now - target.changedAt;

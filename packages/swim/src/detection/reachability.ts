@@ -52,7 +52,10 @@ export function noteJoiner(swim: SwimState, name: string, advertised: Address, f
   if (host !== parseAddress(advertised).host) swim.reachability.joinedFrom.set(name, host);
 }
 
-/** Called when a member is down or has left. Reports it if it is down and `noteJoiner`'s doubt was never cleared. */
+/**
+ * Called when a member is declared down or leaves. Reports a member that `noteJoiner` has remembered, if it is now down
+ * and has never responded to a probe from this node.
+ */
 export function reportUnreachedJoiner(swim: SwimState, record: MemberRecord): void {
   const from = swim.reachability.joinedFrom.get(record.name);
   if (from === undefined) return;

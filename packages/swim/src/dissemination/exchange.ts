@@ -4,7 +4,7 @@
 // This file starts an exchange in three cases:
 // - Periodically, with a random member.
 // - When a peer's ack carries a different "digest", which is a checksum of the live members and their incarnations.
-//   Every probe compares digests, so an incomplete list is usually repaired long before the next periodic exchange.
+//   Routine acks carry the digest, so an incomplete list is usually repaired long before the next periodic exchange.
 // - During a "rush", when members join faster than gossip can announce them (gossip.ts). This uses a cheaper form of
 //   exchange, a "comparison", in which the peer returns only the members that this node lacks.
 import { fraction, type Address, type Millis } from '@grp/core';

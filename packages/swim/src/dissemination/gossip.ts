@@ -27,7 +27,8 @@ interface SpreadOptions {
   /** In a small cluster, also send the message directly to all live members at the end of this step. */
   readonly urgent?: boolean;
   /**
-   * Repeat an urgent send one gossip interval later, since a member that missed it would be alone with a wrong list.
+   * Repeat an urgent send one gossip interval later, because a member that missed it would be the only one with a wrong
+   * list.
    */
   readonly twice?: boolean;
   /** Also send an urgent message to this address, whatever the size of the cluster. */
@@ -188,7 +189,7 @@ export function encodeAlive({ facts, incarnation }: Pick<MemberRecord, 'facts' |
 }
 
 /**
- * Encodes the message that one run of a member has ended. If `from` is the member's own name, it means that it left.
+ * Encodes the message that one run of a member has ended. If `from` is the member's own name, the member has left.
  */
 export function encodeDead(
   { name: node, incarnation, startedAt = 0 }: Pick<MemberRecord, 'name' | 'incarnation' | 'startedAt'>,

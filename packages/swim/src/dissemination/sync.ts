@@ -160,8 +160,8 @@ interface ListSource {
    */
   readonly origin: boolean;
   /**
-   * The other members already know these entries, so new ones are not gossiped. This applies to the first list that a
-   * lone node receives, and to the result of `compareLists`.
+   * The other members already know these entries, so new ones are not gossiped. This applies to a response that
+   * arrives while this node is alone, and to the result of `compareLists`.
    */
   readonly known: boolean;
   /** The member to name as the accuser when an entry of the list becomes a suspicion. */
@@ -216,9 +216,9 @@ function isOwnCluster(swim: SwimState, nodes: readonly NodeState[], seed: Addres
   const { list, self, reconnect } = swim;
   if (list.at(seed) !== undefined) return true;
 
-  // A grp seed lists itself first, and then the others in the order in which it met them. So it knew the entries before
-  // this node's entry already, while later ones may have come from this node. For any other seed, only the first entry
-  // is used.
+  // A grp seed lists itself first, and then the others in the order in which it met them. So it already knew the
+  // members that come before this node, while it may have learned of the later ones from this node. For any other seed,
+  // assume this only of the first entry.
   const [first] = nodes;
   const isInOrder = first?.address === seed && readMeta(first.meta).startedAt !== undefined;
   const metBeforeCount = isInOrder ? nodes.findIndex(({ name }) => name === self.name) : 1;

@@ -37,8 +37,8 @@ export interface JoinerOptions {
    */
   readonly remembered: readonly string[];
   /**
-   * Whether the node was a member before it restarted. If so, it has also joined as soon as another member finds it.
-   * The default is true if `remembered` is not empty.
+   * Whether the node was a member before it restarted. If so, it is treated as joined as soon as another member finds
+   * it. The default is true if `remembered` is not empty.
    */
   readonly wasMember?: boolean | undefined;
   /**
@@ -191,7 +191,7 @@ export class Joiner {
       if (signal.aborted) return;
       if (resolve === undefined) await this.#rejoin(this.#liveOthers().length > 0 ? [] : seeds);
       else {
-        // If one lookup is slow, contact the seeds that have been resolved without waiting for it.
+        // Don't let one slow lookup delay contacting the seeds whose addresses are already known.
         const onEarly = ({ addresses }: EarlySeeds): void => void this.#rejoin(this.#nextMissing(addresses));
         const resolved = await resolveEarly({ resolve, clock }, seeds, onEarly).catch(() => undefined);
         if (resolved === undefined) continue;

@@ -6,7 +6,7 @@
 //
 // A join is the complicated case, because its seeds may need DNS lookups first. Normally the machine gets all addresses
 // together. If the lookup is slow, the addresses found so far are contacted in "early joins", which have their own
-// tickets, so that one unresolvable name does not hold up a join that another seed could complete.
+// tickets, so that one slow name does not hold up a join that another seed could complete.
 import { formatAddress, tryParseAddress, type Address, type Cancel, type Clock } from '@grp/core';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 import { resolveEarly } from '@grp/core/edge';
@@ -64,7 +64,7 @@ export class Requests {
   }
 
   /**
-   * Resolves the seeds and exchanges member lists with them. Returns which seeds responded and which failed, even if
+   * Looks up the seeds and exchanges member lists with them. Returns which seeds responded and which failed, even if
    * all of them failed (see `checkJoined`). `timeoutMs` includes the lookup.
    *
    * If the lookup is slow, a successful early join ends the call. The remaining seeds are still contacted once their

@@ -8,7 +8,7 @@
 //   `hang-up`.
 //
 // Every connection has a deadline, and both the number of incoming connections and their buffered bytes are limited, so
-// a hostile or silent peer cannot exhaust this node's resources.
+// a hostile or silent peer can tie up only a bounded amount of this node's resources.
 import type { ByteStream, Cancel, StreamEnd, StreamHandlers } from '@grp/core';
 import { encodeStream, isMalformed, StreamReader, type StreamMessage, type Wrapping } from '@grp/memberlist-wire';
 import type { SwimConfig, SwimPorts } from '../config.ts';
@@ -28,7 +28,7 @@ export class StreamEdge {
   readonly #ports: EdgePorts;
   readonly #wrapping: Wrapping;
   readonly #config: SwimConfig;
-  /** Passes an input to the machine. Streams can close after the machine has stopped, and it then does nothing. */
+  /** Passes an input to the machine. Does nothing once the machine has stopped, because streams can close later. */
   readonly #push: (input: Input) => void;
   /** Incoming streams that are waiting for the machine's response, by ticket. */
   readonly #waiting = new Map<number, ByteStream>();
@@ -176,8 +176,8 @@ export class StreamEdge {
   }
 
   #write(stream: ByteStream, message: StreamMessage): void {
-    // A push-pull without Serf's state comes from `compareLists`. When many members join together, these messages are
-    // frequent and usually short, so they skip the cost of compression.
+    // A push-pull without Serf's state is the request or the response of `compareLists`. When many members join
+    // together, these messages are frequent and usually short, so they skip the cost of compression.
     const isShort = message.type === 'push-pull' && message.userState.length === 0;
     const bytes = encodeStream(message, { ...this.#wrapping, compress: this.#config.compress && !isShort });
     this.#ports.meter.message('out', message.type, bytes.length);
