@@ -19,5 +19,7 @@ test('a built setting has its comment as its reason, and is otherwise the same',
   for (const [name, setting] of Object.entries(raftConfig.table)) {
     expect(table).toHaveProperty(name, { ...setting, reason: expect.stringMatching(/^[A-Z][^*\n]+\.$/) });
   }
-  expect(table.readsMax.reason).toBe('Reads that wait. More are refused.');
+  expect(table.readsMax.reason).toBe(
+    'The maximum number of linearizable reads that may be pending on one server. Further reads are refused.',
+  );
 });

@@ -50,9 +50,7 @@ const settings = defineConfig(
     transferTimeoutMs: setting(300, 'ms', [5, 600_000]),
     /** How long a server with a higher priority must have been up to date before the leader hands over to it. */
     takeoverStableMs: setting(2_000, 'ms', [0, 3_600_000]),
-    /**
-     * The interval at which a server that has lost part of its log repeats its recovery request to the other servers.
-     */
+    /** The interval at which a server that has lost part of its log repeats its recovery request to the others. */
     recoveryIntervalMs: setting(100, 'ms', [5, 600_000]),
     /** The maximum total size of the entries in one message. An entry that is larger than this is sent alone. */
     appendBytesMax: setting(262_144, 'bytes', [1, 16_777_216]),
@@ -65,7 +63,7 @@ const settings = defineConfig(
     inflightBytesMax: setting(8_388_608, 'bytes', [1, 1_073_741_824]),
     /** The leader refuses new proposals while its uncommitted ones add up to this size. */
     uncommittedBytesMax: setting(33_554_432, 'bytes', [1, 1_073_741_824]),
-    /** Reads that wait. More are refused. */
+    /** The maximum number of linearizable reads that may be pending on one server. Further reads are refused. */
     readsMax: setting(65_536, 'reads', [1, 1_048_576]),
     /**
      * The maximum total size of the committed entries that the state machine has been given and has not finished

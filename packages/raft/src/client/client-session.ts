@@ -15,9 +15,7 @@ import { sessionLimits } from '../state/sessions.ts';
 import type { Command, LogIndex } from '../protocol/types.ts';
 import { tickMs } from './connection.ts';
 
-/**
- * The maximum number of requests that may wait for a connection, or for a sequence number. Further ones are refused.
- */
+/** The maximum number of requests that may wait for a connection or a sequence number. Further ones are refused. */
 export const waitingMax = 65_536;
 
 /** When the caller of a request stops waiting: at the deadline, or when the signal is aborted. */
@@ -45,7 +43,7 @@ interface ClientSessionPorts {
 export class ClientSession {
   readonly #ports: ClientSessionPorts;
   #opening: Promise<CommandNumbers> | undefined;
-  /** The resolved value of `#opening`. It saves each command an `await`. */
+  /** The resolved value of `#opening`. Once it is set, commands can skip the `await`. */
   #current: CommandNumbers | undefined;
 
   constructor(ports: ClientSessionPorts) {

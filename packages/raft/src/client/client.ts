@@ -405,7 +405,10 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     this.#events.emit({ type, address });
   }
 
-  /** Starts a request, and resolves when one of its attempts succeeds. See `Asked` for `generation`. */
+  /**
+   * Starts a request, and resolves when one of its attempts succeeds.
+   * @param generation for a command in a session: the store generation in which the session was opened
+   */
   #ask(
     payload: Asked['payload'],
     { deadline, signal }: RequestTimeout,
@@ -592,7 +595,8 @@ export class RaftClient<Command = Uint8Array, Answer = Uint8Array, Query = Comma
     if (!isQuery(asked) || address === (this.#current?.address ?? address)) this.#servers.worked(address);
     this.#failovers.succeeded(address);
     this.#otherStoreAt = undefined;
-    // `used` occasionally probes the store. A client inside a server skips that, because the server knows its group.
+    // `used` occasionally checks that the given addresses still lead to the same store. A client inside a server skips
+    // that, because the server knows its group.
     if (this.#ports.leader === undefined) this.#store.used();
     this.#stalls.progress();
     asked.deadline = -Infinity; // makes the next sweep discard copies that are pending at other servers

@@ -10,7 +10,7 @@
 // Ticket 0 marks messages that are not responses, such as the greeting and keep-alives. Older servers omit some or all
 // of the greeting. The wire format is in PROTOCOL.md, under "Clients".
 //
-// The connection tells three kinds of trouble apart. A server is "silent" if nothing arrives from it. It is "fruitless"
+// The connection detects three kinds of trouble. A server is "silent" if nothing arrives from it. It is "fruitless"
 // if it completes no request, although it may send keep-alives. It is "slow" if a single query takes too long. A large
 // message that is still being transferred is treated as progress (docs/adr/0038-progress-is-not-silence.md).
 //
@@ -37,7 +37,10 @@ export interface Asked {
   deadline: Millis;
   /** True if an attempt got no definite response, so that a server may have executed the request. */
   isUncertain: boolean;
-  /** For a command in a session: the generation of the client's store to which the session belongs. */
+  /**
+   * For a command in a session: the store generation in which the session was opened. The generation increases when the
+   * group is replaced, for example by a restore.
+   */
   readonly generation: number | undefined;
   /** For a query that a server refused because its state machine has no `query` function: the servers tried so far. */
   tried?: Set<string>;
@@ -117,8 +120,8 @@ export class ClientConnection {
   #ticksSilent = 0;
   /**
    * True if a request was dropped and the server has not responded to any request since. The server then still owes a
-   * response. Otherwise, callers with short timeouts would keep resetting the counters, and the client would never
-   * leave a frozen server.
+   * response. Without this flag, callers with short timeouts would keep resetting the tick counters, and the client
+   * would never leave a frozen server.
    */
   #hasDropped = false;
   /** Ticks since the client last wrote to the stream. */
@@ -245,8 +248,9 @@ export class ClientConnection {
   }
 
   /**
-   * Removes the matching requests and returns them, except for shared queries, which another attempt is responsible
-   * for. Later responses are ignored, so a request is marked as uncertain unless it was still held back.
+   * Removes the matching requests and returns them. Their responses will be ignored, so each is marked as uncertain
+   * unless it was still held back. Shared queries are removed but not returned, because the client is also trying them
+   * elsewhere.
    */
   drop(which: (asked: Asked) => boolean): readonly Asked[] {
     for (const [ticket, asked] of this.#sharedQueries) if (which(asked)) this.#sharedQueries.delete(ticket);

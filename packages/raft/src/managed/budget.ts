@@ -41,7 +41,7 @@ const idleHeapBytes = 32 * mebibyte;
 /** The total memory that a node uses when it holds no data. */
 const idleBytes = 160 * mebibyte;
 
-/** The shape of `memoryLimits` in release 0.2.0. Today it has these fields and those of `MemorySize`. */
+/** The shape of `memoryLimits` in release 0.2.0. It now has the fields of `MemorySize` as well. */
 interface OlderLimits {
   readonly heapBytes: number;
   readonly containerBytes?: number | undefined;
@@ -177,8 +177,8 @@ export class Budget {
   #smallestPeers = { heap: unlimited, memory: unlimited };
   #isAlone = true;
   /**
-   * The expected growth from commands that are proposed but not yet applied. A command that was not examined is entered
-   * with its length.
+   * The expected growth from commands that are proposed but not yet applied. For a command that was not decoded, its
+   * length is used instead.
    */
   readonly #pending = { heapBytes: 0, memoryBytes: 0 };
   /**
@@ -254,8 +254,8 @@ export class Budget {
         peer === undefined || (peer.reach !== 'answers' && clock.now() - (peer.heardAt ?? Infinity) > downMs);
       if (isDown && learners.includes(id)) continue;
       const reported = (peer?.facts ?? {}) as Partial<Record<keyof BudgetFacts | 'node', unknown>>;
-      // Prefer the node name that the server reports. Its id names only its first node, and its directory may have
-      // moved.
+      // Prefer the node name that the server reports. The id contains the name of the node that created the server, but
+      // the server's directory may have moved to another node since.
       const node = typeof reported.node === 'string' ? reported.node : firstNodeOf(id);
       heap = smallerOf(heap, node, reported.heapBudgetBytes ?? reported.budgetBytes);
       memory = smallerOf(memory, node, reported.memoryBudgetBytes ?? reported.budgetBytes);

@@ -4,8 +4,8 @@
 // and retry for a while if there is no leader. The leader executes it in `changeHere` or `transferHere`, which return
 // errors as values so that they can be sent back over the network.
 //
-// An operator may name a server by its id or by the name of its node. The two can differ: a node's first server has the
-// node's name as its id, but a node that has lost its disk comes back with a new server id.
+// An operator may name a server by its id or by the name of its node. The two can differ. For example, a founding
+// voter has its node's name as its id, but if the node loses its disk, it comes back with a new server id.
 import { defined, GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { mayRetry, retryUntil } from '@grp/core/edge';
 import { raftError } from '../errors.ts';
@@ -130,7 +130,8 @@ async function askLeader(
     if (isFromMuteServer(cause)) {
       throw raftError('RAFT_NOT_LEADER', { context: { id, leader }, cause, traits: { isTransient: false } });
     }
-    // The leader has probably crashed without this server noticing yet. Nothing was sent, so a retry is safe.
+    // The leader cannot be reached. It has probably crashed and this server has not noticed yet, so report an error
+    // that makes the caller retry.
     if (cause instanceof GrpError && cause.context['isConnected'] === false) {
       throw raftError('RAFT_NO_LEADER', { context: { id }, cause });
     }
@@ -187,7 +188,7 @@ export async function transferHere(server: ChangingServer, to: string | undefine
     if (!isDone || (next === id && successor !== id)) {
       throw raftError('RAFT_TRANSFER_FAILED', { context: { to: to ?? 'any other voter' } });
     }
-    await makeTransferLast(server);
+    await makeTransferLasting(server);
     return { status: { from: id, leader: next ?? null } satisfies Handover };
   } catch (cause) {
     return errorResponse(cause);
@@ -199,17 +200,14 @@ export async function transferHere(server: ChangingServer, to: string | undefine
  * leader does not yield to a server of equal priority (see `TransferOptions.isLasting`). It usually knows this already,
  * but on a slow link it may have been elected before the messages of the transfer arrived.
  */
-async function makeTransferLast(server: ChangingServer): Promise<void> {
+async function makeTransferLasting(server: ChangingServer): Promise<void> {
   const found = leaderElsewhere(server);
   if (found === undefined) return;
   const request = { ask: 'transfer', group: found.wireName, to: found.leader } as const;
   await server.ask(found.address, request, confirmTimeoutMs).catch(() => {});
 }
 
-/**
- * Waits up to `leaderKnownMs` for a leader to be known. A leader that steps down learns of its successor a little
- * later.
- */
+/** Waits up to `leaderKnownMs` for a leader. After stepping down, a server takes a moment to learn its successor. */
 async function waitForLeader(server: ChangingServer): Promise<string | undefined> {
   for (let waitedMs = 0; waitedMs < leaderKnownMs; waitedMs += leaderPollMs) {
     const { leader } = server.raft.status();

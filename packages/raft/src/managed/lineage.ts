@@ -34,8 +34,8 @@ interface LineageRequest {
 }
 
 /**
- * Returns the leader's lineage if this server should adopt it, and otherwise undefined. Only an empty server that has
- * no lineage yet may do so. Any other server already belongs to a group.
+ * Returns the lineage in a leader's hello if this server should adopt it, and otherwise undefined. The server adopts it
+ * if it is empty and has no lineage yet. A server that has a log or has voted already belongs to a group.
  */
 export function lineageToAdopt({ group, lineage, isEmpty, called }: LineageRequest): string | undefined {
   if (!isEmpty || lineage !== undefined || !called.startsWith(`${group}${separator}`)) return undefined;

@@ -50,7 +50,7 @@ export function countsAsVoter({ isVoter, hasYou, view }: PeerAnswer, address: st
  * Previews stored no group id, so a member of an automatically managed group that has a log but no id is first assumed
  * to come from one. But the id may also have been lost, or the server may have joined while a first voter was down and
  * received its log before the id. The assumption is therefore dropped if a peer founded the group with a later release,
- * or if peers already have the final id and none of them comes from a preview.
+ * or if peers have the final id before this server does and none of them comes from a preview.
  * @param fellows the views of the peers that have the same group id
  */
 export function isFromPreview(state: GroupState, isMember: boolean, fellows: readonly GroupFacts[]): boolean {
@@ -62,8 +62,8 @@ export function isFromPreview(state: GroupState, isMember: boolean, fellows: rea
 }
 
 /**
- * Whether the group comes from a preview and no leader has stored a list of pinned learners yet. All its learners are
- * then treated as pinned, unless the preview also promoted them automatically.
+ * Whether all learners must be treated as pinned, because the group comes from a preview and no leader has stored a
+ * list of pinned learners yet. This does not apply to a group whose learners the preview promoted automatically.
  */
 export function hasLearnersOfPreview({ memory, options }: GroupState): boolean {
   return memory.pinned === undefined && memory.isFromPreview === true && options.wasAlwaysAutomatic !== true;

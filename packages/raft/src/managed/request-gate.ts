@@ -22,7 +22,8 @@ export type Proposed =
   | Ended
   | { readonly type: 'full'; readonly problem: string }
   /**
-   * The request was not proposed, because the state may have forgotten its id. The reason ends with a current position.
+   * The request was not proposed, because the state may have forgotten its id. The reason ends with the leader's
+   * applied index, which the client can use as a newer position.
    */
   | { readonly type: 'refused'; readonly reason: `${typeof finalReasons.forgotten}:${LogIndex}` };
 

@@ -14,8 +14,8 @@ export type GroupRequest =
         readonly ask: 'server';
         readonly group: string;
         /**
-         * The final id of the sender's group, sent with requests about format levels and replica checks. Releases up to
-         * 0.7.0 do not send it.
+         * The id of the sender's group, once it is final (see "The id of a group" in PROTOCOL.md). It accompanies
+         * requests about format levels and replica checks. Releases up to 0.7.0 do not send it.
          */
         readonly finalId?: string | undefined;
       })
