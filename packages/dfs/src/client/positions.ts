@@ -1,11 +1,18 @@
-// A client's part in applying a write once: all attempts of a write name a log position from before the first one.
+// The client's part in making sure that a write takes effect at most once. service/once.ts is the leader's part.
+//
+// The metadata recognizes a retried write by its request id, but remembers only the most recent ids. So each attempt
+// carries `since`, a log position from before the write's first attempt. If the leader may have forgotten ids after
+// that position, it cannot tell whether the write is new, and refuses it with `too-old`.
 import type { Millis } from '@grp/core';
 import type { MetaReply, MetaRequest } from '../messages.ts';
 
-/** With an older position, a write would often be too old by the end of a failover. */
+/** How long a position is used for new writes. With an older one, a write would often be `too-old` after a failover. */
 const freshMs: Millis = 1_000;
 
-/** The position in the last reply that had one. Not the greatest, because a restored store can have lower ones. */
+/**
+ * The log position from the latest reply that contained one. It is deliberately not the highest position seen, because
+ * a store that was restored from a backup can have lower positions.
+ */
 export class KnownPosition {
   value = 0;
   #heardAt: Millis = -Infinity;
@@ -25,35 +32,39 @@ export class KnownPosition {
 function positionIn(reply: MetaReply): number | undefined {
   if ('position' in reply && reply.position !== undefined) return reply.position;
   if ('view' in reply) return reply.view.epoch;
-  // Leaders up to 0.7.0 name none, but a version is a position, too.
+  // Leaders up to 0.7.0 send no position, but a version number is also a log position.
   return reply.kind === 'committed' ? reply.version : undefined;
 }
 
 /**
- * The attempts at one put or removal.
+ * Tracks the attempts at one put or removal, and chooses their `since` position.
  *
- * Invariant: a write gets a newer position only while no attempt can have taken effect. For example, after `not-leader` it
- * does, but not while a silent server has a copy.
+ * A write gets a newer position only if none of its attempts can have taken effect. For example, it gets one after the
+ * reply `not-leader`, but not while a server has received an attempt and not responded.
  */
 export class WriteAttempts {
   readonly #known: KnownPosition;
   #since = 0;
-  /** The attempts with a position that are under way, or have ended with an unknown outcome. */
+  /** How many attempts with a position may have taken effect: all but those whose reply has ruled that out. */
   #doubtCount = 0;
 
   constructor(known: KnownPosition) {
     this.#known = known;
   }
 
-  /** Whether the client must ask for the servers before it sends this request, because their list has a position. */
+  /**
+   * Whether the client must get a fresh position before it sends this request. It gets one by asking for the list of
+   * servers.
+   */
   needsPosition(request: MetaRequest, now: Millis): boolean {
     return this.#doubtCount === 0 && isUnprotected(request) && this.#known.isOld(now);
   }
 
-  /** Returns the request as it is to be sent. Call `end` with the result. */
+  /** Starts an attempt. Returns the request to send, with `since` added if needed. Call `end` with its reply. */
   begin(request: MetaRequest): MetaRequest {
     if (request.kind !== 'remove' && request.kind !== 'commit-put') return request;
-    // The content of a small put may follow its inline commit in another blob.
+    // A small put first sends its content inside the commit ("inline"), and may then fall back to uploading it as a
+    // different blob. If the inline attempt may have taken effect, the second commit needs the position too.
     const followsInline = this.#doubtCount > 0 && request.kind === 'commit-put' && request.acks.length > 0;
     if (!isUnprotected(request) && !followsInline) return request;
 
@@ -63,8 +74,9 @@ export class WriteAttempts {
   }
 
   /**
-   * True: the attempt was too old, and is to be repeated at once. If a reply `too-old` is final, the outcome is unknown.
-   * @param reply undefined if there was none
+   * Ends an attempt. Returns true if the caller should retry immediately, because the reply was `too-old` and no other
+   * attempt can have taken effect. If it returns false for `too-old`, the outcome of the write is unknown.
+   * @param reply undefined if no reply arrived
    */
   end(sent: MetaRequest, reply: MetaReply | undefined): boolean {
     if (!('since' in sent) || reply === undefined) return false;
@@ -73,7 +85,10 @@ export class WriteAttempts {
   }
 }
 
-/** Only its id keeps such a write from taking effect twice. The commit of a larger put has the epoch of its blob. */
+/**
+ * Whether only the request id prevents this write from taking effect twice. That is so for removals and inline puts.
+ * The commit of an uploaded blob is also recognized by the blob's id, and refused if its upload began too long ago.
+ */
 function isUnprotected(request: MetaRequest): boolean {
   return request.kind === 'remove' || (request.kind === 'commit-put' && request.content !== undefined);
 }

@@ -1,3 +1,22 @@
+// The client's side of writing one file, as a state machine without I/O. nodejs/client/put-run.ts and the simulator
+// feed it inputs and perform its effects. packages/dfs/PROTOCOL.md describes the protocol.
+//
+// The content is stored as a "blob" with a random id. A put normally passes through these phases:
+// - `placing`: it chooses file servers from the client's cached view, or asks the metadata's leader with `open-put`.
+// - `streaming`: it sends the blob to all these servers concurrently, and replaces those that fail (see
+//   put-streams.ts). Each server acknowledges once the blob is on its disk.
+// - `committing`: when a quorum (a majority of the replicas) has acknowledged, it sends `commit-put` to the leader. The
+//   reply `committed` completes the put. `stale-epoch` means that too many of the servers have restarted or been
+//   declared down, and leads back to `streaming`. `tombstoned` means that the blob was given up, and leads to
+//   `placing`.
+// - `trailing`: the caller has its result, while the remaining replicas finish and are reported as `late`.
+// - `closed`: the put has ended. A failure also leads here.
+//
+// A small file starts in the phase `inline` instead, which sends the content inside `commit-put`. If the leader
+// declines that, the put continues with `placing`. But a duplicate of the inline commit may still succeed. So before
+// such a put reports that nothing was stored, it enters `settling` to find out what became of that commit.
+//
+// An "epoch" is a position in the metadata log, taken when servers are chosen. It lets the log tell how old a put is.
 import { FailoverBackoff, invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
 import {
   blobIdFrom,
@@ -16,69 +35,69 @@ import { finalFailure, forgotten, type Failure } from './failure.ts';
 import { PutStreams, type StreamProblem } from './put-streams.ts';
 import type { ClientConfig } from '../config.ts';
 
-/**
- * `inline`: a small file is sent inside its commit. `placing`: the put waits for servers. `settling`: it has failed,
- * and finds out whether an earlier inline commit has succeeded. `trailing`: it is committed, and the last replicas
- * finish.
- */
+/** See the overview. A put is `idle` until it gets the input `start`. */
 type Phase = 'idle' | 'inline' | 'placing' | 'streaming' | 'committing' | 'settling' | 'trailing' | 'closed';
 
-/** How often a put starts again after the master has taken it for abandoned. */
+/** How many times a put starts over with a new blob after the reply `tombstoned`. */
 const restartsMax = 3;
-/** How often a put gives back its room and tries again, because too few of its servers have admitted it. */
+/** How many times a put releases its disk space and retries because too few servers had room. See `#yieldRoom`. */
 const yieldsMax = 5;
 /** How long a put waits for the first file server of a new store. */
 const joinTimeoutMs = 5_000;
-/** A commit that takes longer than this may have reached the log more than once, because the failover repeats it. */
+/** A commit that takes longer than this may have reached the log more than once, because failover resends it. */
 const promptMs = 1_000;
 const noRoomHint =
   'Nothing was stored. Free some space, or add disks or nodes. A server keeps a reserve on its disk, and room for the puts that are running.';
 
 /**
- * One put: sends the bytes to as many servers as replicas are wanted, all at once, and commits the version when a
- * majority of them has stored it durably. It waits for no replica beyond that majority; the others may finish afterwards.
- * A small file is sent inside the commit instead, if the leader agrees.
+ * Runs one put. It sends the content concurrently to one server per replica, and commits the version as soon as a
+ * majority of them have stored it durably. The other replicas may finish afterwards. A small file is sent inside the
+ * commit instead, if the leader accepts it.
  */
 export class PutMachine implements Machine<PutInput, PutEffect> {
   readonly #options: PutOptions;
   readonly #quorum: number;
   readonly #backoff: FailoverBackoff;
-  /** Its pauses are random, so that competing puts return one after the other. */
+  /** The pauses for `#yieldRoom`. They are random, so that competing puts retry at different times. */
   readonly #yieldBackoff: FailoverBackoff;
   #phase: Phase = 'idle';
   #blob: BlobId = '';
   /**
-   * The blob of an inline commit that the leader refused. The same commit may have reached another leader before, or
-   * reach it later.
+   * The blob of an inline commit that the leader declined, or '' if there was none. The same commit may have reached
+   * another leader earlier, or may still reach one.
    */
   #inlineBlob: BlobId = '';
-  /** A position at which the log had not applied the commit of that blob. */
+  /** A log position at which the inline commit had not been applied yet. */
   #inlineEpoch = 0;
-  /** From this time on, the commit may have been repeated, so a response may be that to a repetition. */
+  /** From this time on, the commit may have been sent more than once, so a reply may not be about its first attempt. */
   #inDoubtAt: Millis = Infinity;
-  /** The failure to report once the log has confirmed that nothing was stored. */
+  /** The failure to report once `settling` has confirmed that nothing was stored. */
   #failure: Failure | undefined;
   #epoch = 0;
   #streams: PutStreams;
   #source = { bytes: 0, sha256: '', ended: false };
+  /** The offset up to which the caller has been allowed to read the source. */
   #demand = 0;
   #call = 0;
-  /** The request whose reply is awaited; replies to others are ignored. */
+  /** The `call` number of the request that the put is waiting for, or 0. Replies to other requests are ignored. */
   #awaited = 0;
   #askAgainAt: Millis | undefined;
+  /** The servers whose acknowledgements were sent in the latest commit. */
   #committed: readonly ServerId[] = [];
+  /** When the put last made progress. It times out `putTimeoutMs` later. */
   #progressAt: Millis = 0;
   #startedAt: Millis = 0;
+  /** When `trailing` gives up on the remaining streams. Progress on any stream postpones it. */
   #trailUntil: Millis = 0;
-  /** After this time, only whole frames keep the last replicas going. */
+  /** After this time, only a complete frame postpones `#trailUntil`, and part of a frame no longer does. */
   #graceUntil: Millis = 0;
   #restarts = 0;
   #yields = 0;
   #hasAsked = false;
   #lastProblem = 'no server responded';
-  /** The last problem is a server without room. */
+  /** Whether `#lastProblem` is that a server had no room. */
   #isLastFull = false;
-  /** At least one server has had no room for this put. */
+  /** Whether any server has had no room for this put. */
   #hasMetFull = false;
   #now: Millis = 0;
   #effects: PutEffect[] = [];
@@ -110,7 +129,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #take(input: PutInput | Wake): void {
     switch (input.type) {
       case 'start':
-        this.#startedAt = this.#progressAt = this.#now;
+        this.#startedAt = this.#now;
+        this.#progressAt = this.#now;
         return this.#options.inline === undefined ? this.#begin() : this.#beginInline(this.#options.inline.sha256);
       case 'reply':
         return input.call === this.#awaited ? this.#onReply(input.reply) : undefined;
@@ -141,7 +161,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
       case 'source-ended':
         this.#onSource();
         this.#source = { bytes: input.bytes, sha256: input.sha256, ended: true };
-        return this.#compare(input.sha256);
+        return this.#checkSha256(input.sha256);
       case 'source-failed':
         if (this.#phase === 'committing') return; // enough servers have the content already
         return this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: input.problem } });
@@ -157,16 +177,16 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#now < this.#graceUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
   }
 
-  /** Time in which the servers have waited for the source does not count as a stall. */
+  /** Restarts the timeouts that were only waiting for the source, because a slow source is not the servers' fault. */
   #onSource(): void {
     if (this.#streams.isCaughtUp(this.#source)) this.#progressAt = this.#now;
     this.#streams.resumeIdle(this.#source, this.#now);
   }
 
   #advance(): void {
-    if (this.#phase === 'trailing') return this.#trail();
+    if (this.#phase === 'trailing') return this.#advanceTrailing();
     if (this.#askAgainAt !== undefined && this.#askAgainAt <= this.#now) this.#ask();
-    if (this.#phase === 'streaming') this.#stream();
+    if (this.#phase === 'streaming') this.#advanceStreaming();
     if (this.#phase === 'streaming' && this.#source.ended && this.#streams.acks().length >= this.#quorum) {
       this.#commit();
     }
@@ -175,7 +195,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 
   #beginInline(sha256: string): void {
     this.#phase = 'inline';
-    this.#compare(sha256);
+    this.#checkSha256(sha256);
     if (this.#phase !== 'inline') return;
     this.#blob = blobIdFrom(this.#options.random);
     this.#inlineEpoch = this.#options.view?.epoch ?? 0;
@@ -183,7 +203,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#ask();
   }
 
-  #compare(sha256: string): void {
+  /** Fails the put if the caller gave a SHA-256 and the content has a different one. */
+  #checkSha256(sha256: string): void {
     const { sha256: expected = sha256 } = this.#options;
     if (sha256 === expected.toLowerCase()) return;
     this.#fail({ code: 'DFS_SOURCE_CHANGED', context: { problem: `its SHA-256 is ${sha256}, not ${expected}` } });
@@ -192,13 +213,13 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #begin(): void {
     const { view, ifVersion, ifAbsent } = this.#options;
     this.#phase = 'placing';
-    // If a condition does not hold, the client should learn it before it sends the content.
+    // A conditional put always asks the leader, so that it learns of a failed condition before it sends the content.
     const isConditional = ifVersion !== undefined || ifAbsent === true;
     if (view !== undefined && !isConditional && !this.#hasAsked && this.#place(view)) return;
     this.#ask();
   }
 
-  /** Chooses servers from the client's view. False: it has too few servers. */
+  /** Chooses servers from the client's view and opens streams to them. Returns false if too few are suitable. */
   #place(view: ServerView): boolean {
     const { replicas, bytesHint = 0, reserveBytes, random } = this.#options;
     const blob = blobIdFrom(random);
@@ -221,7 +242,10 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#effects.push({ type: 'open-stream', stream, to, blob: this.#blob, epoch });
   }
 
-  #stream(): void {
+  /**
+   * Closes lagging streams, lets the caller read more of the source, and asks the leader for more servers if needed.
+   */
+  #advanceStreaming(): void {
     const lagging = this.#streams.dropLagging(this.#source, this.#now);
     for (const stream of lagging) this.#effects.push({ type: 'close-stream', stream });
     const demand = this.#streams.readLimit();
@@ -233,27 +257,31 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#awaited !== 0 || this.#askAgainAt !== undefined) return;
     const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     if (missing === 0) return;
+    // A new server needs the content from its start, so servers can be added only while that is still available.
     const isUntouched = this.#source.bytes === 0 && !this.#source.ended;
     if (this.#options.replayable || isUntouched || needsRoom) this.#ask();
     else if (this.#streams.liveCount < this.#quorum) this.#giveUp();
   }
 
   /**
-   * Whether full servers have left the put without a quorum, at a time when it can still go to other servers. A
-   * placement does not know the room that concurrent puts have claimed, so a server may refuse at the start. The caller
-   * keeps the first window of a stream for this, until the machine demands more than that window.
+   * Whether full servers have left the put without a quorum while it can still switch to other servers.
+   *
+   * Placement does not know how much space concurrent puts have claimed, so a chosen server may refuse the put at its
+   * start. For this case, the caller keeps the first `windowBytes` of a source that cannot be replayed, until the
+   * machine demands more. The machine does not demand more while this method returns true.
    */
   #needsRoom(): boolean {
     const { replayable, config } = this.#options;
     const isInFirstWindow = this.#demand <= config.windowBytes;
-    // After its last attempt, a put that can read its source again waits as it does for any other failed server.
+    // After its last yield, a put with a replayable source treats a full server like any other failed server.
     if (replayable && this.#yields === yieldsMax) return false;
     return isInFirstWindow && this.#hasMetFull && this.#streams.liveCount < this.#quorum;
   }
 
   /**
-   * Gives back the room that this put holds, and tries again after a random pause. Each server admits puts in the order
-   * of their arrival, so three puts may each hold the last room of one server, and none of them would get a quorum.
+   * Closes the unfinished streams to release the disk space that they have claimed, and retries after a random pause.
+   * This breaks a deadlock. Each server admits puts in order of arrival, so three puts may each hold the last free
+   * space of a different server, and none of them would get a quorum.
    */
   #yieldRoom(): void {
     this.#yields++;
@@ -262,7 +290,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#askAgainAt = this.#now + this.#yieldBackoff.next();
   }
 
-  /** Sends the request that this phase waits for. */
+  /** Sends the request of the current phase: the commit, or else `open-put` to get servers. */
   #ask(): void {
     this.#askAgainAt = undefined;
     this.#awaited = ++this.#call;
@@ -316,7 +344,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     }
   }
 
-  /** The leader has not taken the content inside the commit. Unless that is final, the put sends it to the servers. */
+  /**
+   * Handles the refusal of an inline commit. Unless `failure` is set, the put sends the content to the servers instead.
+   */
   #endInline(reply: MetaReply, failure: Failure | undefined): void {
     if (reply.kind === 'stale-epoch') {
       this.#inlineBlob = this.#blob;
@@ -330,12 +360,12 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #onPlacement({ targets, blob, epoch }: Extract<MetaReply, { kind: 'placement' }>): void {
     if (this.#phase === 'streaming') return this.#replace(targets, epoch);
     if (this.#phase !== 'placing') return this.#askAgain('the response was placement');
-    if (targets.length < this.#quorum) return this.#tooFew(targets.length);
+    if (targets.length < this.#quorum) return this.#onTooFewServers(targets.length);
     this.#backoff.reset();
     this.#open(blob, epoch, targets);
   }
 
-  /** Opens streams to further servers, to replace those that failed or stalled. */
+  /** Opens streams to further servers from the leader's placement, to replace those that have failed or stalled. */
   #replace(targets: ServerView['servers'], epoch: number): void {
     const missing = this.#streams.missingCount(this.#source, this.#now, this.#options.replicas);
     const known = new Set(this.#streams.servers());
@@ -345,19 +375,21 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#streams.liveCount >= this.#quorum) return;
     if (this.#needsRoom()) {
       if (fresh.length > 0) return;
+      // Some server has admitted this put and the leader sees enough with room, so other puts may be holding the rest.
       const mayCompete = this.#streams.liveCount > 0 && targets.length >= this.#quorum;
       if (mayCompete && this.#yields < yieldsMax) return this.#yieldRoom();
-      if (!this.#options.replayable) return this.#tooFew(this.#streams.liveCount);
+      if (!this.#options.replayable) return this.#onTooFewServers(this.#streams.liveCount);
     }
-    // The leader also knows that the servers are full, so it does not help to wait.
-    if (this.#isLastFull && targets.length < this.#quorum) return this.#tooFew(targets.length);
-    // Only servers that failed are left. They may have recovered.
+    // The leader also finds too few servers with room, so waiting would not help.
+    if (this.#isLastFull && targets.length < this.#quorum) return this.#onTooFewServers(targets.length);
+    // Only servers that have already failed are left. Try them again after a pause, because they may have recovered.
     this.#streams.forgetFailed();
     this.#askLater();
   }
 
   #onStored(stream: number, ack: Ack): void {
-    // An acknowledgement names no blob. Reported for the fresh one, it would make the log count a replica that is not there.
+    // Ignore streams from before a restart. An acknowledgement does not name its blob, so reporting it for the new blob
+    // would make the log record a replica that does not exist.
     if (this.#streams.isOfFormerBlob(stream)) return;
     if (this.#streams.recordAck(stream, ack, this.#now)) this.#progressAt = this.#now;
     if (this.#phase === 'trailing') this.#effects.push({ type: 'late', blob: this.#blob, ack });
@@ -404,7 +436,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #onCommitted({ version, holders, serversChangedAt }: Extract<MetaReply, { kind: 'committed' }>): void {
     this.#effects.push({ type: 'done', version, holders, serversChangedAt });
     this.#phase = 'trailing';
-    // As long again as the majority took. With more, fast puts would pile up behind one slow server.
+    // Give the remaining replicas as much time again as the put has taken so far. With more, a series of fast puts
+    // would pile up behind one slow server.
     this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks()) {
@@ -412,8 +445,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     }
   }
 
+  /** Handles a commit that had too few valid acknowledgements. Returns to `streaming`, with more servers if needed. */
   #onStale({ view, valid }: Extract<MetaReply, { kind: 'stale-epoch' }>): void {
-    // The response says nothing about servers that stored the blob after the commit was sent.
+    // Discard only acknowledgements that were in the commit. The reply says nothing about those that arrived later.
     this.#streams.discard(this.#committed.filter((id) => !valid.includes(id)));
     this.#phase = 'streaming';
     if (!this.#options.replayable && this.#streams.liveCount < this.#quorum) return this.#giveUp();
@@ -427,7 +461,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     for (const to of fresh) this.#openStream(to, view.epoch);
   }
 
-  /** The master took this put for abandoned and deleted the blob. The content must be sent again with another id. */
+  /** The store has treated this put as abandoned and refuses its blob. Starts over with a new blob id, if possible. */
   #onTombstoned(): void {
     if (!this.#options.replayable || ++this.#restarts > restartsMax) {
       const context = { timeoutMs: this.#options.config.putTimeoutMs, problem: 'the put took too long' };
@@ -441,7 +475,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#ask();
   }
 
-  #trail(): void {
+  #advanceTrailing(): void {
     const isOver = this.#trailUntil <= this.#now;
     if (isOver) this.#closeStreams();
     if (isOver || this.#streams.liveCount === this.#streams.acks().length) this.#close();
@@ -451,20 +485,23 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     for (const stream of this.#streams.unfinished()) this.#effects.push({ type: 'close-stream', stream });
   }
 
-  /** Undefined while the put waits only for its source, or has ended. */
+  /** Returns when the put times out, or undefined if it is waiting only for its source or is not open. */
   #giveUpAt(): Millis | undefined {
     if (!this.#isOpen()) return undefined;
-    // A put that needs room holds its source back, so a server that has caught up does not show that the source is slow.
+    // A server that has caught up normally means that the source is slow. But a put that needs room is holding the
+    // source back itself, and must still time out.
     const isHeldBack = this.#source.bytes > 0 && this.#needsRoom();
     const isIdle = this.#phase === 'streaming' && !isHeldBack && this.#streams.isCaughtUp(this.#source);
     return isIdle ? undefined : this.#progressAt + this.#options.config.putTimeoutMs;
   }
 
+  /** Whether the put has started and is still trying to store its version. */
   #isOpen(): boolean {
     return !['idle', 'settling', 'trailing', 'closed'].includes(this.#phase);
   }
 
-  #tooFew(usable: number): void {
+  /** Fails the put because too few servers can take it. If no server is known at all, it retries for a while first. */
+  #onTooFewServers(usable: number): void {
     const { view } = this.#options;
     const known = view === undefined ? usable : Math.max(usable, view.servers.length);
     // In a new store, the file servers join within seconds.
@@ -488,8 +525,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   /**
-   * For failures that promise that nothing was stored. An earlier inline commit may still succeed, so the log must rule
-   * that out first.
+   * Fails with an error that promises the caller that nothing was stored. If an earlier inline commit could still
+   * succeed, it first enters `settling` and abandons that commit's blob, so that the log refuses it from then on.
    */
   #failUnlessStored(failure: Failure): void {
     if (this.#inlineBlob === '') return this.#fail(failure);
@@ -501,6 +538,11 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#effects.push({ type: 'request', call: this.#awaited, request });
   }
 
+  /**
+   * Handles the replies in `settling`, first to `abandon-put` and then to the request of `#askForOutcome`. The put
+   * succeeds if the inline commit did. It reports `#failure` if the commit certainly failed, and otherwise an unknown
+   * outcome.
+   */
   #onSettled(reply: MetaReply | undefined): void {
     if (reply?.kind === 'committed') {
       const { version, holders, serversChangedAt } = reply;
@@ -516,8 +558,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   }
 
   /**
-   * The blob has no version, and will get none. But it may have had one that is deleted by now. A commit without
-   * acknowledgements stores nothing, and gets the outcome that the log remembers for the request id.
+   * The inline blob has no version and can no longer get one, but it may have had one that has since been deleted. To
+   * find out, this sends a commit without acknowledgements. Such a commit stores nothing, and returns the outcome that
+   * the log remembers for the request id.
    */
   #askForOutcome(): void {
     const { name, requestId, replicas, inline } = this.#options;
@@ -537,7 +580,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     this.#abandon();
   }
 
-  /** Ends the put without a version of what the streams have sent. */
+  /** Closes the put, and tells the leader that it can delete whatever the streams have sent. */
   #abandon(): void {
     this.#closeStreams();
     if (this.#blob !== '') {
@@ -556,8 +599,9 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
 }
 
 /**
- * Whether an earlier commit of the blob may have stored a version, which is deleted by now. For example, it was sent after
- * position 100, and the log remembers only the outcomes after 120.
+ * Whether a `tombstoned` reply leaves open that an earlier attempt committed a version that has since been deleted. For
+ * example, the first attempt was sent after position 100 (`epochBefore`), but the log remembers only the outcomes of
+ * requests after position 120.
  */
 function isForgotten(reply: MetaReply | undefined, epochBefore: number): boolean {
   return reply?.kind === 'tombstoned' && (reply.forgottenTo ?? 0) > epochBefore;
@@ -566,55 +610,61 @@ function isForgotten(reply: MetaReply | undefined, epochBefore: number): boolean
 /** Options of a put. */
 export interface PutOptions extends Conditions, Omit<Details, 'attributes'> {
   readonly name: string;
-  /** Identifies the put. A caller that repeats a put passes the same id. */
+  /** Identifies the put, so that it takes effect only once. A caller that retries a put must pass the same id. */
   readonly requestId: string;
   readonly replicas: number;
   readonly keep?: number | undefined;
-  /** A text that the store keeps with the version. A function is called after the source has ended. */
+  /** Text that the store keeps with the version. If it is a function, it is called after the source has ended. */
   readonly attributes?: string | (() => string) | undefined;
-  /** The file that must own the parts. With `parts`, this file takes them over; otherwise, it becomes one of them. */
+  /**
+   * For multipart uploads: the file that currently owns the parts. If `parts` is set, the new version takes them over.
+   * Otherwise, the new file becomes one of them.
+   */
   readonly partsOf?: string | undefined;
-  /** For an S3 server: the bucket as it must be. Its fields are read after the source has ended. */
+  /** For an S3 server: the state that the bucket must be in. Its fields are read after the source has ended. */
   readonly ifBucket?: BucketCondition | undefined;
-  /** No part may be newer than this version. */
+  /** The put fails with a conflict if any part that it takes over is newer than this version. */
   readonly partsAt?: number | undefined;
   /** The time of the version in Unix ms, for a restore (default: now). */
   readonly at?: number | undefined;
-  /** For a restore: the number that the version had. It must be above the file's newest one, and below the store's position. */
+  /**
+   * For a restore: the number that the version had in the backup. It must be above the file's newest version, and below
+   * the store's log position.
+   */
   readonly restoredVersion?: number | undefined;
   readonly bytesHint?: number | undefined;
-  /** The SHA-256 of the content, in hexadecimal digits, if it is known. Other content is not stored. */
+  /** The expected SHA-256 of the content, in hexadecimal. If the content differs, the put fails and stores nothing. */
   readonly sha256?: string | undefined;
-  /** The source can be read again from its start, for servers that are added later. */
+  /** Whether the source can be read again from its start, for servers that are added later. */
   readonly replayable: boolean;
   /**
    * The content of a small file. It is sent to the leader of the metadata, and to the file servers only if the leader
    * refuses it.
    */
   readonly inline?: { readonly content: Uint8Array; readonly sha256: string } | undefined;
-  /** The client's view of the servers. With it, the put does not have to ask for a placement. */
+  /** The client's cached view of the servers. It lets the put choose servers without asking the leader. */
   readonly view?: ServerView | undefined;
   readonly reserveBytes: number;
-  /** How much longer a server may be silent, because the link to it is slow (default 0). */
+  /** Returns how much longer than usual a server may be silent, because the link to it is slow (default 0). */
   readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
-  /** Creates the blob ids. */
+  /** The source of randomness for blob ids and retry pauses. */
   readonly random: Random;
 }
 
 export type { StreamProblem };
 
-/** The inputs of the machine of a put. */
+/** The inputs of `PutMachine`. */
 export type PutInput =
   | { readonly type: 'start' }
   | { readonly type: 'reply'; readonly call: number; readonly reply: MetaReply }
   /** No node responded to the request in time. */
   | { readonly type: 'unanswered'; readonly call: number }
-  /** How many bytes the server has received since the start. */
+  /** The stream's server has now received this many bytes in total. */
   | { readonly type: 'moved'; readonly stream: number; readonly bytes: number }
-  /** The server has received a part of the next frame, or of one that it waits behind. */
+  /** The server has received part of the stream's next frame, or of a frame that is queued ahead of it. */
   | { readonly type: 'advanced'; readonly stream: number }
-  /** The same for a request, which can have the content of a small file. */
+  /** Like `advanced`, but for a request, which can take a while to send if it contains a small file. */
   | { readonly type: 'request-advanced'; readonly call: number }
   /** The server has the whole blob on disk. */
   | { readonly type: 'stored'; readonly stream: number; readonly ack: Ack }
@@ -625,9 +675,9 @@ export type PutInput =
   | { readonly type: 'source-failed'; readonly problem: string }
   | { readonly type: 'abort' };
 
-/** The effects that the machine of a put asks for, in order. */
+/** The effects that `PutMachine` asks its caller to perform, in order. */
 export type PutEffect =
-  /** Ask the metadata service. Follow `not-leader`, and return any other reply. */
+  /** Send a request to the metadata service. Follow `not-leader` redirects, and pass any other reply to the machine. */
   | { readonly type: 'request'; readonly call: number; readonly request: MetaRequest }
   /** Send the blob from its start. */
   | {
@@ -649,7 +699,10 @@ export type PutEffect =
       readonly serversChangedAt: number;
     }
   | { readonly type: 'failed'; readonly failure: Failure }
-  /** A server has stored its replica after the commit. Report it to the log, together with other late replicas. */
+  /**
+   * A server has stored a replica that was not part of the commit. Report it to the log, batched with other such
+   * replicas.
+   */
   | { readonly type: 'late'; readonly blob: BlobId; readonly ack: Ack }
   /** The last effect. */
   | { readonly type: 'closed' };

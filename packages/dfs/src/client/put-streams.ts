@@ -1,17 +1,24 @@
-// Flow control and stall detection for the streams of one put, which has one stream for each replica. The fastest streams that
-// form a write quorum set the speed. The others may lag by `lagBytesMax`, and then hold the source back.
+// Flow control and stall detection for one put. `PutMachine` sends a file's content to several servers concurrently,
+// with one "stream" for each replica. `PutStreams` keeps track of these streams, and tells the machine how far it may
+// read the source, which streams to close, and how many more servers it needs. It does no I/O.
 //
-// | State of a stream | Meaning                                 | Next                                                      |
-// | ----------------- | --------------------------------------- | --------------------------------------------------------- |
-// | sending           | its server receives, or waits for bytes | any state below                                           |
-// | stalled           | it has bytes to send, but no progress   | any other; until then, `missingCount` does not rely on it |
-// | stored            | its server has acknowledged the replica | removed by `discard`, if that server has restarted        |
-// | failed            | by `recordFailure` or `dropLagging`     | removed; `servers` names its server until `forgetFailed`  |
+// The fastest streams that form a write quorum (a majority of the replicas) set the pace. The other streams may fall
+// behind by up to `lagBytesMax`. After that, they apply backpressure to the source, and are dropped if they keep the
+// quorum waiting for too long.
+//
+// A stream is in one of four states:
+// - Sending: its server is receiving content, or is waiting for the source.
+// - Stalled: it has work to do but makes no progress. It may recover, but `missingCount` does not rely on it.
+// - Stored: its server has acknowledged that the replica is on disk. `discard` removes it if that server has restarted.
+// - Failed: `recordFailure` or `dropLagging` has removed it. `servers` still lists its server until `forgetFailed`.
 import type { Millis } from '@grp/core';
 import type { ClientConfig } from '../config.ts';
 import type { Ack, FileServer, ServerId } from '../model.ts';
 
-/** Why the stream of a put to one server has ended. */
+/**
+ * Why a put's stream to one server has failed. `not-replayable` means that the stream was opened too late, when the
+ * start of the source was no longer available.
+ */
 export type StreamProblem = 'unreachable' | 'refused' | 'full' | 'not-replayable';
 
 /** One replica that is being written. */
@@ -20,8 +27,9 @@ interface PutStream {
   readonly to: FileServer;
   receivedBytes: number;
   progressAt: Millis;
-  /** The time that the quorum has waited for this stream, less the time that the quorum was sending, until `countedAt`. */
+  /** How long this stream has held up the quorum, as of `countedAt`. See `countBlockedTime`. */
   blockedMs: Millis;
+  /** Whether the quorum was waiting for this stream at `countedAt`. */
   isBlocking: boolean;
   countedAt: Millis;
   ack: Ack | undefined;
@@ -32,12 +40,13 @@ interface Limits {
   readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
 }
 
+/** How many bytes have been read from the put's source, and whether that is all of it. */
 interface Source {
   readonly bytes: number;
   readonly ended: boolean;
 }
 
-/** A stalled server is replaced after this many stall times, because an fsync on a busy disk can take several. */
+/** A stream is stalled after this many times `stallMs` without progress. An fsync on a busy disk can take several. */
 const replaceStalls = 5;
 
 export class PutStreams {
@@ -46,16 +55,17 @@ export class PutStreams {
   readonly #graceMs: (server: FileServer) => Millis;
   readonly #streams = new Map<number, PutStream>();
   readonly #failed = new Set<ServerId>();
-  /** Streams up to this id have sent a blob that the put has given up. */
+  /** Streams up to this id belong to an earlier blob, which the put gave up when it restarted. */
   readonly #lastFormerId: number;
   #lastId: number;
   #replacedAt: Millis = -Infinity;
-  /** Servers that refused before they received content: another server can replace them at no cost. */
+  /** How many streams have failed before receiving content since the last replacement. These are cheap to replace. */
   #refusedEarly = 0;
 
+  /** If the put is restarting with a new blob, `before` has its previous streams, whose ids are not reused. */
   constructor({ config, patienceMs = () => 0 }: Limits, quorum: number, before?: PutStreams) {
     this.#config = config;
-    // A server behind a slow link may be silent for longer, but time must be left for another server.
+    // A server behind a slow link may be silent for longer, but the put must have time left to try another server.
     this.#graceMs = (server) => Math.min(patienceMs(server), config.putTimeoutMs / 3);
     this.#quorum = quorum;
     this.#lastFormerId = before === undefined ? 0 : before.#lastId;
@@ -73,7 +83,7 @@ export class PutStreams {
     return stream;
   }
 
-  /** The server has received so many bytes in all. Returns whether that is progress. */
+  /** Records the total number of bytes that the stream's server has received. Returns whether that is progress. */
   recordReceived(id: number, bytes: number, now: Millis): boolean {
     const stream = this.#streams.get(id);
     if (stream === undefined || bytes <= stream.receivedBytes) return false;
@@ -82,14 +92,17 @@ export class PutStreams {
     return true;
   }
 
-  /** The server has received a part of a frame. Returns whether that is progress. */
+  /** Records that the server has received part of a frame. Returns false if the stream no longer exists. */
   recordPartialFrame(id: number, now: Millis): boolean {
     const stream = this.#streams.get(id);
     if (stream !== undefined) stream.progressAt = now;
     return stream !== undefined;
   }
 
-  /** The source is about to grow or end. The time in which a stream has waited for it is no stall. */
+  /**
+   * Call this just before the source grows or ends. It restarts the stall timer of the streams that had caught up,
+   * because waiting for the source is not a stall.
+   */
   resumeIdle(source: Source, now: Millis): void {
     for (const stream of this.#streams.values()) if (stream.receivedBytes >= source.bytes) stream.progressAt = now;
   }
@@ -109,7 +122,7 @@ export class PutStreams {
     this.#fail(stream);
   }
 
-  /** The streams that have stored their replica, or may still do so. */
+  /** The number of streams that have stored their replica, or may still do so. */
   get liveCount(): number {
     return this.#streams.size;
   }
@@ -122,12 +135,12 @@ export class PutStreams {
     return [...this.#streams.values()].filter(({ ack }) => ack === undefined).map(({ stream }) => stream);
   }
 
-  /** All servers that were tried, including those that failed. */
+  /** Returns the servers of the live streams, and those that have failed since the last `forgetFailed`. */
   servers(): ReadonlySet<ServerId> {
     return new Set([...[...this.#streams.values()].map(({ to }) => to.id), ...this.#failed]);
   }
 
-  /** Ignores the acknowledgements of these servers, because the servers have restarted since. */
+  /** Removes the stored streams of these servers, whose acknowledgements the leader has rejected as stale. */
   discard(servers: readonly ServerId[]): void {
     for (const [id, { ack, to }] of this.#streams) {
       if (ack !== undefined && servers.includes(to.id)) this.#streams.delete(id);
@@ -143,7 +156,11 @@ export class PutStreams {
     this.#refusedEarly = 0;
   }
 
-  /** The number of further servers needed: for the quorum, or to replace servers that refused at once. */
+  /**
+   * Returns how many more servers the put should open streams to. It needs them if fewer than a quorum of its streams
+   * are live or making progress, but replaces stalled streams at most once per `replaceStalls * stallMs`. With a
+   * quorum, it replaces only the streams that failed before receiving any content.
+   */
   missingCount(source: Source, now: Millis, replicas: number): number {
     const working = [...this.#streams.values()].filter((stream) => !this.#isStalled(stream, source, now));
     const mayReplace = now - this.#replacedAt >= replaceStalls * this.#config.stallMs;
@@ -152,7 +169,7 @@ export class PutStreams {
     return Math.max(0, Math.min(this.#refusedEarly, replicas - this.liveCount));
   }
 
-  /** Gives up the streams that have blocked the quorum for `stallMs`. Returns them, and the caller closes them. */
+  /** Drops the streams that have held up the quorum for `stallMs`. Returns their ids, for the caller to close. */
   dropLagging(source: Source, now: Millis): readonly number[] {
     const { lagBytesMax, stallMs } = this.#config;
     const { quorumBytes, slower } = this.#splitAtQuorum();
@@ -166,14 +183,17 @@ export class PutStreams {
     return lagging.map(({ stream }) => stream);
   }
 
-  /** Gives up all streams that have not stored their replica. Returns them, and the caller closes them. */
+  /** Drops all streams that have not stored their replica. Returns their ids, for the caller to close. */
   dropUnfinished(): readonly number[] {
     const unfinished = this.unfinished();
     for (const stream of unfinished) this.#streams.delete(stream);
     return unfinished;
   }
 
-  /** The offset up to which the source may be read. */
+  /**
+   * Returns the offset up to which the source may be read: at most `windowBytes` ahead of the quorum, and at most
+   * `lagBytesMax` ahead of the slowest unfinished stream outside the quorum.
+   */
   readLimit(): number {
     const { windowBytes, lagBytesMax } = this.#config;
     const { quorumBytes, slower } = this.#splitAtQuorum();
@@ -181,11 +201,12 @@ export class PutStreams {
     return Math.min(quorumBytes + windowBytes, slowestBytes + lagBytesMax);
   }
 
-  /** At least one server has everything that was read so far, and the source has not ended. */
+  /** Whether the source has not ended, and at least one server has received everything that was read from it so far. */
   isCaughtUp(source: Source): boolean {
     return !source.ended && [...this.#streams.values()].some(({ receivedBytes }) => receivedBytes >= source.bytes);
   }
 
+  /** Returns the next time at which a stream could be found stalled, or be dropped for lagging. */
   nextDeadline(now: Millis): Millis | undefined {
     let at: Millis | undefined;
     for (const { to, ack, progressAt, isBlocking, countedAt, blockedMs } of this.#streams.values()) {
@@ -203,7 +224,7 @@ export class PutStreams {
     return hasWork && progressAt + this.#graceMs(to) + replaceStalls * this.#config.stallMs <= now;
   }
 
-  /** The bytes that a quorum has received, and the streams outside that quorum, the slowest last. */
+  /** Returns how many bytes the fastest quorum of streams has received, and the other streams with the slowest last. */
   #splitAtQuorum(): { readonly quorumBytes: number; readonly slower: readonly PutStream[] } {
     const sorted = [...this.#streams.values()].toSorted((a, b) => b.receivedBytes - a.receivedBytes);
     const quorumBytes = sorted.slice(0, this.#quorum).at(-1)?.receivedBytes ?? 0;
@@ -217,8 +238,9 @@ export class PutStreams {
 }
 
 /**
- * Adds the time in which the quorum was idle because of this stream, and subtracts the time in which the quorum was sending. So a
- * server that is at least half as fast keeps its replica. Otherwise, the repair would send it the whole file again.
+ * Updates `blockedMs`, which grows while the quorum waits for this stream and shrinks the rest of the time. A server
+ * that is at least half as fast as the quorum therefore keeps its stream. That is worth the wait, because otherwise the
+ * repair would have to send it the whole file again.
  */
 function countBlockedTime(stream: PutStream, isBlocking: boolean, now: Millis): void {
   stream.blockedMs = Math.max(0, stream.blockedMs + (stream.isBlocking ? 1 : -1) * (now - stream.countedAt));

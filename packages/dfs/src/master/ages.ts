@@ -1,27 +1,38 @@
-// Measures the age of versions with this node's monotonic clock. The times in the log cannot tell it: each is one reading of
-// one leader's clock, which may have been wrong by years. A restart begins the count again.
+// Tells the master whether a file version has reached a given age, as measured by this node's monotonic clock.
+//
+// The timestamps in the log are of no use for this, because each comes from the wall clock of one leader, which may
+// have been wrong by years. But a version number is a log position, so it is enough to remember when this node saw the
+// log reach each position. After a restart, all versions start again at age zero.
 import type { Millis } from '@grp/core';
 
-/** Positions are sampled in so many intervals per `ageMs`, so a version counts as old at most one interval too late. */
+/**
+ * `ageMs` is divided into this many intervals, with one sample each. A version becomes old at most one interval late.
+ */
 const intervalCount = 16;
 
-/** Which versions this node has known for at least `ageMs`. */
+/** Tracks which versions this node has known for at least `ageMs`. */
 export class Ages {
   readonly #ageMs: number;
-  /** The log had reached `position` at the time `at`. Oldest first; the newest is updated for one interval after `from`. */
+  /**
+   * Each sample says that the log had reached `position` at the time `at`. The oldest comes first. The newest sample is
+   * updated in place until one interval has passed since `from`.
+   */
   #samples: { readonly from: Millis; position: number; at: Millis }[] = [];
+  /** All versions up to and including this position are old. */
   #oldThrough = 0;
 
   constructor(ageMs: number) {
     this.#ageMs = ageMs;
   }
 
+  /** Records the log's current position. Versions only age through calls to this method. */
   record(position: number, now: Millis): void {
     const last = this.#samples.at(-1);
     const known = last?.position ?? this.#oldThrough;
     if (position < known) {
-      // The node has started over with another log.
-      [this.#samples, this.#oldThrough] = [[{ from: now, position, at: now }], 0];
+      // The position went backwards, so the node has started over with a different log.
+      this.#samples = [{ from: now, position, at: now }];
+      this.#oldThrough = 0;
     } else if (position > known) {
       const isSameInterval = last !== undefined && now - last.from < this.#ageMs / intervalCount;
       if (isSameInterval) [last.position, last.at] = [position, now];

@@ -1,10 +1,18 @@
-// The work queues of the master. A periodic survey makes a queue for each cohort (see `survey.ts`) that needs a copy or a drop,
-// and each round of the balancer has queues of its own. Each step starts work until `Repair` and `Drops` are at their limits:
-// the most urgent queue first, and queues of the same rank in round robin. A queue holds one page of blobs, until the next
-// survey or the end of its round.
+// The master's work queues, which determine the replica to copy or drop next. `MasterMachine` calls `Backlog.step` in
+// each of its steps while it leads.
 //
-// Invariant: a version that cannot be repaired never stops the repair of another. So each cohort has a queue of its own, and
-// lost and blocked ones have none. Example: 300 versions have their only replica on a disk that hangs.
+// The metadata keeps blobs (the contents of file versions) in "groups" with the same holders and replication factor. A
+// "cohort" is a set of blobs that also have the same corrupt replicas, and so need the same treatment (see survey.ts).
+// A periodic survey asks `decide` (rule.ts) for a verdict on each cohort, and creates a queue for each one that needs a
+// copy or a drop. A queue holds a single batch of the cohort's blobs, its "page". The next survey replaces all these
+// queues. The balancer gets separate queues for each "round", a batch of moves from one server to another.
+//
+// Each step starts work until `Repair` and `Drops` reach their limits. The most urgent queue goes first, and queues of
+// equal rank take turns. Moves start only when there is nothing to repair.
+//
+// Invariant: a version that cannot be repaired never holds up the repair of another, even if, say, 300 versions have
+// their only replica on a disk that hangs. That is why each cohort has its own queue, and why lost and blocked cohorts
+// have none.
 import type { Millis } from '@grp/core';
 import type { BlobGroup } from '../meta/blob-table.ts';
 import type { BlobId } from '../model.ts';
@@ -26,16 +34,20 @@ import { cohortOf, cohortsOf, sampleOf, type Cohort } from './survey.ts';
 interface Queue {
   readonly cohort: Cohort;
   readonly verdict: CopyVerdict | DropVerdict;
-  /** The lowest comes first: the number of good replicas. Moves to another zone follow, and then those that balance. */
+  /**
+   * Lower ranks go first. The rank is normally the number of good replicas. Copies that only spread replicas over more
+   * zones come after all of those, and the balancer's moves come last.
+   */
   readonly rank: number;
+  /** Set if the queue belongs to the balancer. */
   readonly round?: Round;
-  /** Taken from the cohort when its servers are first free. */
+  /** The blobs that remain to be tried. It is filled when the limits first allow the queue to start work. */
   page?: BlobId[];
-  /** It has found a copy that can be made, or a replica to drop that does not belong to a move. */
+  /** Whether the queue has found a copy that can be made, or a drop that is not part of a move. */
   hasWork?: boolean;
 }
 
-/** What came of one blob of a queue. */
+/** The result of trying to start work on one blob of a queue. */
 interface Attempt {
   readonly blob: BlobId;
   readonly bytes: number;
@@ -43,21 +55,26 @@ interface Attempt {
   readonly outcome: Outcome;
 }
 
+/** The minimum pause after a survey that has found work. */
 const surveyMs = 50;
-/** A larger survey is repeated less often. */
+/** Large surveys run less often: the pause is at least 1 ms for this many groups and blobs with corruption reports. */
 const surveyedPerMs = 10;
-/** The queues share `queuedMax` blobs, within these limits for one of them. */
+/** The queues share `queuedMax` blobs equally, but the size of a page stays between `pageMin` and `pageMax`. */
 const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];
 
 export class Backlog {
   #queues: Queue[] = [];
   #surveyAt: Millis = 0;
-  /** `context.healthy` at the last step. If the context has another set, the servers have changed. */
+  /** The value of `context.healthy` in the last step. The context replaces that set when the servers change. */
   #healthy: WeakSet<BlobGroup> | undefined;
-  /** The next page begins after the last blob that was lost, blocked or not worth a move, and later if the page had only such blobs. */
+  /**
+   * Where and when the next page of each group starts. `after` is the last blob that was lost, blocked or not worth
+   * moving. Starting after it prevents such blobs from filling every page. `at` is in the future if the last page
+   * contained nothing else.
+   */
   readonly #cursors = new WeakMap<BlobGroup, { readonly after: BlobId; readonly at: Millis }>();
   readonly #balancer: Balancer;
-  /** The queues of the balancer's round. Unlike the others, they outlast a survey. */
+  /** The balancer's current round and its queues. A survey does not replace these queues. */
   #moves: { readonly round: Round; readonly queues: Queue[] } | undefined;
 
   constructor(balancer: Balancer) {
@@ -66,11 +83,13 @@ export class Backlog {
 
   step(context: MasterContext, repair: Repair, drops: Drops): void {
     if (context.healthy !== this.#healthy) {
-      [this.#healthy, this.#surveyAt] = [context.healthy, 0];
+      this.#healthy = context.healthy;
+      this.#surveyAt = 0;
       this.#balancer.onServersChanged(context);
     }
     const isDue = context.now >= this.#surveyAt;
     if (isDue) this.#survey(context);
+    // Another survey is needed unless one has just run and found nothing to do.
     if (!isDue || this.#queues.length > 0) context.wakeAt(this.#surveyAt);
 
     this.#balancer.step(context, repair);
@@ -79,13 +98,13 @@ export class Backlog {
   }
 
   /**
-   * Whether copies, drops or reports other than those of moves are in progress or waiting for their limits. The balancer
-   * waits for them, because they are more urgent, and because they are about to change the sizes of the servers.
+   * Whether any copies, drops or inventory reports are in progress or waiting to start, apart from the balancer's own.
+   * The balancer waits for this work, because it is more urgent and is about to change how much each server holds.
    */
   isRepairing(context: MasterContext, repair: Repair): boolean {
     if (repair.copying > this.#balancer.copying(repair) || context.reporting.size > 0) return true;
     if (this.#queues.some((queue) => !isFinished(queue) && !lacksSource(context, queue, repair))) return true;
-    // Between its last page and the next survey, a queue has nothing in progress although its group needs more work.
+    // A queue that has used up its page looks finished until the next survey, even if its group needs more work.
     return this.#queues.some(({ hasWork, cohort }) => hasWork === true && cohort.group.count > 0);
   }
 
@@ -130,7 +149,7 @@ export class Backlog {
     if (!canStart(context, queue.verdict, repair, drops)) return false;
 
     const servers = repair.usableServers(context);
-    // If a new page has only versions that cannot be repaired, the next one begins behind them, after a pause.
+    // `isStuck` stays true if a fresh page contains only blobs that cannot be repaired. The next page is then delayed.
     let isStuck = queue.page === undefined && round === undefined;
     let after: BlobId | undefined;
     let outcome: Outcome = 'skipped';
@@ -144,7 +163,8 @@ export class Backlog {
         continue;
       }
       const verdict = round ? verdictForMove(context, round, replicas, servers) : decide(replicas, servers);
-      // A page comes from the whole group, so it also has the versions whose replicas are all corrupt.
+      // A blob's verdict can differ from its queue's. For example, pages are taken from the whole group, so they can
+      // include blobs whose replicas are all corrupt.
       if (verdict.kind === 'blocked' || verdict.kind === 'lost') after = blob;
       else isStuck = false;
 
@@ -163,6 +183,7 @@ export class Backlog {
     } else if (outcome === 'started') this.#balancer.onMoveStarted(context, queue.round, blob, bytes);
   }
 
+  /** Chooses the blobs for a queue's page. */
   #pageOf({ state, now, settled }: MasterContext, { cohort, verdict, round }: Queue): BlobId[] {
     const { after, at = now } = this.#cursors.get(cohort.group) ?? {};
     const queues = round === undefined ? this.#queues : (this.#moves?.queues ?? []);
@@ -170,7 +191,8 @@ export class Backlog {
     if (cohort.blobs !== undefined) return cohort.blobs.map(({ blob }) => blob);
     if (round !== undefined) return sampleOf(state, cohort, size, after).map(({ blob }) => blob);
 
-    // The writer of a new version may still be sending its last replica.
+    // Don't copy a new version whose holders have not changed since its commit, because its writer may still be sending
+    // the last replica.
     return (at > now ? [] : sampleOf(state, cohort, size, after))
       .filter(({ version, changedAt }) => verdict.kind === 'drop' || changedAt !== version || settled.isOld(version))
       .toSorted((a, b) => a.version - b.version)
@@ -178,7 +200,10 @@ export class Backlog {
   }
 }
 
-/** A queue for each group whose replicas may move in this round. Corrupt versions are left out later, one by one. */
+/**
+ * Creates a queue for each group whose replicas may move in this round. Blobs with a corrupt replica are skipped later,
+ * by `verdictForMove`.
+ */
 function queuesOf(context: MasterContext, round: Round): Queue[] {
   const queues: Queue[] = [];
   for (const group of context.state.blobs.groups()) {
@@ -190,7 +215,7 @@ function queuesOf(context: MasterContext, round: Round): Queue[] {
   return queues;
 }
 
-/** Round robin, so that the work spreads over the servers. */
+/** Moves the queue at index `at` behind the others of its rank. Taking turns spreads the work over the servers. */
 function moveBehindSameRank(queues: Queue[], at: number): void {
   const queue = queues[at] as Queue;
   const last = queues.findLastIndex(({ rank }) => rank === queue.rank);
@@ -202,7 +227,10 @@ function isFinished({ page, round }: Queue): boolean {
   return page?.length === 0 || (round !== undefined && isComplete(round));
 }
 
-/** Whether all sources of its copies have just failed. That can go on forever, so the balancer must not wait for it. */
+/**
+ * Whether all the servers that the queue could copy from have failed recently. They may keep failing forever, so the
+ * balancer must not wait for such a queue.
+ */
 function lacksSource(context: MasterContext, { verdict }: Queue, repair: Repair): boolean {
   return verdict.kind === 'copy' && verdict.sources.every((id) => repair.isAvoided(context, id));
 }
@@ -217,7 +245,10 @@ function start(context: MasterContext, blob: BlobId, verdict: Verdict, repair: R
   return 'skipped';
 }
 
-/** A version that is not worth a move counts as blocked, so that the next page begins behind it. */
+/**
+ * Returns the copy that moves a blob in this round. A blob that cannot be moved, or is not worth moving, is reported as
+ * blocked, so that the next page starts after it.
+ */
 function verdictForMove(context: MasterContext, round: Round, replicas: Replicas, usable: RunningServers): Verdict {
   const fits = isUseful(round, replicas.bytes) && replicas.bytes <= (usable.get(round.to.id)?.roomBytes ?? -1);
   return (fits ? decideMove(context, round, replicas) : undefined) ?? { kind: 'blocked', reason: 'no-room' };

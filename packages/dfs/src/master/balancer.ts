@@ -1,10 +1,13 @@
-// Decides when replicas move, and between which servers. Every `rebalanceIntervalMs`, it looks for an uneven pair of servers
-// (see `balance.ts`). If it finds one, rounds of moves follow each other without a pause until the servers are level. The
-// backlog executes each round.
+// Decides when the master moves replicas to even out the file servers, and between which servers.
 //
-// A move is a copy, then the drop of the old replica from the log, and then its deletion from the disk. The balancer follows
-// each move to its end, for two reasons: it plans with the sizes that the servers will have afterwards, and the status must
-// tell moves from repairs. None of this is in the log, so a new master treats the moves in flight as ordinary surplus replicas.
+// Every `rebalanceIntervalMs`, the balancer looks for a pair of servers of which one is nearly full or holds much more
+// than the other (see balance.ts). It then plans a "round", a limited batch of moves between those two, which
+// backlog.ts executes. Rounds follow each other without a pause until the servers are balanced.
+//
+// A move has three stages: the blob is copied to the target, the old replica is dropped from the metadata, and the
+// source deletes it from its disk. The balancer tracks each move through all three, because it plans with the sizes
+// that the servers will have afterwards, and because the status must distinguish moves from repairs. Moves are not
+// recorded in the log, so a new master treats the ones in flight as ordinary surplus replicas.
 import type { Millis } from '@grp/core';
 import type { BlobId, ServerId } from '../model.ts';
 import { estimateMoves, unevenPairs, type Pair, type Round } from './balance.ts';
@@ -17,33 +20,40 @@ interface Move {
   readonly to: ServerId;
 }
 
-/** The work in progress that belongs to moves. */
+/** The part of the master's work in progress that belongs to moves rather than repairs. */
 export interface MoveWork {
-  /** The blobs whose old replica has not been dropped yet, or only just. */
+  /** The blobs that are being moved. The old replica of one may have been dropped a moment ago. */
   readonly blobs: readonly BlobId[];
   readonly copying: number;
   readonly deletions: number;
 }
 
-/** Zones can rule out hundreds of pairs. This pause after each of them leaves the event loop to the clients. */
+/**
+ * The pause after a round that moved nothing. Zones can rule out hundreds of pairs, and trying them all without a break
+ * would keep the event loop from serving clients.
+ */
 const stuckPauseMs = 20;
 
 export class Balancer {
-  /** The moves that are being copied or dropped. */
+  /** The moves whose blob is being copied, or whose old replica is being dropped. */
   readonly #moves = new Map<BlobId, Move>();
-  /** The moves whose old replica may still be on its disk. */
+  /** The moves that have left `#moves`, but whose old replica may still be on the source's disk. */
   #deleting: Move[] = [];
-  /** The reported free space of each server plus the bytes that it held at that time. */
+  /** The capacity of each server: its usable free space at its last heartbeat, plus the bytes that it held then. */
   readonly #capacities = new Map<ServerId, number>();
-  /** The uneven pairs whose last round found nothing to move, for example because of their zones. Oldest first. */
+  /**
+   * The keys of the uneven pairs whose last round could move nothing, for example because of their zones. Oldest first.
+   */
   #stuck = new Set<string>();
   #round: Round | undefined;
   #checkAt: Millis = 0;
-  /** When to plan the next round. Undefined: at the next check. */
+  /** When to plan the next round. If it is undefined, planning waits for the periodic check at `#checkAt`. */
   #planAt: Millis | undefined;
-  /** The last plan found nothing to do, and the servers have not changed since. */
+  /**
+   * True if the last planning found no pair to work on, and since then no move has started and no server has changed.
+   */
   #isSettled = false;
-  /** The servers that have given up a replica, the most recent one last. */
+  /** The servers that replicas have been moved from, with the most recent one last. */
   #sources: ServerId[] = [];
 
   onHeartbeat({ running }: MasterContext, node: ServerId): void {
@@ -51,7 +61,7 @@ export class Balancer {
     if (server !== undefined) this.#capacities.set(node, server.roomBytes + server.heldBytes);
   }
 
-  /** A server has come, gone or begun to retire, so the round and what is known about the pairs are outdated. */
+  /** Called when a server has come, gone or started to retire, which makes the round and the stuck pairs stale. */
   onServersChanged({ state }: MasterContext): void {
     this.#round = undefined;
     this.#isSettled = false;
@@ -63,6 +73,8 @@ export class Balancer {
   step(context: MasterContext, repair: Repair): void {
     const { now, config, proofs } = context;
     for (const [blob, move] of this.#moves) {
+      // A finished copy leaves a proof that the new replica is intact, which drops.ts keeps until the old one is
+      // dropped.
       if (repair.isCopying(blob) || proofs.has(blob)) continue;
       this.#moves.delete(blob);
       this.#deleting.push(move);
@@ -70,16 +82,16 @@ export class Balancer {
     if (now >= this.#checkAt) {
       this.#checkAt = now + config.rebalanceIntervalMs;
       this.#deleting = this.#deleting.filter((move) => awaitsDeletion(context, move));
-      // Clients change the sizes of the servers, too, so even a round that is not complete is planned again.
+      // Clients also change how much the servers hold, so plan again even if the round is not complete.
       this.#round = undefined;
       this.#planAt = now;
     }
     context.wakeAt(this.#checkAt);
   }
 
-  /** The round whose moves may start now. If there is none and one is due, this plans it. */
+  /** Returns the round whose moves may start now, if any. Plans a new round if one is due. */
   currentRound(context: MasterContext, repair: Repair): Round | undefined {
-    // After a copy to the target has failed, the other pairs go first.
+    // If a copy to the round's target has just failed, abandon the round and let the other pairs go first.
     if (this.#round !== undefined && repair.isAvoided(context, this.#round.to.id)) this.#round = undefined;
     if (this.#round !== undefined || this.#planAt === undefined) return this.#round;
     if (context.now < this.#planAt) {
@@ -100,7 +112,7 @@ export class Balancer {
     this.#planAt = context.now;
   }
 
-  /** The round is complete, or has run out of blobs. */
+  /** Called when the round has moved enough, or has run out of blobs to move. */
   endRound(context: MasterContext, round: Round): void {
     this.#round = undefined;
     if (round.movedBytes === 0) this.#stuck.add(keyOf(round));
@@ -113,7 +125,7 @@ export class Balancer {
     return this.#moves.has(blob);
   }
 
-  /** The number of copies in progress that belong to moves. */
+  /** Returns how many blobs are being copied for a move. */
   copying(repair: Repair): number {
     let count = 0;
     for (const blob of this.#moves.keys()) if (repair.isCopying(blob)) count++;
@@ -122,12 +134,12 @@ export class Balancer {
 
   work(context: MasterContext, repair: Repair): MoveWork {
     const deletions = [...this.#moves.values(), ...this.#deleting].filter((move) => awaitsDeletion(context, move));
-    // A replica that has moved away twice since the last check is listed twice, but deleted once.
+    // A blob that has left the same server twice since the last check is listed twice, but has only one deletion.
     const replicas = new Set(deletions.map(({ blob, from }) => `${blob} ${from}`));
     return { blobs: [...this.#moves.keys()], copying: this.copying(repair), deletions: replicas.size };
   }
 
-  /** The moves in progress, plus an estimate of those to come that assumes blobs of the average size. */
+  /** Returns the number of moves in progress, plus an estimate of those to come that assumes blobs of average size. */
   remainingMoves(context: MasterContext): number {
     const { bytes, blobs } = context.state;
     const begun = this.#moves.size + this.#deleting.filter((move) => awaitsDeletion(context, move)).length;
@@ -137,8 +149,11 @@ export class Balancer {
   }
 
   /**
-   * Invariant: full servers go first, and they take turns. Example: three full servers hold the same files, and a new one can
-   * take each file once. The first frees its space only after a compaction, and must not use up all moves meanwhile.
+   * Chooses the pair for the next round. Full servers go first, and they take turns.
+   *
+   * To see why, suppose that three full servers hold the same files, so that a new server can take each file only once.
+   * The first source reports more free space only after a compaction. If it were chosen until then, it would use up all
+   * possible moves and leave none for the other two.
    */
   #choosePair(context: MasterContext, repair: Repair): Pair | undefined {
     const pairs = new Map(this.#unevenPairs(context).map((pair) => [keyOf(pair), pair]));
@@ -151,7 +166,8 @@ export class Balancer {
     const full = ready.filter(({ lack }) => lack > 0).toSorted((a, b) => lastTurnOf(a) - lastTurnOf(b));
     if (ready.length > 0) return full[0] ?? ready[0];
 
-    // Nothing else is to do until the next check. New files may have freed a stuck pair, so the oldest gets another try.
+    // No pair is ready, so stop planning until the next check. But first retry the pair that has been stuck longest,
+    // because files written since then may be movable.
     this.#planAt = undefined;
     const [oldest] = this.#stuck;
     if (oldest === undefined) return undefined;
@@ -160,7 +176,9 @@ export class Balancer {
     return pairs.get(oldest);
   }
 
-  /** The uneven pairs, given the sizes that the servers will have when the moves in progress have ended. */
+  /**
+   * Returns the uneven pairs, based on the sizes that the servers will have once the moves in progress have finished.
+   */
   #unevenPairs({ state, running, config }: MasterContext): readonly Pair[] {
     const gains = new Map<ServerId, number>();
     for (const { blob, from, to } of this.#moves.values()) {
@@ -171,7 +189,7 @@ export class Balancer {
     const staying = [...running.values()].filter(({ isHeard, isRetiring }) => isHeard && !isRetiring);
     const projected = staying.map((server) => {
       const heldBytes = server.heldBytes + (gains.get(server.id) ?? 0);
-      // Many rounds can pass between two heartbeats, so the reported free space is corrected by what has moved since.
+      // Many rounds can pass between two heartbeats, so the reported free space is stale. Derive it from the capacity.
       const capacity = this.#capacities.get(server.id) ?? server.roomBytes + server.heldBytes;
       return { ...server, heldBytes, roomBytes: capacity - heldBytes };
     });
@@ -183,6 +201,7 @@ function awaitsDeletion({ state }: MasterContext, { blob, from }: Move): boolean
   return state.servers.get(from)?.deletions.has(blob) === true;
 }
 
+/** The key starts with the length of the first id, so that it is unambiguous whatever characters the ids contain. */
 function keyOf({ from, to }: Pair): string {
   return `${from.id.length} ${from.id} ${to.id}`;
 }

@@ -1,4 +1,14 @@
-// The inputs and effects of the master, and the state that its parts share. Begin to read at `machine.ts`.
+// Defines the inputs and effects of the master, and the state that its parts share. The master is the node that leads
+// the metadata log and repairs replicas. machine.ts gives an overview of its parts.
+//
+// The master does no I/O. `MasterMachine` passes one `MasterContext` to all its parts, which use it to read the
+// metadata and the state of the file servers, to propose commands to the log, and to emit effects. An "order" is an
+// effect that tells a file server to copy, verify or delete replicas. Each order has an id, which comes back in the
+// input that reports its result. A "ticket" does the same for a request or a proposal.
+//
+// A "blob" is the content of one file version, and its "holders" are the servers that have a replica according to the
+// log. An "epoch" is the log position at which an order was given. A server's "incarnation" is the position at which it
+// last joined, so it changes with each restart.
 import type { Command, Deletion, Result } from '../meta/commands.ts';
 import { failed, type MetaReply } from '../messages.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
@@ -13,13 +23,13 @@ import { Ages } from './ages.ts';
 import { CorruptionReports, type ReplicaAt } from './corruption.ts';
 import type { Replicas, RunningServers } from './rule.ts';
 
-/** Why a copy failed. The next attempt depends on it. */
+/** Why a copy failed. This determines whether the next attempt avoids the source or the target. */
 export type CopyProblem = 'source-bad' | 'source-unreachable' | 'target-unreachable' | 'target-full';
 
-/** The result after a server has read its replica again. `unknown`: it has not responded. */
+/** The result of verifying a replica. `unknown` means that its server gave no result. */
 export type CopyFinding = 'intact' | 'bad' | 'unknown';
 
-/** The inputs of the machine of the master. */
+/** The inputs of `MasterMachine`. */
 export type MasterInput =
   /** This node starts or stops leading. */
   | {
@@ -28,21 +38,22 @@ export type MasterInput =
       /** @deprecated It has no effect. */
       readonly wallMs?: number;
     }
-  /** The file servers that run according to the failure detector. */
+  /** The file servers that are running according to the failure detector. */
   | { readonly type: 'up'; readonly servers: readonly ServerId[] }
   /** This node's replica of the metadata has changed. */
   | { readonly type: 'applied' }
   | { readonly type: 'request'; readonly ticket: number; readonly request: MasterRequest }
+  /** The log's result for a `propose` effect. It is undefined if the proposal failed or its outcome is unknown. */
   | { readonly type: 'result'; readonly ticket: number; readonly result: Result | undefined }
   | { readonly type: 'copied'; readonly copy: number; readonly ack: Ack }
   | { readonly type: 'not-copied'; readonly copy: number; readonly problem: CopyProblem }
   | { readonly type: 'verified'; readonly verification: number; readonly finding: CopyFinding }
-  /** The log has taken an `add-holders` request. Its replicas may have replaced corrupt ones. */
+  /** The log has applied an `add-holders` request. The replicas that it lists may have replaced corrupt ones. */
   | { readonly type: 'stored'; readonly items: readonly { readonly blob: BlobId; readonly ack: Ack }[] }
   | { readonly type: 'deleted'; readonly deletion: number }
   | { readonly type: 'not-deleted'; readonly deletion: number };
 
-/** `to` fetches the blob from `from`, verifies it, stores it durably under `epoch`, and acknowledges. */
+/** Tells the server `to` to fetch a blob from `from`, verify it, store it durably under `epoch`, and acknowledge it. */
 export interface CopyOrder {
   readonly copy: number;
   readonly blob: BlobId;
@@ -54,8 +65,8 @@ export interface CopyOrder {
 }
 
 /**
- * The server `at` deletes each blob that it stored under this epoch or an earlier one. Only valid for the given
- * incarnation.
+ * Tells the server `at` to delete blobs. It deletes a blob only if it stored it under the item's epoch or an earlier
+ * one, so that a delayed order cannot remove a newer replica. The order is valid only for the incarnation in `at`.
  */
 export interface DeletionOrder {
   readonly deletion: number;
@@ -63,7 +74,7 @@ export interface DeletionOrder {
   readonly items: readonly Deletion[];
 }
 
-/** `at` reads its replica of the blob again and compares it with the digest. */
+/** Tells the server `at` to read its replica of a blob and compare it with `sha256`. */
 export interface VerifyOrder {
   readonly verification: number;
   readonly blob: BlobId;
@@ -73,7 +84,7 @@ export interface VerifyOrder {
   readonly timeoutMs?: number;
 }
 
-/** The effects that the machine of the master asks for, in order. */
+/** The effects that `MasterMachine` asks its caller to perform, in order. */
 export type MasterEffect =
   | { readonly type: 'propose'; readonly ticket: number; readonly command: Command }
   | { readonly type: 'reply'; readonly ticket: number; readonly reply: MetaReply }
@@ -88,50 +99,59 @@ export interface MasterOptions {
   readonly service: Pick<ServiceConfig, 'reserveBytes'> & Partial<Pick<ServiceConfig, 'replicasDefault'>>;
 }
 
-/** A replica that was verified or copied at the time `at`, and was intact. `leaving`: the one that it is to replace. */
+/**
+ * Evidence that a replica was intact at the time `at`, because it had just been verified or copied. drops.ts needs a
+ * proof before it drops another replica of the blob. If the balancer ordered the copy, `leaving` is the server whose
+ * replica the copy is meant to replace.
+ */
 export interface Proof extends ReplicaAt {
   readonly at: Millis;
   readonly leaving?: ServerId | undefined;
 }
 
 export const logBusy = failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
-/** After the log has responded, the same proposal is not repeated for this time. */
+/** After the log has returned a result, a proposal with the same key is not repeated for this long. */
 export const cooldownMs = 10;
 
-/** What the parts of the master share: the time, the servers, and the proposals to the log. */
+/** The state that the parts of the master share: the time, the servers, and the proposals to the log. */
 export class MasterContext {
   readonly config: MasterConfig;
   readonly reserveBytes: number;
   corruption = new CorruptionReports();
+  /** How many replicas have been reported to this master as corrupt or suspected ("rot"). Shown in the status. */
   rotReported = 0;
+  /** The latest proof for each blob. */
   readonly proofs = new Map<BlobId, Proof>();
-  /** Which versions are older than `settleMs`. */
+  /** Tracks which versions are older than `settleMs`, so that their writers have had time to send the last replica. */
   readonly settled: Ages;
-  /** The tickets of requests without a response. */
+  /** The tickets of the requests that have not been answered yet. */
   readonly requests = new Set<number>();
   #healthy: { readonly serversChangedAt: number; readonly groups: WeakSet<BlobGroup> } | undefined;
   #running: RunningServers | undefined;
-  /** Free space of the servers, as last reported. */
+  /** The free space of each server that has sent this master a heartbeat. */
   readonly free = new Map<ServerId, number>();
-  /** Servers whose replicas are to move away, as they have said to this master. Their free space counts as 0. */
+  /** The servers whose heartbeats ask for their replicas to be moved away. Their entry in `free` is 0. */
   readonly retiring = new Set<ServerId>();
-  /** Servers that have joined and are reporting their replicas, and until when their next page is expected. */
+  /**
+   * The servers that have just joined and are still reporting their replicas, each with the deadline for its next page.
+   */
   readonly reporting = new Map<ServerId, Millis>();
-  /** The servers that run according to the failure detector. */
+  /** The servers that are running according to the failure detector. Undefined until the first `up` input. */
   up: ReadonlySet<ServerId> | undefined;
-  /** The share of its limits that the repair may use: see `RepairThrottle`. */
+  /** The fraction of its configured limits that the repair may currently use. See `RepairThrottle`. */
   share = 1;
   now: Millis = 0;
+  /** The earliest time that was passed to `wakeAt` in this step. */
   deadline: Millis | undefined;
   effects: MasterEffect[] = [];
   readonly #meta: DfsMeta;
   readonly #proposedKeys = new Set<string>();
-  /** The proposals without a result, by their tickets. */
+  /** The proposals that are waiting for a result, by ticket. */
   readonly #proposals = new Map<
     number,
     { readonly key: string; readonly onResult: ((result: Result | undefined) => void) | undefined }
   >();
-  /** The keys of proposals that have just ended. Without a cooldown, a log that refuses would be asked in a loop. */
+  /** When each recently used key may be proposed again. This prevents a busy loop while the log refuses proposals. */
   readonly #cooldowns = new Deadlines<string>();
   #lastId = 0;
 
@@ -142,7 +162,7 @@ export class MasterContext {
     this.settled = new Ages(config.settleMs);
   }
 
-  /** A restored snapshot replaces it. */
+  /** The replicated metadata. Don't keep it between steps, because restoring a snapshot replaces the object. */
   get state(): MetaState {
     return this.#meta.state;
   }
@@ -153,20 +173,25 @@ export class MasterContext {
     this.deadline = undefined;
     this.#running = undefined;
     this.settled.record(this.state.position, now);
+    // Remove the cooldowns that have expired.
     while (this.#cooldowns.takeDue(now) !== undefined);
     for (const [id, until] of this.reporting) if (until <= now) this.reporting.delete(id);
   }
 
-  /** Forgets all requests, reports and proposals, because this node has started or stopped leading. */
+  /**
+   * Called when this node starts or stops leading. Answers all open requests with `not-leader`, and forgets heartbeats,
+   * corruption reports, proofs and proposals.
+   */
   reset(): void {
     for (const ticket of this.requests) this.reply(ticket, { kind: 'not-leader' });
     for (const known of [this.free, this.retiring, this.proofs, this.#proposedKeys, this.#proposals]) known.clear();
-    [this.corruption, this.rotReported] = [new CorruptionReports(), 0];
+    this.corruption = new CorruptionReports();
+    this.rotReported = 0;
     this.invalidateServers({ keepsHealthy: false });
     while (this.#cooldowns.takeDue(Infinity) !== undefined);
   }
 
-  /** Only the first reply to a request is sent. */
+  /** Answers a request. Does nothing if it has been answered already. */
   reply(ticket: number, reply: MetaReply): void {
     if (this.requests.delete(ticket)) this.effects.push({ type: 'reply', ticket, reply });
   }
@@ -176,7 +201,11 @@ export class MasterContext {
     return ++this.#lastId;
   }
 
-  /** Proposes the command, unless a command with this key is already proposed. `onResult` receives its result. */
+  /**
+   * Proposes a command to the log, and later passes its result to `onResult`. If a proposal with the same key is in
+   * flight or cooling down, the command is discarded and `onResult` is not called. Callers can therefore propose the
+   * same command in every step until it has taken effect.
+   */
   propose(key: string, command: Command, onResult?: (result: Result | undefined) => void): void {
     if (this.#proposedKeys.has(key)) return;
     const cooldownEndsAt = this.#cooldowns.get(key);
@@ -200,30 +229,38 @@ export class MasterContext {
     proposal.onResult?.(result);
   }
 
-  /** Asks for a wake-up by `at`. A time in the past must not wake the machine at once: all due work has just been done. */
+  /**
+   * Asks for another step no later than `at`. A time that has already passed is postponed by 1 ms, because this step
+   * has done all the work that was due and an immediate wake-up would spin.
+   */
   wakeAt(at: Millis): void {
     this.deadline = Math.min(this.deadline ?? Infinity, Math.max(at, this.now + 1));
   }
 
-  /** The server with its free space. Undefined: it is not up. */
+  /** Returns the server with its free space, or undefined if the log or the failure detector considers it down. */
   server(id: ServerId): FileServer | undefined {
     const server = this.state.servers.get(id);
     return server?.up === true && this.up?.has(id) !== false ? serverOf(server, this.free) : undefined;
   }
 
-  /** Up according to both the failure detector and the log. */
+  /** The servers that are up according to both the failure detector and the log. Cached within a step. */
   get running(): RunningServers {
-    return (this.#running ??= new Map(
+    this.#running ??= new Map(
       [...this.state.servers.values()].flatMap(({ id, zone, heldBytes }) => {
         const freeBytes = this.server(id)?.freeBytes;
         if (freeBytes === undefined) return [];
         const server = { id, zone, heldBytes, isHeard: this.free.has(id), isRetiring: this.retiring.has(id) };
         return [[id, { ...server, roomBytes: freeBytes - this.reserveBytes }] as const];
       }),
-    ));
+    );
+    return this.#running;
   }
 
-  /** A cache of the groups that `decide` has found healthy, since the last change of which servers run, are heard or retire. */
+  /**
+   * The groups (blobs with the same holders and replication factor) that `decide` has found healthy, which surveys can
+   * skip. It is replaced by an empty set when a server comes, goes, sends its first heartbeat, or starts or stops
+   * retiring.
+   */
   get healthy(): WeakSet<BlobGroup> {
     const { serversChangedAt } = this.state;
     if (this.#healthy?.serversChangedAt !== serversChangedAt) {
@@ -232,13 +269,13 @@ export class MasterContext {
     return this.#healthy.groups;
   }
 
-  /** Clears the cache `running`, and also `healthy` unless only the free space of a server has changed. */
+  /** Clears the caches `running` and `healthy`. Set `keepsHealthy` if only a server's free space has changed. */
   invalidateServers({ keepsHealthy }: { readonly keepsHealthy: boolean }): void {
     this.#running = undefined;
     if (!keepsHealthy) this.#healthy = undefined;
   }
 
-  /** Undefined: no version has this blob. */
+  /** Returns the blob's good and corrupt replicas, or undefined if the blob belongs to no version. */
   replicasOf(blob: BlobId): Replicas | undefined {
     const copies = this.state.blobs.copiesOf(blob);
     if (copies === undefined) return undefined;
@@ -247,7 +284,11 @@ export class MasterContext {
     return { factor, bytes, good: holders.filter((id) => !corrupt.includes(id)), corrupt };
   }
 
-  /** Records a good replica as suspected, so that it is verified. Returns false if that is not possible now. */
+  /**
+   * Marks a replica as suspected of corruption, so that drops.ts has it verified. Returns true if it is now waiting for
+   * verification, or needs none because it is gone or known to be corrupt. Returns false if its server is not running,
+   * `unverifiedMax` reports are already waiting, or the table of reports is full.
+   */
   recordSuspicion(blob: BlobId, node: ServerId, unverifiedMax = Infinity): boolean {
     const { state, corruption } = this;
     if (this.replicasOf(blob)?.good.includes(node) !== true) return true;

@@ -1,39 +1,46 @@
-// The master's table of corruption reports, at most one for each replica. It is not in the log: servers repeat their reports
-// in their heartbeats, so a new master learns them again. `drops.ts` verifies the replicas.
+// The master's table of corruption reports, with at most one report for each replica. reports.ts adds most of them, and
+// drops.ts has the reported replicas verified by their servers. The table is not stored in the log. Servers repeat
+// their reports in their heartbeats, which is how a new master learns of them.
 //
-// | State of a report | `isCorrupt` | In `unverified` | It begins when                                                         |
-// | ----------------- | ----------- | --------------- | ---------------------------------------------------------------------- |
-// | suspected         | no          | yes             | a client or a copy cannot read the replica, or the replica is replaced |
-// | claimed           | yes         | yes             | the replica's own server reports it as corrupt or missing              |
-// | confirmed         | yes         | no              | the replica fails its verification, or a claimed one gives no result   |
-// | refuted           | no          | no              | the replica passes its verification                                    |
+// A report is in one of four states:
+// - Suspected (not `isCorrupt`, in `unverified`): a client or a copy could not read the replica, or a reported replica
+//   has been rewritten.
+// - Claimed (`isCorrupt`, in `unverified`): the replica's own server has reported it as corrupt or missing.
+// - Confirmed (`isCorrupt`, not in `unverified`): the verification failed, or it gave no result for a claimed replica.
+// - Refuted (not `isCorrupt`, not in `unverified`): the replica passed its verification.
 //
-// A bad replica of a server that is no holder is confirmed at once. A confirmed replica that its server reports as good is
-// claimed again, so it is verified once more.
+// A bad replica on a server that the log does not list as a holder is confirmed immediately. If a server later reports
+// a confirmed replica as good, the report goes back to claimed, so that the replica is verified again.
 import type { MetaState } from '../meta/state.ts';
 import type { BlobId, ServerId } from '../model.ts';
 
-/** One replica, as it was at the position `asOf` of the log. */
+/** Identifies the replica of a blob that the server `node` had at the log position `asOf`. */
 export interface ReplicaAt {
   readonly blob: BlobId;
   readonly node: ServerId;
   readonly asOf: number;
 }
 
-/** A missing replica counts as corrupt. */
+/** A report about one replica. A missing replica is treated as corrupt. */
 export interface CorruptionReport extends ReplicaAt {
   readonly isCorrupt: boolean;
 }
 
+/** The maximum number of blobs with reports. */
 const blobsMax = 12_000;
-/** The limit for blobs whose reports no repair will remove. They must leave space for the others. */
+/**
+ * The maximum number of blobs with "permanent" reports, which no repair will remove because they are all refuted or
+ * because every replica is corrupt. It is below `blobsMax` to leave room for reports that the master can act on.
+ */
 export const permanentMax = 10_000;
 
 /**
- * Whether the server still has the replica that it had at `asOf`.
+ * Whether the server still has the same replica as at `asOf`: it is up, it has not rejoined or been told to delete the
+ * blob since then, and the blob still exists.
  *
- * Invariant: a report or a proof never applies to the successor of its replica. Example: a corrupt replica is dropped, the
- * log's response is lost, and the server gets a good copy.
+ * This check prevents a report or a verification from being applied to a later replica on the same server. For example,
+ * a corrupt replica is dropped, the log's response is lost, and the server then receives a good copy. The old report
+ * must not mark that copy as corrupt.
  */
 export function isSameReplica({ servers, blobs }: MetaState, { blob, node, asOf }: ReplicaAt): boolean {
   const server = servers.get(node);
@@ -41,7 +48,7 @@ export function isSameReplica({ servers, blobs }: MetaState, { blob, node, asOf 
 }
 
 export class CorruptionReports {
-  /** Until the next `prune`, this also has reports of replicas that are gone. */
+  /** Reports about replicas that are gone stay here until the next `prune`. `ofBlob` filters them out. */
   readonly byBlob = new Map<BlobId, readonly CorruptionReport[]>();
   readonly unverified = new Set<CorruptionReport>();
 
@@ -53,7 +60,7 @@ export class CorruptionReports {
     return this.ofBlob(state, blob).find((report) => report.node === node);
   }
 
-  /** Replaces the report of this replica. Returns false if the table is full. */
+  /** Adds a report, replacing any earlier one about the same replica. Returns false if the table is full. */
   record(report: CorruptionReport, { isVerified = false } = {}): boolean {
     const { blob } = report;
     if (this.byBlob.size >= blobsMax && !this.byBlob.has(blob)) return false;
@@ -72,13 +79,16 @@ export class CorruptionReports {
     else this.byBlob.delete(blob);
   }
 
-  /** A reported replica was written again, so it is only suspected now. A verification that began before does not count. */
+  /**
+   * Called when a server has stored a replica. If there is a report about it, the report becomes a new suspicion.
+   * drops.ts then ignores the result of any verification that began before.
+   */
   onRewritten(state: MetaState, blob: BlobId, node: ServerId): void {
     if (this.ofReplica(state, blob, node) === undefined) return;
     this.record({ blob, node, asOf: state.position, isCorrupt: false });
   }
 
-  /** Forgets the reports of replicas that are gone, and the permanent ones over the limit. */
+  /** Forgets the reports about replicas that are gone, and the permanent reports beyond `permanentMax`. */
   prune(state: MetaState): void {
     let permanentCount = 0;
     for (const [blob, all] of this.byBlob) {

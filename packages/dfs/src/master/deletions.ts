@@ -1,5 +1,10 @@
-// Garbage collection. The log lists for each server the replicas that it must delete. The master sends them in batches, one at
-// a time for each server, and confirms each batch to the log. It also purges removed files from the metadata.
+// The master's garbage collection, which has two parts.
+//
+// `Deletions` frees disk space. For each file server, the metadata lists the replicas that it must delete. The master
+// sends these to the server in batches, one batch at a time, and proposes a `deleted` command for each batch that the
+// server confirms. That command takes the batch off the list.
+//
+// `purgeRemoved` deletes removed files from the metadata, which in turn puts their replicas on those lists.
 import type { Millis } from '@grp/core';
 import type { Deletion } from '../meta/commands.ts';
 import type { VersionRecord } from '../meta/records.ts';
@@ -8,7 +13,9 @@ import type { Ages } from './ages.ts';
 import { cooldownMs, type DeletionOrder, type MasterContext } from './context.ts';
 
 export class Deletions {
+  /** The batches that have been sent and not yet confirmed, by id. */
   readonly #orders = new Map<number, DeletionOrder & { readonly deadline: Millis }>();
+  /** The earliest time at which each server may be sent its next batch. */
   readonly #retryAt = new Map<ServerId, Millis>();
 
   step(context: MasterContext): void {
@@ -28,7 +35,7 @@ export class Deletions {
         continue;
       }
       const items: Deletion[] = [];
-      // A server that is slow can have very many.
+      // A slow server can have a very long list, so take one batch without copying the rest.
       for (const [blob, epoch] of deletions) {
         items.push({ blob, epoch });
         if (items.length === config.deletionsPerRequestMax) break;
@@ -61,10 +68,14 @@ export class Deletions {
 }
 
 const removedPerPass = 100;
-/** Each of them can have 100 parts or 1,000 versions. */
+/** This limit is low because purging one overdue file can delete 100 parts or 1,000 versions. */
 const overduePerPass = 2;
 
-/** Purges overdue files, and removed ones that were kept long enough. Returns whether more may be due. */
+/**
+ * Proposes to purge a limited number of files, and returns whether more may be due. A removed file is due once its
+ * deletion marker is old according to `ages`. An "overdue" file is due immediately: it is what remains of a deletion
+ * that was too large for one command, or it has more versions than it may keep.
+ */
 export function purgeRemoved(context: MasterContext, ages: Ages): boolean {
   const { state } = context;
   const purge = (name: string, { version }: VersionRecord): void =>
@@ -81,7 +92,7 @@ export function purgeRemoved(context: MasterContext, ages: Ages): boolean {
     if (++seen > removedPerPass) return true;
     if (state.overdue.has(name)) continue;
     const marker = state.newest(name) as VersionRecord;
-    if (!ages.isOld(marker.changedAt ?? marker.version)) break; // the others were removed later
+    if (!ages.isOld(marker.changedAt ?? marker.version)) break; // the remaining files were removed even later
     purge(name, marker);
   }
   return overdue > 0;

@@ -1,5 +1,11 @@
-// Safety checks for a server that is to stop, lose its disk or retire: which versions would be under-replicated without it, and
-// how long their repair takes. Also counts the versions that wait for a server with a new disk. Nothing here changes state.
+// Safety checks for taking a file server away. Before a server stops, loses its disk or retires, machine.ts calls
+// `departureOf` to find out which versions would have too few replicas without it, and how long their repair would
+// take. `missingCopies` serves the opposite case: it counts the versions that a server with a new, empty disk is still
+// waiting to receive. Neither function changes any state.
+//
+// A store can have millions of versions, so both work on sets of them. A "group" is the set of blobs (contents of
+// versions) with the same holders and replication factor. A "cohort" also has the same corrupt replicas (see
+// survey.ts).
 import type { BlobGroup } from '../meta/blob-table.ts';
 import { writeQuorumOf } from '../meta/records.ts';
 import type { MetaState } from '../meta/state.ts';
@@ -8,7 +14,12 @@ import type { MasterContext } from './context.ts';
 import type { RunningServer } from './rule.ts';
 import { cohortsOf, sampleOf, type Cohort } from './survey.ts';
 
-/** `stop`: the server returns with its disk. `retire`: its replicas are being moved, and then its disk is given up. */
+/**
+ * The ways in which a server can leave:
+ * - `stop`: it will come back with its disk.
+ * - `discard-disk`: the contents of its disk will be thrown away.
+ * - `retire`: its replicas are being moved to other servers, and then its disk will be given up.
+ */
 export const intents = ['stop', 'discard-disk', 'retire'] as const;
 
 /** What is planned for a server. */
@@ -17,33 +28,37 @@ export type Intent = (typeof intents)[number];
 export interface DepartureRequest {
   readonly node: ServerId;
   readonly intent: Intent;
-  /** The replicas of new files. */
+  /** The replication factor of new files. */
   readonly replicasDefault: number;
   /** The speed of the repair. */
   readonly speed: { readonly bytesPerMs: number; readonly copiesPerMs: number };
 }
 
-/** The size of a group is estimated from so many of its blobs, because a group can have millions. */
+/** The total size of a cohort is estimated from this many of its blobs, because it can have millions. */
 const sampleBlobs = 256;
+/** How many file names the result lists as examples. */
 const namesMax = 3;
 
-/** Versions that have too few replicas without the server. */
+/** Describes a cohort whose versions would have too few replicas without the server. */
 interface Shortfall {
   readonly count: number;
   readonly bytes: number;
   readonly names: readonly string[];
-  /** The replicas of each that other servers keep, and how many more it needs. */
+  /** How many replicas of each version the other servers can be relied on to keep. */
   readonly kept: number;
+  /** How many more replicas each version needs. */
   readonly missing: number;
-  /** All their replicas are corrupt. */
+  /** Whether all replicas of these versions are corrupt. */
   readonly isCorrupt: boolean;
+  /** Whether there is a good replica to copy, and enough other servers have a replica or room for one. */
   readonly isRepairable: boolean;
 }
 
-/** The versions that have too few replicas without a server. */
+/** Sums up the versions that would have too few replicas without a server. `versions` is 0 if there are none. */
 export function departureOf(context: MasterContext, request: DepartureRequest): Omit<Departure, 'isClosed'> {
   const { running } = context;
   const { node, intent, speed } = request;
+  // A retiring server may be gone at any time, so don't rely on its replicas when a disk is about to be given up.
   const others = [...running.values()].filter(
     ({ id, isRetiring }) => id !== node && (intent === 'stop' || !isRetiring),
   );
@@ -51,7 +66,7 @@ export function departureOf(context: MasterContext, request: DepartureRequest): 
   const shortfalls = cohorts.flatMap((cohort) => shortfallOf(context.state, cohort, request, others) ?? []);
   const sum = (of: (one: Shortfall) => number): number => shortfalls.reduce((total, one) => total + of(one), 0);
 
-  // Only the operator can help corrupt versions, so `names` then has no others.
+  // Versions whose replicas are all corrupt need the operator's attention. If there are any, list only their names.
   const corrupt = sum(({ isCorrupt, count }) => (isCorrupt ? count : 0));
   const names = shortfalls.flatMap((one) => (one.isCorrupt || corrupt === 0 ? one.names : []));
 
@@ -72,12 +87,12 @@ export function departureOf(context: MasterContext, request: DepartureRequest): 
 }
 
 function isAffected({ good, corrupt }: Cohort, { node, intent }: DepartureRequest): boolean {
-  // A disk can have replicas that the log does not count, for example while its server is down.
+  // The disk may have replicas that the log does not list, for example while its server is down, so check every cohort.
   if (intent === 'discard-disk') return true;
   return good.includes(node) || (intent === 'retire' && corrupt.includes(node));
 }
 
-/** Undefined: these versions do not need the server. */
+/** Returns what a cohort would lack without the server, or undefined if it does not need the server. */
 function shortfallOf(
   state: MetaState,
   cohort: Cohort,
@@ -85,11 +100,13 @@ function shortfallOf(
   others: readonly RunningServer[],
 ): Shortfall | undefined {
   const { good, corrupt, factor, count } = cohort;
-  // The master may soon delete a surplus replica, and then keeps that of a server that does not retire.
+  // If a version has surplus replicas, the master may soon drop some. Unless this server is retiring, its replica may
+  // be among those that are kept, which leaves only `factor - 1` on the other servers.
   const othersMax = good.includes(node) && intent !== 'retire' ? factor - 1 : factor;
   const kept = Math.min(othersMax, others.filter(({ id, isHeard }) => isHeard && good.includes(id)).length);
   const needed = replicasNeeded(intent, factor, others.length);
-  // A surplus or corrupt replica may be the best one, until the master has verified another one and dropped it.
+  // Even a corrupt or surplus replica on this server may turn out to be the best one left. It is needed until the
+  // master has verified another replica and dropped this one.
   const isUndropped = corrupt.includes(node) || (intent === 'retire' && kept >= factor);
   if (kept >= needed && !isUndropped) return undefined;
 
@@ -109,26 +126,30 @@ function shortfallOf(
 }
 
 /**
- * The replicas that a version needs on other servers: a majority, as for a put. With two replicas, one is
- * enough, or no server could ever stop. A server that retires waits for all that the others can store.
+ * Returns how many replicas a version needs on the other servers. This is normally a majority, as for a put. With a
+ * replication factor of 2, one replica is enough, because otherwise no holder could ever stop. A retiring server also
+ * waits for every further replica that the other servers can hold, up to the factor.
  */
 function replicasNeeded(intent: Intent, replicas: number, otherCount: number): number {
   if (intent === 'retire') return Math.max(writeQuorumOf(replicas), Math.min(replicas, otherCount));
   return Math.max(1, Math.min(writeQuorumOf(replicas), replicas - 1));
 }
 
-/** The versions that wait for a server with a new disk. */
+/** Counts the versions that may have had a replica on a server's previous disk, and are still short of replicas. */
 export interface MissingCopies {
-  /** They have too few replicas, and this server could store one. */
+  /** The versions that have a replica elsewhere, so that this server could receive a copy. */
   readonly versions: number;
-  /** No running server has reported a replica. */
+  /** The versions of which no running server has reported a replica. */
   readonly lost: number;
 }
 
 /**
- * The versions that miss a replica on a server that has joined with an empty disk. The log does not say which disk a
- * replica was on, so every version from before the join counts that misses a replica and has none on this server.
- * Undefined: this replica of the metadata does not have the join yet, and may still count the replicas of the old disk.
+ * Counts the versions that are waiting for a replica on a server that has joined with an empty disk. The log does not
+ * say what was on the old disk, so this includes every version from before the join that has too few replicas and none
+ * on this server. `incarnation` is the log position of the join.
+ *
+ * Returns undefined if that is not the server's current incarnation. In particular, this node may not have applied the
+ * join yet, so that its metadata still lists the replicas of the old disk.
  */
 export function missingCopies(state: MetaState, node: ServerId, incarnation: number): MissingCopies | undefined {
   if (!state.isCurrent(node, incarnation)) return undefined;
@@ -142,7 +163,10 @@ export function missingCopies(state: MetaState, node: ServerId, incarnation: num
   return { versions, lost };
 }
 
-/** Newer versions do not count, because some always miss a replica while clients write. */
+/**
+ * Whether the group has a version from `position` or earlier. Groups with only newer versions are ignored, because
+ * while clients are writing, some new versions always lack a replica.
+ */
 function hasOlder({ blobs }: MetaState, group: BlobGroup, position: number): boolean {
   for (const { version } of blobs.blobsOf(group)) if (version <= position) return true;
   return false;

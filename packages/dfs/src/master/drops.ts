@@ -1,15 +1,20 @@
-// Verifies replicas, and is the only code that drops one. To verify a replica, its server reads it and compares the checksum.
+// Verifies replicas, and drops surplus and corrupt ones. To verify a replica, its server reads it and compares the
+// checksum. To drop a replica, the master proposes a `drop-holder` command, which removes it from the metadata and
+// queues it for deletion. No other code proposes that command. backlog.ts calls `start` for each blob (the content of a
+// file version) that needs a drop, and `step` picks up the replicas that were reported as corrupt.
 //
-// Invariant: before it drops a surplus or corrupt replica, the master needs a proof that a retained replica is intact. The
-// proof is a verification, or a copy that the retaining server has just fetched and checked. Example: two replicas are corrupt
-// in different blocks. Neither passes its verification, so both stay.
+// Invariant: the master drops a replica only with a recent "proof" that one of the replicas it retains is intact. The
+// proof is either a verification, or a copy that the retaining server has just fetched and checked. For example, if
+// both replicas of a blob are corrupt in different blocks, neither passes its verification, and so both are kept.
 //
-// | State of a blob | It is in                  | Next                                                                        |
-// | --------------- | ------------------------- | --------------------------------------------------------------------------- |
-// | idle            |                           | verifying, by `start` or an unverified report; proven, by a finished copy   |
-// | verifying       | `#verifications`, `#busy` | proven if the replica is intact and was not reported meanwhile; else idle   |
-// | proven          | `context.proofs`          | dropping if `decide` drops another replica; idle if not, or if too old      |
-// | dropping        | `context.proofs`, `#busy` | proven when the log responds, so one proof can serve for several drops      |
+// A blob is in one of four states:
+// - Idle. `start` or an unverified corruption report makes it verifying, and a finished copy makes it proven.
+// - Verifying (in `#verifications` and `#busy`). It becomes proven if the replica is intact and no new report about it
+//   has arrived in the meantime, and idle otherwise.
+// - Proven (in `context.proofs`). It becomes dropping if `decide` (rule.ts) wants to drop another replica. It becomes
+//   idle if there is nothing to drop, or the proof expires.
+// - Dropping (in `context.proofs` and `#busy`). It is proven again when the log responds, so one proof can serve for
+//   several drops.
 import type { Millis } from '@grp/core';
 import type { BlobRecord } from '../meta/records.ts';
 import type { BlobId, FileServer, ServerId } from '../model.ts';
@@ -18,15 +23,21 @@ import { isSameReplica, type CorruptionReport, type ReplicaAt } from './corrupti
 import { backoffFactorMax, timeToCopy, weightOf, type Outcome, type Repair } from './repair.ts';
 import { decide, type DropVerdict } from './rule.ts';
 
-/** A proof is valid for this many times `retryMs`. A server that gives no result is avoided for at least as long. */
+/**
+ * A proof is valid for this many times `retryMs`. A server whose verification gives no result is avoided for at least
+ * as long.
+ */
 const proofRetries = 5;
-/** `start` begins no verification while so many proofs wait for the log. */
+/** `start` begins no more verifications while this many proofs are waiting to be used. */
 const proofsMax = 512;
-/** Reported replicas that are verified at the same time, in the whole store. */
+/** How many reported replicas are verified concurrently in the whole store. */
 export const reportedAtOnceMax = 64;
 
 interface Verification extends ReplicaAt {
-  /** The replica's report when the verification began. If it has another one by the end, the result is outdated. */
+  /**
+   * The replica's corruption report when the verification began. If the report has changed by the end, the result is
+   * stale.
+   */
   readonly report: CorruptionReport | undefined;
   readonly weight: number;
   readonly startedAt: Millis;
@@ -35,13 +46,16 @@ interface Verification extends ReplicaAt {
 
 export class Drops {
   readonly #verifications = new Map<number, Verification>();
-  /** A blob has one verification or drop at a time. */
+  /** The blobs that are being verified or dropped. A blob has only one such operation at a time. */
   readonly #busy = new Set<BlobId>();
-  /** The weights of each server's verifications. `start` gives it one large replica, or `smallCopiesAsOne` small ones. */
+  /**
+   * The total weight (see `weightOf`) of the verifications on each server. `start` skips a server that is reading one
+   * large replica, or `smallCopiesAsOne` small ones.
+   */
   readonly #load = new Map<ServerId, number>();
   readonly #avoidedUntil = new Map<ServerId, Millis>();
 
-  /** Ends overdue verifications, verifies reported replicas, and drops replicas of proven blobs. */
+  /** Times out overdue verifications, starts verifying reported replicas, and proposes the drops that proofs allow. */
   step(context: MasterContext, repair: Repair): void {
     const { now, proofs, config } = context;
     for (const [verification, { node, deadline }] of this.#verifications) {
@@ -59,7 +73,10 @@ export class Drops {
     return context.proofs.size < proofsMax && this.#freeVerifiers(context, verdict).length > 0;
   }
 
-  /** Begins a drop with the verification of a retained replica: that of the newest holder, which may have been away for long. */
+  /**
+   * Starts a drop by verifying one of the replicas that will be retained. It prefers the server that became a holder
+   * last, because that server may have just returned from a long absence.
+   */
   start(context: MasterContext, blob: BlobId, verdict: DropVerdict): Outcome {
     if (this.#busy.has(blob) || context.proofs.has(blob)) return 'skipped';
     if (!this.canStart(context, verdict)) return 'busy';
@@ -85,8 +102,9 @@ export class Drops {
 
     if (result === 'intact') context.proofs.set(blob, { blob, node, asOf, at: now });
     if (result === 'bad' && report === undefined) context.rotReported++;
+    // If the verification gave no result, believe a server's claim about its own replica, but discard a mere suspicion.
     const isCorrupt = result === 'bad' || (result === 'unknown' && report?.isCorrupt === true);
-    // A refuted report stays, because the server's heartbeats may still name the replica.
+    // Keep a refuted report, because the server's heartbeats may still name the replica and would report it anew.
     const isRefuted = result === 'intact' && report !== undefined;
     if (isCorrupt || isRefuted) corruption.record({ blob, node, asOf, isCorrupt }, { isVerified: true });
     else corruption.forget(blob, node);
@@ -94,7 +112,7 @@ export class Drops {
 
   #verifyReported(context: MasterContext): void {
     const { state, corruption } = context;
-    // If reports must wait, a disk that hangs must not take the slots of the others.
+    // When there are more reports than slots, skip unresponsive servers, so that a hanging disk cannot take all slots.
     const skipsAvoided = corruption.unverified.size > reportedAtOnceMax;
     let freeSlots = reportedAtOnceMax;
     for (const report of corruption.unverified) {
@@ -106,7 +124,10 @@ export class Drops {
     }
   }
 
-  /** Proposes the drop that the proof allows. It waits while a replica of the blob is suspected. */
+  /**
+   * Proposes the drop that the proof allows, or discards the proof if it allows none. Does nothing while any replica of
+   * the blob is suspected of corruption and not yet verified.
+   */
   #dropOrDiscardProof(context: MasterContext, proof: Proof, repair: Repair): void {
     const { state, corruption, proofs } = context;
     const { blob, node: verified, leaving } = proof;
@@ -117,7 +138,8 @@ export class Drops {
     const verdict = decide({ ...replicas, verified, leaving }, repair.usableServers(context));
     if (verdict.kind !== 'drop' || !verdict.retained.includes(verified)) return void proofs.delete(blob);
 
-    // The log ignores the command if the holders change after `asOf`.
+    // The log ignores the command if the blob's holders have changed since `asOf`, or the server has rejoined. A
+    // delayed or repeated command therefore cannot drop a newer replica.
     const { id: node, incarnation } = context.server(verdict.node) as FileServer;
     const fences = { incarnation, onlyExcess: verdict.need === 'surplus', asOf: state.position };
     const key = `drop ${blob} ${node}`;
@@ -125,7 +147,10 @@ export class Drops {
     if (context.isProposed(key)) this.#busy.add(blob);
   }
 
-  /** If all retaining servers are avoided, the surplus replica is verified instead. `decide` then drops another one. */
+  /**
+   * Returns the servers that could verify a replica for this drop now. These are normally the retaining servers. If
+   * none of them responds, a surplus replica can be verified instead, and `decide` then keeps it and drops another.
+   */
   #freeVerifiers(context: MasterContext, { need, node, retained }: DropVerdict): readonly ServerId[] {
     const responds = (id: ServerId): boolean => !this.#isAvoided(context, id);
     const mayRetainInstead = need === 'surplus' && !context.retiring.has(node);

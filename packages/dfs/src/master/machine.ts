@@ -1,15 +1,21 @@
-// The master of the file store. Read this directory from here. It runs on every node of the metadata, and has two states: it
-// refuses all requests, or, while its node leads the log, it runs these parts. A change of leader resets them.
+// The master of the file store, which keeps the right number of replicas of each file version on the file servers.
+// Start reading this directory here.
 //
-// | Part           | Job                                                                                   |
-// | -------------- | ------------------------------------------------------------------------------------- |
-// | `reports.ts`   | takes inventories and corruption reports; the table of the latter is `corruption.ts`  |
-// | `backlog.ts`   | queues the versions for which `rule.ts` or `balance.ts` wants a copy or a drop        |
-// | `balancer.ts`  | plans the moves between uneven servers, and follows them to their end                 |
-// | `repair.ts`    | copies replicas, throttled by `pace.ts`                                               |
-// | `drops.ts`     | verifies replicas, and removes surplus and corrupt ones from the log                  |
-// | `deletions.ts` | orders servers to delete the replicas that the log has removed                        |
-// | `departure.ts` | says whether a server may stop or retire                                              |
+// service/service.ts runs a `MasterMachine` on every node that replicates the metadata. The machine does no I/O: it
+// takes inputs and returns effects (see context.ts). While its node does not lead the metadata log, it answers every
+// request with `not-leader`. While its node leads, it handles heartbeats, declares silent servers down, and runs the
+// parts below. It resets them whenever the node gains or loses the leadership.
+//
+// - reports.ts handles the servers' inventories and reports of corrupt replicas. corruption.ts stores the latter.
+// - backlog.ts queues the versions for which rule.ts or balance.ts wants a replica to be copied or dropped.
+// - balancer.ts plans moves from fuller servers to emptier ones, and tracks them until they finish.
+// - repair.ts copies replicas, and pace.ts slows it down when it delays clients.
+// - drops.ts verifies replicas, and "drops" surplus and corrupt ones, which removes them from the metadata.
+// - deletions.ts then tells the servers to delete the dropped replicas from their disks.
+// - departure.ts works out whether a server can safely stop or "retire", that is, hand over its replicas and leave.
+//
+// A "blob" is the content of one version. A server's "incarnation" is the log position at which it last joined, so it
+// changes with each restart. packages/dfs/PROTOCOL.md describes the protocol.
 import type { Machine, Millis, Wake } from '@grp/core';
 import { serviceConfig } from '../config.ts';
 import { viewOf, type FreeBytes } from '../meta/reads.ts';
@@ -28,6 +34,7 @@ import { Repair } from './repair.ts';
 import { recordCorrupt, recordRot, HoldReports } from './reports.ts';
 import { healthOf } from './survey.ts';
 
+/** The pause between two passes of `purgeRemoved` while more files may be due. */
 const purgeAgainMs = 50;
 
 /**
@@ -36,15 +43,17 @@ const purgeAgainMs = 50;
  */
 export class MasterMachine implements Machine<MasterInput, MasterEffect> {
   readonly #context: MasterContext;
-  /** Free space of the servers, as last reported. */
+  /** The free space of each server, from its last heartbeat. */
   readonly free: FreeBytes;
   readonly #storingInline = new Set<ServerId>();
   readonly #keepingDetails = new Set<ServerId>();
-  /** The incarnations of servers that retire and expect no more puts. */
+  /** The "closed" servers, which are retiring and expect no more puts, each with the incarnation that said so. */
   readonly #closed = new Map<ServerId, number>();
   readonly #replicasDefault: number;
+  /** For each server that is up in the log but not in the failure detector, the time when this master first noticed. */
   readonly #absentSince = new Map<ServerId, Millis>();
   #isLeading = false;
+  /** Tracks which removals are older than `removedKeepMs`, so that the removed files can be purged. */
   readonly #removalAges: Ages;
   readonly #throttle = new RepairThrottle();
   #repair: Repair;
@@ -63,17 +72,26 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     this.#repair = new Repair(options.config.repairBurstBytes);
   }
 
-  /** Whether the server has said that it stores the content of log entries. Servers of older releases do not. */
+  /**
+   * Whether the server has announced that it stores small files that arrive inside log entries. Servers of older
+   * releases do not.
+   */
   storesInline(server: ServerId): boolean {
     return this.#storingInline.has(server);
   }
 
-  /** Whether the server's metadata has attributes and parts. Undefined: it has not said it to this master yet. */
+  /**
+   * Whether the server's replica of the metadata keeps the attributes and parts of versions. Returns undefined until
+   * the server has sent this master a heartbeat.
+   */
   keepsDetails(server: ServerId): boolean | undefined {
     return this.free.has(server) ? this.#keepingDetails.has(server) : undefined;
   }
 
-  /** Whether this incarnation of a server retires and expects no more puts, so that its acknowledgements must not count. */
+  /**
+   * Whether this incarnation of a server is retiring and expects no more puts. Its acknowledgements must then be
+   * ignored.
+   */
   isClosed(server: ServerId, incarnation: number): boolean {
     return this.#closed.get(server) === incarnation;
   }
@@ -91,15 +109,18 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     return this.#isLeading ? this.#context.deadline : undefined;
   }
 
-  /** What is missing and in progress, according to this node's replica of the metadata. */
+  /**
+   * Reports which replicas are missing and what work is in progress, according to this node's replica of the metadata.
+   */
   status(): RepairStatus {
     const { state, corruption, rotReported } = this.#context;
     const { copying } = this.#repair;
     const moves = this.#balancer.work(this.#context, this.#repair);
     const { idle: isHealthy, ...health } = healthOf(this.#context, moves.blobs);
+    // The balancer's moves do not keep the store from being idle, so leave out their copies and deletions.
     const inProgress = copying - moves.copying + state.deletionCount - moves.deletions;
     const idle = isHealthy && inProgress + corruption.unverified.size + this.#absentSince.size === 0;
-    // A server that the repair is refilling looks as if it needed moves.
+    // A server that the repair is still refilling looks as if it needed moves, so report none during a repair.
     const isBalancerWaiting = !idle && this.#backlog.isRepairing(this.#context, this.#repair);
     const movesRemaining = isBalancerWaiting ? 0 : this.#balancer.remainingMoves(this.#context);
     return {
@@ -181,6 +202,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     return { kind: 'corrupt-listed', replicas: blobs.flatMap(corruptOf) };
   }
 
+  /** Answers the question of which versions would have too few replicas if `node` left. */
   #onDeparture(ticket: number, node: ServerId, asked = 'stop'): void {
     const context = this.#context;
     const intent = intents.find((one) => one === asked);
@@ -196,8 +218,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
       context.reply(ticket, { kind: 'repair-status-reply', status: this.status(), departure });
     const first = evaluate();
     if (intent === 'stop' || first.versions > 0 || (intent === 'retire' && !first.isClosed)) return respond(first);
-    // A disk is about to go. An empty command shows that this node still leads, and that earlier puts and deletions of
-    // replicas are applied.
+    // The answer may lead to a disk being discarded, so it must not rest on stale metadata. Commit an empty command and
+    // evaluate again. The commit proves that this node still leads, and that earlier puts and drops are applied.
     context.propose(`flush ${ticket}`, { kind: 'add-holders', items: [] }, (result) => {
       if (result === undefined) return context.reply(ticket, logBusy);
       const second = evaluate();
@@ -207,7 +229,8 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
 
   #onHeartbeat({ node, incarnation, freeBytes, corrupt, ...flags }: RequestOf<'heartbeat'>): MetaReply {
     const { state } = this.#context;
-    // A master that lost its role, but does not know it yet, may not know that the server restarted.
+    // The server joined at a position that this node has not applied. This node may have lost the leadership without
+    // knowing it yet, so it must not expel the server.
     if (incarnation > state.position) return { kind: 'not-leader' };
     if (!state.isCurrent(node, incarnation)) return { kind: 'expelled' };
     const { free, retiring } = this.#context;
@@ -243,11 +266,14 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     context.wakeAt(this.#purgeAt);
   }
 
-  /** Proposes `down` for a server that is absent for `graceMs`. Until the entry is committed, the server counts as up. */
+  /**
+   * Proposes `down` for each server that the failure detector has missed for `graceMs`. Its replicas remain in the
+   * metadata until that command is committed.
+   */
   #declareAbsentDown(): void {
     const { now, config, state, up: running } = this.#context;
     if (running === undefined) return;
-    // A forgotten server has no record.
+    // Clean up after servers that `forget-server` has removed from the metadata. The loop below does not visit them.
     for (const known of [this.#absentSince, this.#context.retiring]) {
       for (const id of known.keys()) if (!state.servers.has(id)) known.delete(id);
     }

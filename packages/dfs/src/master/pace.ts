@@ -1,21 +1,24 @@
-// Throttles the repair while it delays the writes of clients. Copies and the log share the disks, so the latency of an empty
-// log entry, a probe, shows how long an fsync waits. As in TCP (AIMD), a slow probe halves the share of its limits that the
-// repair may use, and a fast one adds a little.
+// Throttles the master's repair when its copies delay the writes of clients.
 //
-// Invariant: the repair never stops, and without clients it runs at full speed. Example: each entry takes seconds. The default
-// limits then shrink to 12.5 MiB/s, and to one large copy for each server.
+// Copies and the metadata log share the same disks. The throttle therefore proposes an empty command, a "probe", whose
+// latency shows how long an fsync has to wait. The result is the "share", the fraction of its configured limits that
+// the repair may use. As in TCP's congestion control (AIMD), a slow probe halves the share and a fast one adds a
+// little.
+//
+// The repair runs at full speed while no clients are writing, and it never stops completely. Even if every log entry
+// takes seconds, the default limits shrink only to 12.5 MiB/s and one large copy per server.
 import type { Millis } from '@grp/core';
 import type { MasterContext } from './context.ts';
 
-/** Clients count as active for this time after a write. */
+/** Clients are considered active for this long after a write, and the repair for this long after a copy. */
 const activeMs = 3_000;
-/** Time between two probes, and between two changes of the share. */
+/** The interval between two probes. A probe that is still waiting is checked at the same interval. */
 const probeMs = 200;
-/** The log is slow if an entry takes this much longer than twice its usual time. */
+/** A probe is slow if it takes longer than twice the usual latency plus this margin. */
 const slowMs = 100;
-/** The usual time is the shortest one of so many probes: those of a minute. */
+/** The usual latency is the minimum of this many recent probes, which is about a minute of probing. */
 const samplesMax = 300;
-/** A repair beside clients begins with this share, because a copy cannot be taken back. */
+/** A repair that begins while clients are active gets at most this share, because a started copy cannot be recalled. */
 const firstShare = 1 / 4;
 const shareMin = 1 / 16;
 const shareStep = 1 / 64;
@@ -23,15 +26,19 @@ const probeKey = 'probe';
 
 export class RepairThrottle {
   #share = firstShare;
+  /** The metadata's count of applied write requests in the last step. A change means that a client has written. */
   #writeCount: number | undefined;
-  /** The first and the last write since clients were last inactive. */
+  /** The times of the first and the latest write in the current period of client activity. */
   #writes = { firstAt: -Infinity, lastAt: -Infinity };
   #copiedAt: Millis = -Infinity;
   #nextProbeAt: Millis = 0;
   #probedAt: Millis = 0;
   readonly #samples: Millis[] = [];
 
-  /** Returns the share of its limits that the repair may use now. Call it in each step, also before this node leads. */
+  /**
+   * Returns the share of its limits that the repair may use now. Call it in every step, even while this node does not
+   * lead, so that a new master already knows whether clients are active.
+   */
   update(context: MasterContext, isCopying: boolean): number {
     const { now } = context;
     this.#recordWrites(context);
@@ -62,12 +69,12 @@ export class RepairThrottle {
     this.#writeCount = addedCount;
   }
 
-  /** A single write is no load. */
+  /** Whether clients are writing steadily. The writes must span at least `probeMs`, so a single one is not enough. */
   #hasClients(context: MasterContext): boolean {
     return this.#hasRecentWrite(context) && this.#writes.lastAt - this.#writes.firstAt >= probeMs;
   }
 
-  /** Clients also stay active while a probe waits for the log, because they wait for it, too. */
+  /** Clients are also considered active while a probe waits for the log, because their writes would be waiting too. */
   #hasRecentWrite(context: MasterContext): boolean {
     return context.now - this.#writes.lastAt <= activeMs || context.isProposed(probeKey);
   }
@@ -81,13 +88,14 @@ export class RepairThrottle {
 
       if (result !== undefined) this.#samples.push(tookMs);
       if (this.#samples.length > samplesMax) this.#samples.shift();
-      // The time in which clients have waited for the log was no pause of theirs.
+      // Clients could not complete any writes while the log was stalled. Don't mistake that gap for inactivity.
       if (tookMs > activeMs / 2) this.#writes.lastAt = context.now;
     });
   }
 
   #isSlow(tookMs: Millis): boolean {
-    // A log across continents is never quick, but one that always takes longer than this is overloaded.
+    // A log that spans continents is never fast, so compare with its usual latency. Cap that at `probeMs`, or else a
+    // log that is always overloaded would look normal.
     const usualMs = this.#samples.length === 0 ? 0 : Math.min(probeMs, ...this.#samples);
     return tookMs > slowMs + 2 * usualMs;
   }

@@ -1,13 +1,17 @@
-// Re-replication: schedules the copies that `decide` asks for. Many run at the same time, within a limit for each server, one
-// for the store, and a token bucket of bytes. A copy of a missing replica goes before one for a zone or for the balance.
+// Re-replication: runs the copies of replicas that the master has decided to make. backlog.ts offers one blob (the
+// content of a file version) at a time, with a verdict that lists possible sources and targets. `Repair` picks a source
+// and a target, tells the target to fetch the blob, and then has the log record the target as a new holder.
 //
-// | State of a copy | It is in                      | Next                                                                |
-// | --------------- | ----------------------------- | ------------------------------------------------------------------- |
-// | running         | `#copies`                     | stored, by `onCopied`; late, at its deadline; ended, by `onFailed`  |
-// | late            | `#late`, outside all limits   | stored, by `onCopied`; ended, by `onFailed` or if `#late` overflows |
-// | stored          | the same, and it has an `ack` | ended, when the log has recorded the new holder                     |
+// Many copies run concurrently, within three limits: copies per server, copies in the whole store, and a token bucket
+// of bytes. While a missing replica is being copied, no copy starts that would only improve the zones or the balance.
 //
-// A failed or late copy is not repeated here: its version is still under-replicated, so the backlog offers it again.
+// A copy is in one of three states:
+// - Running: it is in `#copies`. `onCopied` makes it stored, its deadline makes it late, and `onFailed` ends it.
+// - Late: it is in `#late` and is exempt from the limits, but the servers carry on with it. `onCopied` makes it stored.
+//   It ends with `onFailed`, or when `#late` overflows.
+// - Stored: it stays in the same map and has an `ack`. It ends when the log has recorded the new holder.
+//
+// This file does not retry a failed or late copy. The blob still needs the copy, so the backlog offers it again.
 import { invariant, type Millis } from '@grp/core';
 import type { MasterConfig } from '../config.ts';
 import type { Ack, BlobId, FileServer, ServerId } from '../model.ts';
@@ -16,19 +20,25 @@ import { placeReplicas } from '../placement.ts';
 import type { MasterContext, CopyOrder, CopyProblem } from './context.ts';
 import type { CopyVerdict, RunningServers } from './rule.ts';
 
-/** `busy`: the blob waits until other work has ended. `again`: a copy has started, and the blob needs one more. */
+/**
+ * The result of trying to start a copy or a drop for a blob:
+ * - `started`: the work has started.
+ * - `again`: a copy has started, and the blob needs at least one more.
+ * - `busy`: the blob must wait until other work has finished.
+ * - `skipped`: nothing needs to be done for this blob, or nothing can be done now.
+ */
 export type Outcome = 'started' | 'again' | 'busy' | 'skipped';
 
 interface ActiveCopy {
   readonly order: CopyOrder;
   readonly deadline: Millis;
-  /** Set if the copy balances the servers: the holder that can delete its replica afterwards. */
+  /** If the copy is a move of the balancer, the holder whose replica can be dropped afterwards. */
   readonly leaving: ServerId | undefined;
-  /** Whether it makes a missing replica. */
+  /** Whether the copy replaces a missing replica, rather than improving the zones or the balance. */
   readonly isUrgent: boolean;
-  /** What it counts in the limits of copies, in small copies. */
+  /** How much of the concurrency limits the copy takes up. See `weightOf`. */
   readonly weight: number;
-  /** Set when the copy is on disk. The log does not know it yet. */
+  /** Set once the target has the replica on disk, while the log has yet to record it. */
   ack: Ack | undefined;
 }
 
@@ -38,38 +48,48 @@ interface StoredCopy {
   readonly at: Millis;
 }
 
-/** The time limit of a copy doubles at most this often. If all servers are slow, more time helps, and more copies do not. */
+/**
+ * Each timeout doubles the time limit for the blob's next copy, up to this many times. If all servers are slow, more
+ * time helps, whereas more copies do not.
+ */
 const doublingsMax = 2;
 export const backoffFactorMax = 2 ** doublingsMax;
-/** So many late copies are remembered, because their acknowledgement still counts. */
+/** The maximum size of `#late` and of `#retries`. */
 const lateMax = 1_024;
-/** The speed of copies counts when it was measured for this time. Before, a small copy is assumed to take `copyMs`. */
+/** The measured speed is trusted once copies have been running for this long. */
 const measuredMs = 1_000;
+/** How long a small copy is assumed to take until the speed has been measured. */
 const copyMs = 20;
 const smallBytesMax = 65_536;
-/** Stored copies in one command. */
+/** The maximum number of stored copies in one `add-holders` command. */
 const batchMax = 128;
 
 export class Repair {
   readonly #copies = new Map<number, ActiveCopy>();
-  /** Copies that took too long, oldest first. The servers continue them, and they count when they are stored. */
+  /** The copies that missed their deadline, oldest first. If one finishes after all, its replica is still recorded. */
   readonly #late = new Map<number, ActiveCopy>();
   readonly #unproposed: StoredCopy[] = [];
-  /** The commands that the log has not recorded yet. One is given up when all its copies are forgotten. */
+  /** The batches of stored copies that the log has not recorded yet. Each batch is one `add-holders` command. */
   readonly #batches = new Set<readonly StoredCopy[]>();
-  /** Blobs whose last copy has failed, at most `lateMax`: when to try again, and how many took too long. */
+  /** For each blob whose last copy failed or was late: when to try again, and how many of its copies have timed out. */
   readonly #retries = new Map<BlobId, { readonly at: Millis; readonly timeouts: number }>();
-  /** The weights of the copies of each server, and of all. */
+  /** The total weight of the running copies from or to each server. */
   readonly #load = new Map<ServerId, number>();
+  /** The total weight of `#copies`, including those that are stored and waiting for the log. */
   #totalLoad = 0;
+  /** For each blob, the targets of its copies in `#copies`. */
   readonly #targets = new Map<BlobId, Set<ServerId>>();
   #urgentCount = 0;
   readonly #avoidedUntil = new Map<ServerId, Millis>();
-  /** The bytes that may be copied now. A large copy makes this negative. */
+  /**
+   * The token bucket: how many bytes may be copied now. A copy can start whenever this is positive, so a large copy
+   * makes it negative.
+   */
   #tokens: number;
   #tokensAt: Millis = 0;
-  /** How long copies were in progress, and the time of the last step if some were. */
+  /** The total time during which at least one copy was in progress. */
   #busyMs: Millis = 0;
+  /** The time of the last step, if copies were in progress then. */
   #busyAt: Millis | undefined;
   copiesDone = 0;
   copyBytesDone = 0;
@@ -86,7 +106,7 @@ export class Repair {
     return this.#targets.has(blob);
   }
 
-  /** The measured speed. Before the first copies, it is estimated from the settings. */
+  /** Returns the average speed of the copies so far, or an estimate from the settings if there have been too few. */
   speed({ config }: MasterContext): { readonly bytesPerMs: number; readonly copiesPerMs: number } {
     const settings = {
       bytesPerMs: config.repairBytesPerSecond / 1_000,
@@ -105,7 +125,10 @@ export class Repair {
     this.#busyAt = this.#copies.size > 0 ? context.now : undefined;
   }
 
-  /** The running servers. One that has just failed takes no replica, so that no version waits for it. */
+  /**
+   * Returns the running servers, with those that have failed recently marked as having no room. `decide` then offers
+   * other targets, so that no version waits for a failing server.
+   */
   usableServers(context: MasterContext): RunningServers {
     const { running } = context;
     const avoided = [...this.#avoidedUntil.keys()].flatMap(
@@ -115,12 +138,15 @@ export class Repair {
     return new Map([...running, ...avoided.map((server) => [server.id, { ...server, roomBytes: -1 }] as const)]);
   }
 
-  /** A copy is waiting. If the token bucket is empty, this wakes the machine when it has tokens again. */
+  /** If the token bucket is empty, schedules a step for when it has tokens again. Call it while a copy is waiting. */
   wakeWhenRefilled(context: MasterContext): void {
     if (this.#tokens <= 0) context.wakeAt(context.now - (this.#tokens * 1_000) / context.config.repairBytesPerSecond);
   }
 
-  /** Whether the limits allow such a copy now. A server that is reporting its replicas probably has this one. */
+  /**
+   * Whether the limits allow such a copy to start now. A server that has just joined and is still reporting its
+   * replicas is not used as a target, because it probably has the blob already.
+   */
   canStart(context: MasterContext, { need, sources, targets }: CopyVerdict): boolean {
     if (this.#isAtCopiesMax(context) || this.#tokens <= 0) return false;
     if (need !== 'replica' && this.#urgentCount > 0) return false;
@@ -128,6 +154,7 @@ export class Repair {
     return hasTarget && sources.some((id) => !this.#isLoaded(context, id) && !this.isAvoided(context, id));
   }
 
+  /** Starts one copy of the blob, unless enough copies are in flight or the blob is backing off after a failure. */
   start(context: MasterContext, blob: BlobId, verdict: CopyVerdict): Outcome {
     const { factor = 0, good = [] } = context.replicasOf(blob) ?? {};
     const coming = [...(this.#targets.get(blob) ?? [])];
@@ -149,7 +176,7 @@ export class Repair {
   onCopied(context: MasterContext, copy: number, ack: Ack): void {
     const active = this.#find(copy);
     if (active === undefined || active.ack !== undefined) return;
-    // The servers can make the next copy while the log records this one.
+    // Free the two servers now, so that they can make the next copy while the log records this one.
     if (this.#copies.has(copy)) this.#unload(active);
     active.ack = ack;
     this.#unproposed.push({ active, ack, at: context.now });
@@ -159,7 +186,10 @@ export class Repair {
     return this.#copies.get(copy) ?? this.#late.get(copy);
   }
 
-  /** Proposes the stored copies in batches, and repeats each until the log responds. So a busy log causes no second copy. */
+  /**
+   * Proposes the stored copies to the log in batches. A batch is retried until the log returns a result or all its
+   * copies have been forgotten, so a busy log does not cause a blob to be copied twice.
+   */
   #proposeHolders(context: MasterContext): void {
     while (this.#unproposed.length > 0) this.#batches.add(this.#unproposed.splice(0, batchMax));
 
@@ -182,7 +212,8 @@ export class Repair {
     this.#retries.delete(blob);
     context.corruption.onRewritten(context.state, blob, ack.node);
 
-    // With an earlier epoch, the server was still writing the copy from its client, and has fetched nothing.
+    // An epoch is the log position at which a write was ordered. An earlier one than ours means that the target was
+    // still receiving the blob from the client and fetched nothing, so this is neither a copy nor a proof for drops.ts.
     if (ack.epoch < epoch) return;
     this.copiesDone++;
     this.copyBytesDone += bytes;
@@ -195,14 +226,14 @@ export class Repair {
     if (active === undefined) return;
     const { blob, bytes, from, to } = active.order;
     const { now, config } = context;
-    // The other copies must not wait for bytes that will never be sent.
+    // Refund the tokens, but only up to zero, so that other copies don't wait for bytes that will never be sent.
     this.#tokens += Math.min(bytes, Math.max(0, -this.#tokens));
-    // The target says that the source's replica is bad. The source verifies it before it is given up.
+    // Only the target claims that the source's replica is bad. Have the source verify it before it is dropped.
     if (problem === 'source-bad') context.recordSuspicion(blob, from.id);
     const avoided = problem === 'source-unreachable' || problem === 'source-bad' ? from.id : to.id;
     this.#avoidedUntil.set(avoided, now + config.retryMs);
-    // Another source or target may still work, so the blob is hardly delayed. But one that takes all tokens lets the
-    // others go first, also those that wait for the avoided server.
+    // Another source or target may work, so retry soon. But a blob that is large enough to empty the token bucket waits
+    // longer than the server is avoided, so that other blobs go first, including those that need that server.
     this.#delayRetry(blob, now + (bytes > config.repairBurstBytes ? 2 * config.retryMs : config.retryMs / 10), 0);
   }
 
@@ -218,7 +249,7 @@ export class Repair {
       this.#end(copy);
       if (this.#late.size >= lateMax) this.#late.delete(this.#late.keys().next().value as number);
       this.#late.set(copy, active);
-      // It is not known which server has failed. Another pair may work.
+      // We can't tell which of the two servers is at fault. Avoid the target, so that a different pair is tried.
       this.#avoidedUntil.set(order.to.id, context.now + context.config.retryMs);
       this.#delayRetry(order.blob, context.now + context.config.retryMs * this.#backoffFactor(order.blob), 1);
     }
@@ -234,7 +265,9 @@ export class Repair {
     this.#tokensAt = now;
   }
 
-  /** A holder that is up and not loaded, the least loaded first. */
+  /**
+   * Picks the least loaded holder that is up, has the blob on disk, has not failed recently, and is below its limit.
+   */
   #sourceOf(context: MasterContext, blob: BlobId, holders: readonly ServerId[]): FileServer | undefined {
     const { inline } = context.state;
     const stored = holders.filter((id) => inline.isStoredBy(blob, id));
@@ -243,8 +276,11 @@ export class Repair {
   }
 
   /**
-   * `busy`: only fully loaded servers are in a zone without a replica. The copy waits for them, or it would have to move to
-   * their zone later. It does not wait for a server with a late copy, whose disk may hang.
+   * Picks the target for a copy. `taken` lists the servers that have a replica or are receiving one.
+   *
+   * If the best target is at its limit, another server is used, unless that would put the replica in a zone that
+   * already has one while the best target would not. The result is then `busy`, because the replica would have to be
+   * moved again later. But a copy never waits for the target of a late copy, whose disk may be hanging.
    */
   #targetFor(
     context: MasterContext,
@@ -253,6 +289,7 @@ export class Repair {
     taken: readonly ServerId[],
   ): FileServer | 'busy' | undefined {
     const { state, reporting } = context;
+    // The log would not record a replica on a server that still has to delete this blob.
     const ready = targets.filter((id) => !reporting.has(id) && state.servers.get(id)?.deletions.has(blob) !== true);
     const servers = [...taken, ...ready].flatMap((id) => context.server(id) ?? []);
     const late = [...this.#late.values()].map(({ order }) => order);
@@ -306,6 +343,7 @@ export class Repair {
     if (active.ack === undefined) this.#unload(active);
   }
 
+  /** Releases the copy's share of the limits of its source and its target. */
   #unload({ order: { from, to }, weight }: ActiveCopy): void {
     for (const { id } of [from, to]) {
       invariant(this.#loadOf(id) >= weight, 'a copy ends once');
@@ -317,6 +355,7 @@ export class Repair {
     return this.#load.get(id) ?? 0;
   }
 
+  /** Whether the server has reached its limit of concurrent copies, as scaled down by the throttle in pace.ts. */
   #isLoaded({ config, share }: MasterContext, id: ServerId): boolean {
     return this.#loadOf(id) >= share * config.copiesPerServerMax * config.smallCopiesAsOne;
   }
@@ -325,18 +364,18 @@ export class Repair {
     return this.#totalLoad >= config.copiesMax * config.smallCopiesAsOne;
   }
 
-  /** Whether a copy from or to this server has just failed. */
+  /** Whether a failed or late copy was blamed on this server within the last `retryMs`. */
   isAvoided(context: MasterContext, id: ServerId): boolean {
     return (this.#avoidedUntil.get(id) ?? 0) > context.now;
   }
 }
 
-/** The time limit of a first attempt to copy or read a replica. */
+/** Returns the time limit for the first attempt to copy a replica of this size. */
 export function timeToCopy(config: MasterConfig, bytes: number): Millis {
   return config.copyTimeoutMs + (bytes * 1_000) / config.copyBytesPerSecondMin;
 }
 
-/** What a replica counts in the limits of a server, in small replicas. */
+/** Returns how much of a concurrency limit a replica takes up: 1 if it is small, and `smallCopiesAsOne` otherwise. */
 export function weightOf(config: MasterConfig, bytes: number): number {
   return bytes <= smallBytesMax ? 1 : config.smallCopiesAsOne;
 }

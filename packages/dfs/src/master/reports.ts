@@ -1,5 +1,12 @@
-// Handles what servers and clients say about replicas: a server's inventory (`hold-report`), a client's suspicion (`rot-report`),
-// and the corrupt replicas in a heartbeat. This code adds holders, records corruption and abandons orphans. It drops no replica.
+// Handles what file servers and clients tell the master about replicas. machine.ts passes on three kinds of reports:
+// - `hold-report`: one page of a server's inventory, which lists the blobs (contents of file versions) on its disk. A
+//   server sends its inventory after it joins, and then periodically.
+// - `rot-report`: a client or a server suspects that a replica is corrupt.
+// - The list of corrupt replicas in a server's heartbeat.
+//
+// In response, this code adds servers to a blob's holders in the log, records corrupt and missing replicas (see
+// corruption.ts), and gets rid of blobs that belong to no version. It never drops a replica of a version. That is left
+// to drops.ts, which verifies another replica first.
 import type { Millis } from '@grp/core';
 import { failed, type HeldBlob, type MetaReply, type RequestOf } from '../messages.ts';
 import type { BlobId, ServerId } from '../model.ts';
@@ -9,17 +16,20 @@ import { permanentMax } from './corruption.ts';
 
 const orphansMax = 100_000;
 const replicasPerCommand = 1_000;
-/** The repair waits this long for the next page of a server that has joined. */
+/** How long the repair waits for the next inventory page of a newly joined server before it uses it as a target. */
 const nextPageMs = 5_000;
 const busy = failed('DFS_BUSY', 'the replica cannot be read again at the moment');
 
-/** Anybody may report a replica, so only its server's verification counts. A client may have a faulty network card. */
+/**
+ * Handles a `rot-report`. Anybody may send one, and the fault may lie with the sender's own network card. So the
+ * replica is only marked as suspected, until its server has verified it.
+ */
 export function recordRot(context: MasterContext, { node, incarnation, blob }: RequestOf<'rot-report'>): MetaReply {
   if (!context.state.isCurrent(node, incarnation)) return { kind: 'done' };
   return context.recordSuspicion(blob, node, reportedAtOnceMax) ? { kind: 'done' } : busy;
 }
 
-/** A heartbeat names the replicas that its server has found corrupt. */
+/** Records the replicas that a server's heartbeat names as corrupt, unless there is a report about them already. */
 export function recordCorrupt(context: MasterContext, node: ServerId, blobs: readonly BlobId[]): void {
   const { state, corruption } = context;
   for (const blob of blobs) {
@@ -29,15 +39,22 @@ export function recordCorrupt(context: MasterContext, node: ServerId, blobs: rea
   }
 }
 
-/** Compares the blobs that servers report with those in the log. */
+/** Compares the servers' inventories with the metadata. */
 export class HoldReports {
-  /** Blobs without a version, and when they were first reported. Their puts are in progress or abandoned. */
+  /**
+   * The "orphans", reported blobs that belong to no version, with the time when each was first reported. An orphan's
+   * put is either still in progress or has been abandoned.
+   */
   readonly #orphans = new Map<BlobId, Millis>();
 
-  /** Responds when the log counts the reported replicas. Otherwise, the server reports them again. */
+  /**
+   * Handles one page of an inventory. The reply lists the blobs that the server may delete, and is sent once the log
+   * has recorded the new replicas. If the reply is an error, the server sends the page again.
+   */
   onHoldReport(context: MasterContext, ticket: number, report: RequestOf<'hold-report'>): void {
     const { state } = context;
     const { node, incarnation, asOf, blobs } = report;
+    // The server has seen a later log position than this node, which may therefore no longer be the leader.
     if (asOf > state.position || incarnation > state.position) return context.reply(ticket, { kind: 'not-leader' });
     if (!state.isCurrent(node, incarnation)) return context.reply(ticket, { kind: 'expelled' });
 
@@ -48,11 +65,14 @@ export class HoldReports {
         const isNewHolder = recordHeld(context, report, held);
         if (isNewHolder) added.push(held);
       } else if (state.tombstones.has(held.blob) || held.epoch <= state.tombstoneFloor) {
-        unwanted.push(held.blob); // a put that was opened before the floor can no longer commit
+        // The blob can never get a version. The log refuses to commit a blob that has a tombstone, or whose put is so
+        // old that its tombstone may have been forgotten.
+        unwanted.push(held.blob);
       } else this.#onOrphan(context, held.blob, node);
     }
 
-    // Nothing counted for the server when it joined, so nothing can be missing in its first report.
+    // A server's incarnation is the log position of its join. The log forgets its replicas at that point, so nothing
+    // can be missing from its first inventory. `through` is undefined on the last page.
     const isFirst = asOf === incarnation;
     const isRecorded = isFirst || recordMissing(context, report);
     if (isFirst && report.through !== undefined) context.reporting.set(node, context.now + nextPageMs);
@@ -72,6 +92,9 @@ export class HoldReports {
     }
   }
 
+  /**
+   * Proposes a tombstone for a blob that is still an orphan after `orphanGraceMs`. The log then has the blob deleted.
+   */
   #onOrphan(context: MasterContext, blob: BlobId, node: string): void {
     const since = this.#orphans.get(blob);
     if (since === undefined) {
@@ -85,7 +108,10 @@ export class HoldReports {
   }
 }
 
-/** Updates the replica's corruption report. Returns whether its server should become a holder. */
+/**
+ * Checks one reported replica against the metadata, and updates its corruption report. Returns whether the server
+ * should be added to the blob's holders.
+ */
 function recordHeld(
   { state, corruption }: MasterContext,
   { node, asOf }: RequestOf<'hold-report'>,
@@ -96,29 +122,39 @@ function recordHeld(
   if (copies === undefined || server === undefined || server.deletions.has(blob)) return false;
 
   const isHolder = copies.holders.includes(node);
-  // A late deletion could still remove a replica without a new epoch, so that is of no use either.
+  // If the server was told to delete this blob, a delayed deletion could still remove any replica that was ordered
+  // before then. Such a replica is treated as bad, even if its content is correct.
   const isAfterDrop = isHolder || epoch > (server.dropped.get(blob) ?? -1);
   const isGood = isAfterDrop && copies.bytes === bytes && state.blobs.sha256Of(blob) === sha256;
   const known = corruption.ofReplica(state, blob, node);
   if (known === undefined) {
     if (!isGood) corruption.record({ blob, node, asOf, isCorrupt: true }, { isVerified: !isHolder });
   } else if (known.isCorrupt) {
-    // A report follows each scrub. The disk may work again, or somebody may have put the file back.
+    // The server reports after each scrub of its disk. If the replica now looks good, verify it again: the disk may
+    // have recovered, or somebody may have restored the file.
     if (isGood) corruption.unverified.add(known);
   } else if (!corruption.unverified.has(known)) corruption.forget(blob, node);
-  return isGood && !isHolder; // even beyond the factor: it may be the only replica in its zone, or the only intact one
+  // Add the holder even if the blob has enough, because this replica may be the only one in its zone, or the only
+  // intact one.
+  return isGood && !isHolder;
 }
 
-/** Records as corrupt the replicas that the server should have, and has not reported. Returns false if the table is full. */
+/**
+ * Records as corrupt the replicas that the server should have in this page's range of ids, but has not listed. Returns
+ * false if the table of corruption reports is full.
+ */
 function recordMissing(context: MasterContext, report: RequestOf<'hold-report'>): boolean {
   const { state, corruption } = context;
+  // Blob ids are hexadecimal, so 'g' sorts after all of them.
   const { node, asOf, after = '', through = 'g', blobs } = report;
   const reported = new Set(blobs.map(({ blob }) => blob));
   for (const { blob, changedAt } of state.heldBy(node, { after, through })) {
-    // The server stores the content of a log entry a moment after it has applied it.
+    // A replica is not missing if the holders changed after the inventory was made. Nor is a small file that came
+    // inside a log entry and that the server has yet to write to disk.
     if (reported.has(blob) || changedAt > asOf || !state.inline.isStoredBy(blob, node)) continue;
     const good = context.replicasOf(blob)?.good ?? [];
-    // The table never gets space for further lost versions, so the report must not wait for that.
+    // Skip the last good replica of a blob once the table has reached `permanentMax`. Room for more lost blobs never
+    // frees up, so the server would have to resend this page forever.
     if (!good.includes(node) || (good.length === 1 && corruption.byBlob.size >= permanentMax)) continue;
     if (!corruption.record({ blob, node, asOf, isCorrupt: true })) return false;
   }

@@ -1,5 +1,11 @@
-// Scans the whole store by cohorts: sets of versions with the same factor and the same good and corrupt replicas. `decide` runs
-// once for each cohort, so the time depends on the groups of holders and the corrupt replicas, not on the number of blobs.
+// Lets the master assess the whole store without visiting every blob (the content of a file version).
+//
+// The metadata keeps blobs in "groups" with the same holders and replication factor. This file divides them into
+// "cohorts", which also have the same corrupt replicas, so that `decide` (rule.ts) needs to run only once per cohort.
+// The cost of a survey thus depends on the number of groups and corrupt replicas, and not on the number of blobs.
+//
+// backlog.ts uses the cohorts to find work, departure.ts to check whether a server may leave, and `healthOf` to compute
+// the status of the repair.
 import type { BlobCopies, BlobGroup } from '../meta/blob-table.ts';
 import type { MetaState } from '../meta/state.ts';
 import type { BlobId, RepairStatus } from '../model.ts';
@@ -9,18 +15,22 @@ import { decide, type Replicas } from './rule.ts';
 export interface Cohort extends Omit<Replicas, 'bytes'> {
   readonly group: BlobGroup;
   count: number;
-  /** Only for versions with a corrupt replica. */
+  /** The blobs of the cohort, if they have a corrupt replica. For other cohorts, `sampleOf` reads them from `group`. */
   readonly blobs?: BlobCopies[];
 }
 
+/** How many lost blobs the status lists by id. */
 const unrepairableMax = 20;
 
-/** The versions of a group, as if none of them had a corrupt replica. */
+/** Returns a whole group as one cohort, as if none of its blobs had a corrupt replica. */
 export function cohortOf(group: BlobGroup): Cohort {
   return { group, factor: group.replicas, good: group.holders, corrupt: [], count: group.count };
 }
 
-/** All versions, those with the fewest good replicas first. @param skipped groups of which only corrupt versions matter */
+/**
+ * Divides all blobs into cohorts, and returns those with the fewest good replicas first.
+ * @param skipped groups to leave out, except for their blobs that have a corrupt replica
+ */
 export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>): readonly Cohort[] {
   const { blobs } = context.state;
   const intact = new Map<BlobGroup, Cohort>();
@@ -46,23 +56,32 @@ export function cohortsOf(context: MasterContext, skipped?: WeakSet<BlobGroup>):
   return [...corrupt.values(), ...intact.values()].toSorted((a, b) => a.good.length - b.good.length);
 }
 
-/** The first blobs of a cohort. */
+/**
+ * Returns up to `max` blobs of a cohort. For a cohort without corrupt replicas, they come from its whole group,
+ * starting after the blob `after`, and so may include blobs that belong to a corrupt cohort.
+ */
 export function sampleOf({ blobs }: MetaState, cohort: Cohort, max: number, after?: BlobId): BlobCopies[] {
   const sample: BlobCopies[] = [];
-  for (const copies of cohort.blobs ?? blobs.blobsOf(cohort.group, after)) if (sample.push(copies) >= max) break;
+  for (const copies of cohort.blobs ?? blobs.blobsOf(cohort.group, after)) {
+    sample.push(copies);
+    if (sample.length >= max) break;
+  }
   return sample;
 }
 
 type Health = Pick<RepairStatus, 'idle' | 'underReplicated' | 'lost'> & Partial<RepairStatus>;
 
-/** Versions without a good replica that are not lost, because the log itself has their content. */
+/** Counts the small files that have no good replica but are not lost, because the metadata still has their content. */
 function countOnlyInLog(context: MasterContext): number {
   let count = 0;
   for (const { blob } of context.state.inline.entries()) if (context.replicasOf(blob)?.good.length === 0) count++;
   return count;
 }
 
-/** Leaves out those of the moving blobs that have exactly one surplus replica and no corrupt one, as in the middle of a move. */
+/**
+ * Subtracts from the cohorts' counts the `moving` blobs that have exactly one surplus replica and no corrupt one, which
+ * is normal in the middle of a move. Returns the cohorts that are not empty afterwards.
+ */
 function withoutMoves(
   context: MasterContext,
   cohorts: readonly Cohort[],
@@ -79,8 +98,8 @@ function withoutMoves(
 }
 
 /**
- * Counts the versions by their verdicts, for the status of the repair.
- * @param moving the blobs that the balancer is moving, whose surplus replicas are left out
+ * Counts the versions that are under-replicated, lost, corrupt and so on, for the status of the repair.
+ * @param moving the blobs that the balancer is moving, whose extra replica is not reported as surplus
  */
 export function healthOf(context: MasterContext, moving: readonly BlobId[]): Health {
   const { state, running } = context;
@@ -90,10 +109,12 @@ export function healthOf(context: MasterContext, moving: readonly BlobId[]): Hea
 
   for (const cohort of withoutMoves(context, cohortsOf(context, context.healthy), moving)) {
     const { factor, good, corrupt, count, blobs = [] } = cohort;
-    // The blobs that fit on a server leave the cohort, so in the end the first one stands for all.
+    // The blobs of a cohort differ in size, but the first one is used for all. Those that fit on a server get copied
+    // and leave the cohort, so eventually only blobs that are too large remain.
     const verdict = decide({ factor, good, corrupt, bytes: sampleOf(state, cohort, 1)[0]?.bytes ?? 0 }, running);
     hasWork ||= verdict.kind === 'copy' || verdict.kind === 'drop';
-    // A holder that is away counts until it is declared down, both as a replica and as a server.
+    // A version cannot have more replicas than there are servers. A holder that is not running still counts as a
+    // replica until it is declared down, so count it as a server too.
     const serverCount = running.size + good.filter((id) => !running.has(id)).length;
     if (good.length < Math.min(factor, Math.max(1, serverCount))) counts.underReplicated += count;
     if (good.length > factor) counts.overReplicated += count;
