@@ -1,37 +1,57 @@
-// The records in a backup of a file store. A restore sends versions to a node in the same form.
+// The records in a backup of a file store, and the code that reads them. A restore sends versions to a node in the same
+// format. The writer is in @grp/dfs-server, and @grp/storage does the framing and the checksums.
+//
+// A backup is a stream of "pieces": JSON records, which are also called "facts", and chunks of content. The first
+// record is a `StoreFacts`. Each file then looks like this:
+//
+//   file              its name, and a list that describes its versions
+//   for each version:
+//     parts ...       only if the version was stored in parts
+//     version         the version's index in that list
+//     content ...
+//     discard         only if the store could not read the content,
+//     missing         followed by the reason
+//
+// A damaged backup can still be read. The decoder then yields a "gap" in place of the pieces that it had to skip.
+// Content does not name its file, so the hard part is to decide whether the pieces after a gap still belong to the file
+// before it. See `passGap` and `checkGap`.
 import { isRecord } from '@grp/core';
 
-/** The first record. */
+/** The first record of a backup. It describes the whole store. */
 export interface StoreFacts {
   readonly kind: 'dfs';
   readonly files: number;
   readonly bytes: number;
   readonly at: string;
-  /** The position of the log. Backups of releases up to 0.3.0 have none. */
+  /** The position of the metadata log when the backup was taken. Absent in backups of releases up to 0.3.0. */
   readonly position?: number;
-  /** The S3 keys come before all other files. Releases up to 0.3.0 list them anywhere. */
+  /** True if the S3 access keys come before all other files. Releases up to 0.3.0 may list them anywhere. */
   readonly keysFirst?: boolean;
 }
 
-/** A version in a backup. */
+/** Describes one version of a file. */
 export interface VersionFacts {
   readonly version: number;
   readonly bytes: number;
   readonly sha256: string;
   readonly replicas: number;
   readonly at: string | null;
+  /** True for a deletion marker, which has no content. */
   readonly deleted?: boolean;
   readonly author?: string;
   readonly attributes?: string;
-  /** The id that S3 clients know. */
+  /** The version id under which S3 clients know this version. */
   readonly id?: string;
-  /** It was stored in parts, so `sha256` is not that of its content. */
+  /** True if the version was stored in parts. `sha256` is then not the hash of its content. */
   readonly parts?: boolean;
-  /** The lengths of these parts, for a restore in one piece. */
+  /**
+   * The lengths of the parts, run-length encoded. If the version is restored in one piece, they let S3 clients still
+   * see the original parts.
+   */
   readonly partBytes?: readonly (readonly [bytes: number, count: number])[];
 }
 
-/** A part of a version. Its `name` is what follows the prefix of the parts. */
+/** Describes one part of a version. `name` omits the prefix that the names of all the version's parts share. */
 export interface PartFacts extends Pick<VersionFacts, 'bytes' | 'sha256' | 'attributes'> {
   readonly name: string;
 }
@@ -40,11 +60,15 @@ export interface PartFacts extends Pick<VersionFacts, 'bytes' | 'sha256' | 'attr
 export interface FileFacts {
   readonly type: 'file';
   readonly name: string;
+  /** How many versions the file keeps. */
   readonly keep: number;
   readonly versions: readonly VersionFacts[];
-  /** These are further versions of the file before. */
+  /** True if this record continues the previous file, whose list of versions was too long for one record. */
   readonly continues?: boolean;
-  /** In a restore: the version that must be the newest one in the store; 0: none. */
+  /**
+   * Used in a restore: the write succeeds only if this is the file's newest version in the store. 0 means that the file
+   * must not exist.
+   */
   readonly ifVersion?: number;
 }
 
@@ -56,8 +80,8 @@ export interface MissingVersion {
 }
 
 /**
- * The records after the first one. The content follows each `version`, and `parts` come before it. `discard`: the content
- * before it is not complete. Readers skip unknown records.
+ * The records after the first one, in the order that the overview shows. `discard` means that the content before it is
+ * incomplete. Readers skip records of unknown types.
  */
 export type StoreRecord =
   | FileFacts
@@ -66,33 +90,42 @@ export type StoreRecord =
   | { readonly type: 'discard' }
   | ({ readonly type: 'missing' } & MissingVersion);
 
-/** What a store has, for a restore to compare with its backup. */
+/** What the target store already contains. A restore compares this with its backup. */
 export interface RestoreLookup {
-  /** The versions of each name, oldest first. Only buckets have their attributes. After 0.5.0, the newest has the file's `keep`. */
+  /**
+   * For each requested name, its versions, oldest first. `attributes` is included only for buckets. Releases after
+   * 0.5.0 add the file's `keep` to the newest version.
+   */
   readonly files: readonly (readonly (Omit<VersionFacts, 'replicas'> & { readonly keep?: number })[])[];
-  /** False: it never had a key, so none was revoked. */
+  /** If false, the store has never had an S3 access key, so none of the backup's keys can have been revoked in it. */
   readonly hadKeys: boolean;
 }
 
-/** One version, while a backup is read. */
+/** One version, as `savedVersions` yields it. */
 export interface SavedVersion {
   readonly file: FileFacts;
   readonly facts: VersionFacts;
-  /** Empty: it has none, or the backup does not describe them. */
+  /** Empty if the version has no parts, or if the backup does not describe them. */
   readonly parts: readonly PartFacts[];
-  /** Can be read until the next version is asked for. @throws Discarded */
+  /**
+   * The content. It can be read only until the caller asks for the next version.
+   * @throws Discarded
+   */
   readonly content: AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 }
 
-/** The backup does not have the whole content of this version. */
+/** Thrown while reading a version whose content is incomplete in the backup. */
 export class Discarded extends Error {}
 
-/** With the longest attributes, so many still fit into one record. */
+/** This many parts fit into one record even if each has attributes of the maximum length. */
 const partsPerRecord = 10;
-/** Ten times what S3 allows. */
+/** The most parts that a reader accepts for one version. It is ten times what S3 allows. */
 const partsMax = 100_000;
 
-/** The records before the content of a version. @param index its place in the record of its file */
+/**
+ * Yields the records that a writer must put before the content of a version.
+ * @param index the version's index in the `file` record
+ */
 export function* recordsBefore(index: number, parts: readonly PartFacts[]): Generator<StoreRecord> {
   for (let from = 0; from < parts.length; from += partsPerRecord) {
     yield { type: 'parts', parts: parts.slice(from, from + partsPerRecord) };
@@ -100,36 +133,47 @@ export function* recordsBefore(index: number, parts: readonly PartFacts[]): Gene
   yield { type: 'version', index };
 }
 
+/**
+ * What the decoder yields: a record, a chunk of content, or a gap. A gap begins at the offset `at` in the backup. Its
+ * `lostBytes` includes both the content and the records that were lost.
+ */
 type Piece =
   | { readonly type: 'facts'; readonly facts: unknown }
   | { readonly type: 'bytes'; readonly bytes: Uint8Array }
   | { readonly type: 'gap'; readonly at: number; readonly lostBytes: number };
 
-/** What the corrupt places of a backup have cost. */
+/** What was lost in the gaps of a damaged backup. */
 export interface Corruption {
+  /** The lost versions whose names are known. */
   readonly versions: { readonly name: string; readonly version: number }[];
-  /** Places that may have had whole files, with their names. `after` and `before` are the files around the offset `at`. */
+  /**
+   * The gaps that may have swallowed whole files, including their names. `at` is the gap's offset. `after` names the
+   * file that precedes the gap, and `before` the file that follows it.
+   */
   readonly gaps: { readonly at: number; readonly after?: string; before?: string }[];
 }
 
+/** The options of `savedVersions`. */
 interface Reading {
+  /** Called for each version that the store could not read when the backup was made. */
   readonly onMissing?: (missing: MissingVersion) => void;
-  /** Grows while the backup is read. */
+  /** The reader adds each loss to this object as it finds it. */
   readonly corruption?: Corruption;
-  /** Returns the error for a file whose records are invalid, or do not fit its content. */
+  /** Creates the error to throw for a file whose records are invalid or do not match its content. */
   readonly invalid: (name: string) => Error;
 }
 
 /** Where a reader is in a backup. */
 interface Cursor {
-  /** Undefined: no file has begun, or it may have ended in a gap. */
+  /** The current file. Undefined before the first file, and after a gap in which the file may have ended. */
   file: FileFacts | undefined;
-  /** So many versions of the file have begun. */
+  /** How many of the file's versions have begun, which is also the index of the next one. */
   begun: number;
-  /** The bytes that the last of them still lacks. */
+  /** How many bytes of the current version's content are still to come. After a gap, this can be negative. */
   left: number;
+  /** The parts that have been announced for the next version. */
   parts: PartFacts[];
-  /** Since the last gap, no file and no version has begun. */
+  /** True from a gap until the next file or version begins. */
   isAfterGap: boolean;
   /** The offset of that gap. */
   gapAt?: number;
@@ -138,18 +182,20 @@ interface Cursor {
 /** The state of `savedVersions`, which it shares with the content of each version. */
 interface Reader extends Required<Reading> {
   readonly pieces: AsyncIterator<Piece>;
-  /** The next piece. It stays here until somebody has used it up. */
+  /** The piece that `peek` has fetched. Whoever consumes the piece resets this to undefined. */
   next: Promise<IteratorResult<Piece>> | undefined;
-  /** The version whose content may be read. */
+  /** The version that was yielded last. Only its content may be read. */
   current: VersionFacts | undefined;
   cursor: Cursor;
 }
 
 /**
- * The versions in the decoded pieces of a backup. Each content has the length that its facts state.
+ * Yields the versions in the decoded pieces of a backup. Reading a version's content gives exactly the number of bytes
+ * that its facts state, or throws.
  *
- * Invariant: each piece is used up once. A content takes only bytes, and this loop all the rest. So if the caller reads half
- * of a content, the loop counts the other half, and the next version is the same as after a whole read.
+ * The caller need not read the content to its end. This loop and `readContent` share one iterator, and each piece is
+ * consumed once: `readContent` consumes only chunks of content, and this loop consumes everything else. If the caller
+ * stops halfway, the loop skips and counts the remaining chunks, so the next version is the same as after a full read.
  */
 export async function* savedVersions(
   pieces: AsyncIterator<Piece>,
@@ -182,7 +228,7 @@ function peek(reader: Reader): Promise<IteratorResult<Piece>> {
   return reader.next;
 }
 
-/** Returns the version that begins with this piece. */
+/** Advances the cursor over one piece. If the piece begins a version, returns that version. */
 function takePiece(reader: Reader, piece: Piece): SavedVersion | undefined {
   const { cursor, corruption } = reader;
   if (piece.type === 'bytes') cursor.left -= piece.bytes.length;
@@ -200,13 +246,13 @@ function takePiece(reader: Reader, piece: Piece): SavedVersion | undefined {
     case 'version':
       return beginVersion(reader, record.index);
     case 'discard':
-      // After a gap, this record may belong to another file.
+      // No more content follows for this version. After a gap, however, the record may belong to another file.
       if (!cursor.isAfterGap) cursor.left = 0;
       break;
     case 'missing':
       reader.onMissing(record);
       break;
-    default: // no record, or one of a newer release
+    default: // The piece is not a record, or is a record from a newer release.
   }
   return undefined;
 }
@@ -235,7 +281,7 @@ function beginVersion(reader: Reader, index: number): SavedVersion | undefined {
 
   const { file } = cursor;
   const facts = file?.versions?.[index];
-  // Without the description of its parts, a version returns in one piece.
+  // A gap may have swallowed some of the `parts` records. The version is then yielded as if it had no parts.
   const parts = cursor.isAfterGap && !isDescribed(facts, cursor.parts) ? [] : cursor.parts;
   if (typeof file?.name !== 'string' || !isDescribed(facts, parts)) throw invalid(`${file?.name}`);
   noteSkipped(cursor, corruption, index);
@@ -244,6 +290,7 @@ function beginVersion(reader: Reader, index: number): SavedVersion | undefined {
   return { file, facts, parts, content: readContent(reader, file, facts) };
 }
 
+/** Yields the chunks of the current version, and leaves the first piece after them for `savedVersions`. */
 async function* readContent(reader: Reader, { name }: FileFacts, facts: VersionFacts): AsyncGenerator<Uint8Array> {
   for (;;) {
     const { done, value } = await peek(reader);
@@ -258,13 +305,16 @@ async function* readContent(reader: Reader, { name }: FileFacts, facts: VersionF
   }
 }
 
-/** @param following undefined: the backup ends */
+/**
+ * Throws if the content that has just ended is incomplete.
+ * @param following the piece after the content, or undefined at the end of the backup
+ */
 function checkContentEnd({ cursor, invalid }: Reader, name: string, following: Piece | undefined): void {
   if (following !== undefined && recordIn(following)?.type === 'discard') throw new Discarded();
   if (cursor.left > 0) throw following?.type === 'gap' ? new Discarded() : invalid(name);
 }
 
-/** A gap may have taken the record of the file to which the next pieces belong. */
+/** Whether a gap may have swallowed the `file` record to which the next pieces belong. Such pieces are skipped. */
 function isFileUnknown({ file, isAfterGap }: Cursor): boolean {
   return file === undefined && isAfterGap;
 }
@@ -278,12 +328,16 @@ function lengthOf({ deleted, bytes }: VersionFacts): number {
 }
 
 /**
- * Invariant: content never returns under another file's name. Example: a gap has taken the end of `a` and the record of `b`. The
- * next `version` belongs to `b`. So a file continues only after a gap that is no longer than the rest of its content.
+ * Advances the cursor over a gap, records the losses, and decides whether the current file continues.
+ *
+ * Content must never be restored under another file's name. Suppose that a gap swallows the end of file `a` and the
+ * `file` record of `b`. The next `version` record belongs to `b`, but nothing in it says so. The current file therefore
+ * continues only if the gap is no longer than the content that remains in all its versions.
  */
 function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extract<Piece, { type: 'gap' }>): void {
   const { file, begun, left, isAfterGap } = cursor;
   if (isFileUnknown(cursor)) return;
+  // The version whose content the gap interrupts. If there was a gap before, that one has already recorded the loss.
   const cut = left > 0 && !isAfterGap ? file?.versions[begun - 1] : undefined;
   if (file !== undefined && cut !== undefined) corruption.versions.push({ name: file.name, version: cut.version });
   cursor.gapAt = at;
@@ -298,8 +352,12 @@ function passGap(cursor: Cursor, corruption: Corruption, { at, lostBytes }: Extr
 }
 
 /**
- * Ends the file if its lengths do not add up at the first version or file after a gap. A version that the backup could not read
- * is shorter than its facts say, so the gap may have reached other files. @param end the index of that version
+ * Verifies `passGap`'s decision to continue the file, when the first version or file after the gap begins.
+ *
+ * That decision relied on the lengths in the `file` record. But a version that the store could not read is shorter in
+ * the backup than its facts say, so the gap may have reached another file after all. If bytes are unaccounted for, or
+ * the index of the version goes backwards, this function ends the file.
+ * @param end the index of the version that begins. Omit it at the end of a file.
  */
 function checkGap(cursor: Cursor, corruption: Corruption, end = Infinity): void {
   const { file, begun, left, gapAt: at } = cursor;
@@ -308,7 +366,10 @@ function checkGap(cursor: Cursor, corruption: Corruption, end = Infinity): void 
   if (rest > 0 || end < begun) passGap(cursor, corruption, { type: 'gap', at, lostBytes: Infinity });
 }
 
-/** Names the versions before the index `end` that have begun in a gap. */
+/**
+ * Records as lost the versions whose `version` record was in a gap: those not yet begun, up to the index `end`
+ * (exclusive).
+ */
 function noteSkipped({ file, begun, isAfterGap }: Cursor, corruption: Corruption, end?: number): void {
   if (file === undefined || !isAfterGap) return;
   for (const { version } of file.versions.slice(begun, end)) corruption.versions.push({ name: file.name, version });
@@ -318,6 +379,7 @@ function recordIn(piece: Piece): StoreRecord | undefined {
   return piece.type === 'facts' && isRecord(piece.facts) ? (piece.facts as unknown as StoreRecord) : undefined;
 }
 
+/** Whether the version and its parts each have a hash and a valid length, and the parts add up to the version. */
 function isDescribed(facts: VersionFacts | undefined, parts: readonly PartFacts[]): facts is VersionFacts {
   const hasLength = (one: VersionFacts | PartFacts | undefined): boolean =>
     typeof one?.sha256 === 'string' && Number.isSafeInteger(one.bytes) && one.bytes >= 0;
@@ -325,7 +387,10 @@ function isDescribed(facts: VersionFacts | undefined, parts: readonly PartFacts[
   return parts.length === 0 || parts.reduce((sum, { bytes }) => sum + bytes, 0) === facts?.bytes;
 }
 
-/** Cuts the content of a version into its parts. Read each to its end before you ask for the next one. @throws Discarded */
+/**
+ * Splits the content of a version into its parts. Read each part to its end before you ask for the next one.
+ * @throws Discarded
+ */
 export async function* contentOfParts<Part extends Pick<PartFacts, 'bytes'>>({
   parts,
   content,
@@ -344,5 +409,6 @@ export async function* contentOfParts<Part extends Pick<PartFacts, 'bytes'>>({
   }
 
   for (const part of parts) yield { part, content: take(part.bytes) };
-  await pieces.next(); // a `discard` can follow the last byte
+  // Read past the last byte, so that a `discard` record after it still throws.
+  await pieces.next();
 }

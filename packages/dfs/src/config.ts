@@ -1,3 +1,11 @@
+// The settings of the file store, in four tables:
+// - `metaConfig` limits the replicated metadata, and must be the same on all nodes.
+// - `serviceConfig` controls how a node batches requests into the metadata log.
+// - `masterConfig` controls how the log's leader repairs, balances and deletes replicas.
+// - `clientConfig` has the timeouts and buffers of puts and gets.
+//
+// The arguments of `setting` are the default, the unit and the allowed range. The doc comments are published in
+// docs/reference/settings.md.
 import { defineConfig, fractional, setting, type ConfigOf } from '@grp/core';
 
 /**
@@ -5,19 +13,29 @@ import { defineConfig, fractional, setting, type ConfigOf } from '@grp/core';
  * on them.
  */
 export const metaConfig = defineConfig({
-  /** Versions kept of each file, unless the put says otherwise. */
+  /** How many versions of a file are kept, unless a put of that file has set another number. */
   keepVersions: setting(5, 'count', [1, 1_000]),
-  /** Most files. A file with one version needs about 0.2 KiB in the memory of each node. */
+  /** The maximum number of files. A file with one version needs about 0.2 KiB of memory on each node. */
   filesMax: setting(1_000_000, 'count', [1, 100_000_000]),
   /**
-   * Most files and objects in a store that S3 clients have used, instead of filesMax. An object needs about 0.32 KiB.
+   * The maximum number of files and objects together. It replaces filesMax once the store has been used for S3. An
+   * object needs about 0.32 KiB of memory on each node.
    */
   objectsMax: setting(5_000_000, 'count', [1, 100_000_000]),
-  /** Total size of all versions of all files, not counting replicas. Default: no limit. */
+  /**
+   * The maximum total size of all versions of all files. Each version is counted once, however many replicas it has. By
+   * default, there is no limit.
+   */
   quotaBytes: setting(Number.MAX_SAFE_INTEGER, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
-  /** Results kept in case a client repeats a request: those of 16 seconds with 4,000 puts per second. */
+  /**
+   * How many results of recent writes are remembered, so that a retried request does not take effect twice. The default
+   * covers 16 seconds at 4,000 puts per second.
+   */
   requestsMax: setting(65_536, 'count', [16, 10_000_000]),
-  /** Deleted blobs that are remembered. Puts that started before a forgotten one are refused. */
+  /**
+   * How many deleted blobs (the content of a version or of an abandoned put) are remembered, so that a late put cannot
+   * commit deleted content. A put is refused if it began before a deletion that has since been forgotten.
+   */
   tombstonesMax: setting(65_536, 'count', [16, 10_000_000]),
 });
 
@@ -26,24 +44,26 @@ export type MetaConfig = ConfigOf<typeof metaConfig.table>;
 
 /** Settings of the metadata service on each node. */
 export const serviceConfig = defineConfig({
-  /** Requests that wait for the log. More get DFS_BUSY. */
+  /** How many requests may wait for the log. Further requests fail with DFS_BUSY. */
   requestsWaitingMax: setting(8_192, 'count', [1, 1_000_000]),
-  /** Commands in one log entry. They share one round trip. */
+  /** How many commands are batched into one log entry, so that they share a round trip. */
   entryCommandsMax: setting(128, 'count', [1, 4_096]),
-  /** Log entries proposed at the same time. Requests that arrive meanwhile share the next entry. */
+  /** How many log entries may be in flight. Requests that arrive at this limit are batched into the next entry. */
   entriesInFlightMax: setting(2, 'count', [1, 64]),
-  /** Content of small files in one log entry. The rest waits for the next one. */
+  /**
+   * Small files travel inside log entries. Once an entry has this much content, further files wait for the next one.
+   */
   entryBytesMax: setting(262_144, 'bytes', [1, 16_777_216]),
   /**
-   * Memory for small files that the log has and some servers have not stored yet. Above it, puts send the content to
-   * the servers first.
+   * Memory for small files that are in the log but that some of their servers have not stored yet. When it is used up,
+   * a put sends its content to the servers first, as for a large file.
    */
   inlineBytesMax: setting(16_777_216, 'bytes', [0, 1_073_741_824]),
-  /** How long a request waits for the log. Then its result is reported as unknown. */
+  /** How long a request waits for the log to respond. After that, its outcome is reported as unknown. */
   requestTimeoutMs: setting(5_000, 'ms', [10, 600_000]),
-  /** Replication factor of each file, unless the put says otherwise. */
+  /** How many replicas a file gets, unless the put asks for another number. */
   replicasDefault: setting(3, 'count', [1, 16]),
-  /** Free space that a server needs to get new files. */
+  /** A server gets a new file only if it would still have this much free space afterwards. */
   reserveBytes: setting(67_108_864, 'bytes', [0, Number.MAX_SAFE_INTEGER]),
 });
 
@@ -53,43 +73,65 @@ export type ServiceConfig = ConfigOf<typeof serviceConfig.table>;
 /** Settings of the master, the node that leads the metadata's log. */
 export const masterConfig = defineConfig(
   {
-    /** How long a server may be silent before its replicas are replaced; longer than a garbage collection. */
+    /**
+     * How long a server may be silent before it is declared down and its replicas are replaced. It should be longer
+     * than a garbage collection pause.
+     */
     graceMs: setting(3_000, 'ms', [0, 86_400_000]),
-    /** How long a new version may lack a replica before the repair starts: the client may still be sending it. */
+    /**
+     * How long the repair waits before it copies a missing replica of a new version, because the client may still be
+     * sending that replica.
+     */
     settleMs: setting(1_000, 'ms', [0, 3_600_000]),
-    /** Timeout for copying an empty blob. Larger blobs have more time: see copyBytesPerSecondMin. */
+    /**
+     * The base timeout for copying a replica to another server. The time that its size takes at copyBytesPerSecondMin
+     * is added.
+     */
     copyTimeoutMs: setting(5_000, 'ms', [10, 3_600_000]),
     /**
-     * Lowest expected speed of a copy. If a copy is slower, the master orders it again, from or to another server if it
-     * can. The slow copy continues, so a slow link may carry the same replica twice. Lower this setting for such links.
+     * The lowest expected speed of a copy. If a copy is slower, the master orders it again, from or to another server
+     * if it can. The slow copy continues, so a slow link may carry the same replica twice. Lower this setting for such
+     * links.
      */
     copyBytesPerSecondMin: setting(4_194_304, 'bytes', [1, 1_099_511_627_776]),
-    /** Copies made at the same time in the whole store. */
+    /** How many copies may be in progress in the whole store. */
     copiesMax: setting(32, 'count', [1, 10_000]),
-    /** Copies made at the same time from or to one server, so that clients can use its disk, too. */
+    /**
+     * How many copies may be in progress from or to one server. The limit leaves some of its disk's time for clients.
+     */
     copiesPerServerMax: setting(8, 'count', [1, 1_000]),
     /**
-     * Copies of up to 64 KiB that count as one in copiesMax and copiesPerServerMax, because they share fsyncs. Nodes
-     * use 16.
+     * This many copies of up to 64 KiB are counted as one towards copiesMax and copiesPerServerMax, because they share
+     * fsyncs. A grp node uses 16 by default.
      */
     smallCopiesAsOne: setting(1, 'count', [1, 1_000]),
-    /** Bytes copied per second in the whole store. Clients keep more than half of a 10-gigabit network. */
+    /**
+     * How many bytes per second may be copied in the whole store. The default leaves more than half of a 10-gigabit
+     * network to clients.
+     */
     repairBytesPerSecond: setting(209_715_200, 'bytes', [1, 1_099_511_627_776]),
-    /** Bytes copied at once before the limit per second applies. */
+    /** How many bytes may be copied in a burst before repairBytesPerSecond applies. */
     repairBurstBytes: setting(67_108_864, 'bytes', [1, 1_099_511_627_776]),
-    /** Time before a failed copy or deletion is repeated. */
+    /** How long the master avoids a server after a failed copy, and waits before it retries a failed deletion. */
     retryMs: setting(1_000, 'ms', [1, 3_600_000]),
-    /** Blobs that one request deletes. */
+    /** The maximum number of replicas that one request tells a server to delete. */
     deletionsPerRequestMax: setting(1_000, 'count', [1, 10_000]),
-    /** How long content that belongs to no version is kept. Then it is deleted, because its put has failed. */
+    /**
+     * How long content that belongs to no version is kept. After that, the master assumes that its put has failed, and
+     * deletes it.
+     */
     orphanGraceMs: setting(600_000, 'ms', [1, 86_400_000]),
     /**
-     * How long the versions of a removed file stay readable. Then a leader that has run for as long frees their space.
+     * How long the versions of a removed file stay readable before their space is freed. The leader measures this time
+     * itself, and starts again from zero if it restarts.
      */
     removedKeepMs: setting(3_600_000, 'ms', [0, 31_536_000_000]),
     /** How often the master checks whether some servers store much more than others. */
     rebalanceIntervalMs: setting(1_000, 'ms', [10, 86_400_000]),
-    /** Allowed difference between the fullest and the emptiest server, as a share of the mean. */
+    /**
+     * By how much the fullest and the emptiest server may differ before replicas are moved, as a share of the mean
+     * number of bytes per server.
+     */
     rebalanceSpread: fractional(0.1, 'share', [0.01, 1]),
   },
   [
@@ -111,15 +153,21 @@ export const clientConfig = defineConfig({
   putTimeoutMs: setting(30_000, 'ms', [10, 3_600_000]),
   /** How long a get may make no progress before it fails. */
   getTimeoutMs: setting(30_000, 'ms', [10, 3_600_000]),
-  /** First pause before a request is repeated. It doubles each time. */
+  /** The pause before the first retry of a request. It doubles with each retry, up to retryMaxMs. */
   retryMs: setting(50, 'ms', [1, 60_000]),
-  /** Longest pause before a request is repeated. */
+  /** The longest pause between retries of a request. */
   retryMaxMs: setting(1_000, 'ms', [1, 60_000]),
-  /** Content kept in memory for a slow server. A server that is further behind gets no replica. */
+  /**
+   * How much content a put keeps in memory for a slow server. If a server at this limit holds up the others for
+   * stallMs, the put continues without it.
+   */
   lagBytesMax: setting(16_777_216, 'bytes', [65_536, 1_073_741_824]),
-  /** Content read from the source before the servers have received it. */
+  /** How far a put may read its source ahead of what a majority of its servers have received. */
   windowBytes: setting(8_388_608, 'bytes', [65_536, 1_073_741_824]),
-  /** How long the last replica of a confirmed put may make no progress. Then the repair makes that replica. */
+  /**
+   * After a put is confirmed, how long its remaining replicas may make no progress. The client then gives up on them,
+   * and the repair makes them instead.
+   */
   lateMs: setting(5_000, 'ms', [0, 3_600_000]),
 });
 

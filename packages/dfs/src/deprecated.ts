@@ -1,4 +1,5 @@
-// Names that the main entry keeps for released programs.
+// Deprecated exports of the main entry, `@grp/dfs`. They remain so that programs written for earlier releases keep
+// working. Each note says what to use instead.
 export {
   /** @deprecated Import it from `@grp/dfs/protocol`. */
   answerLocally,

@@ -1,3 +1,6 @@
+// The errors of the file store's client and metadata service, with their messages and hints. Create one with
+// `dfsError`. In a message, `$x` is replaced with the field `x` of the error's context. `dfsError` derives `$file` from
+// the context's `name`. The errors of a file server's disk are in nodejs/store/errors.ts.
 import { defineErrors, type ErrorDetails, type GrpError } from '@grp/core';
 
 const errorOf = defineErrors({
@@ -91,10 +94,10 @@ const errorOf = defineErrors({
   },
 });
 
-/** A code of the table. */
+/** The codes that `dfsError` accepts. */
 export type DfsErrorCode = Parameters<typeof errorOf>[0];
 
-/** Longer names are shortened in messages. */
+/** A message shows at most this many characters of a file name. */
 const shownMax = 200;
 
 /** Creates an error of `@grp/dfs`. Codes never change. If the context has a `name`, the message names the file. */

@@ -1,3 +1,16 @@
+// The requests and replies of the metadata service. Each "shape" below defines both a TypeScript type and its Protocol
+// Buffers encoding. The numbers are field numbers, and must match proto/grp/dfs/v1/service.proto.
+//
+// A put sends `open-put` to learn where its content should go, sends the content to those file servers, and then sends
+// their acknowledgements in `commit-put`. A get sends `lookup`, and reads from a server in the reply. A file server
+// sends `join` when it starts, and then `heartbeat` and `hold-report`. PROTOCOL.md has the full rules.
+//
+// The comments use these terms, which model.ts describes in more detail:
+// - A "blob" is the content of one version, and its "holders" are the file servers that have a replica of it.
+// - A "position" is the number of a command in the metadata log. An "epoch" is the position at which a put, copy or
+//   deletion was ordered, and an "incarnation" is the position at which a server joined.
+// - A "deletion marker" is the version that a removal adds to a file.
+// - The "master" is the node that leads the log. It repairs replicas.
 import {
   blob,
   bool,
@@ -18,8 +31,6 @@ import {
 } from '@grp/core/wire';
 import type { Ack, Departure, FileServer, FileSummary, Manifest, Parts, RepairStatus, ServerView } from './model.ts';
 
-// Requests and replies of the metadata service, in the wire format of `proto/grp/dfs/v1/service.proto`.
-
 export const ackShape = message<Ack>({ node: text(1), incarnation: uint(2), epoch: uint(3) });
 
 export const partsShape = message<Parts>({ prefix: text(1), bytes: uint(2) });
@@ -29,7 +40,7 @@ const heldBlob = message({ blob: hex(1), epoch: uint(2), bytes: uint(3), sha256:
 /** A blob that a file server reports to have. */
 export type HeldBlob = ValueOf<typeof heldBlob>;
 
-/** A put or removal happens only if this holds when its entry is applied. */
+/** The conditions of a write. They are checked when its log entry is applied. */
 export interface Conditions {
   /** The newest version must be this one; 0 means that the file does not exist. */
   readonly ifVersion?: number | undefined;
@@ -37,13 +48,16 @@ export interface Conditions {
   readonly ifAbsent?: boolean | undefined;
 }
 
-/** The bucket as an S3 server has seen it. Its write happens only if that is still so. Leaders up to 0.5.0 ignore this. */
+/**
+ * The state of a bucket as an S3 server last saw it. A write with this condition succeeds only if the bucket is still
+ * in that state. Leaders up to 0.5.0 ignore the condition.
+ */
 export interface BucketCondition {
   readonly name: string;
-  /** The time of its creation, as text. It tells the bucket from a later one with the same name. */
+  /** The bucket's creation time, as text. It distinguishes the bucket from a later one with the same name. */
   readonly created: string;
   readonly versioning?: string | undefined;
-  /** It must have neither files nor uploads. */
+  /** If true, the bucket must contain neither files nor unfinished uploads. */
   readonly isEmpty?: boolean | undefined;
 }
 
@@ -59,8 +73,8 @@ const blobIds = message({ blobs: hexes(1) });
 
 export const requestShape = union({
   /**
-   * Asks where to put the bytes. Needs no log entry. A client with a `ServerView` can choose the servers itself
-   * instead.
+   * Asks which servers should get the content of a put. The reply is `placement`, and needs no log entry. A client with
+   * a `ServerView` can skip this request and choose the servers itself.
    */
   'open-put': [
     1,
@@ -70,21 +84,21 @@ export const requestShape = union({
       replicas: optional(uint(3)),
       keep: optional(uint(4)),
       bytesHint: optional(uint(5)),
-      /** Servers that have just failed for this client. They are only chosen if there are no others. */
+      /** Servers that this put has already tried. They are chosen only if there are not enough others. */
       avoid: texts(6),
       ifVersion: optional(uint(7)),
       ifAbsent: optional(bool(8)),
     }),
   ],
-  /** Makes a blob the newest version of a file. The response comes when the log has it. */
+  /** Makes a blob the newest version of a file. The reply `committed` is sent once the log has applied the put. */
   'commit-put': [
     2,
     message({
       name: text(1),
-      /** 1–64 bytes. A repeated request with the same id gets the same version. */
+      /** 1 to 64 characters. A retry with the same id gets the same version, instead of creating another one. */
       requestId: text(2),
       blob: hex(3),
-      /** The epoch of the placement, from the response to `open-put` or the client's view. */
+      /** The epoch of the `placement` reply, or of the `ServerView` from which the client chose the servers. */
       epoch: uint(4),
       bytes: uint(5),
       sha256: hex(6),
@@ -95,86 +109,111 @@ export const requestShape = union({
       ifVersion: optional(uint(10)),
       ifAbsent: optional(bool(11)),
       /**
-       * The content of a small file, instead of acknowledgements. If the response is `stale-epoch`, send it to the file
-       * servers first.
+       * The content of a small file, sent instead of acknowledgements. If the reply is `stale-epoch`, the client must
+       * send the content to the file servers first, as for a large file.
        */
       content: optional(blob(12)),
-      /** Who puts the file. The store only keeps it for people. */
+      /** Who is putting the file. The store keeps this only for display. */
       author: optional(text(13)),
       attributes: optional(text(14)),
       parts: optional(nested(15, partsShape)),
       /**
-       * The file that must own the parts. With `parts`, this file takes them over, and the other one is deleted. Without, this
-       * file becomes one of them.
+       * The name of an unfinished upload, which is a file that owns parts. If `parts` is set, the new version takes
+       * over the upload's parts, and the upload is deleted. Otherwise, the new file becomes one of those parts.
        */
       partsOf: optional(text(16)),
-      /** No part may be newer than this version. */
+      /**
+       * When taking over parts, the put fails if a part is newer than this version, which means that it has changed.
+       */
       partsAt: optional(uint(17)),
-      /** The time of the version in Unix ms, for a restore (default: now). */
+      /** Set by a restore to keep the version's original time, in Unix ms. The default is the current time. */
       at: optional(uint(18)),
-      /** The number that the version has in a backup: below the position, and above the file's newest version. */
+      /**
+       * Set by a restore to keep the version's original number. It must be below the log's position, and above the
+       * file's newest version.
+       */
       restoredVersion: optional(uint(19)),
-      /** With it, `keep` counts only in a bucket without versioning. */
+      /**
+       * A condition on the bucket. If it says that the bucket has versioning, `keep` is ignored and all versions are
+       * kept.
+       */
       ifBucket: optional(nested(20, bucketShape)),
-      /** A position from before the first attempt. The response can then be `too-old`. Leaders up to 0.7.0 ignore it. */
+      /**
+       * A log position from before the first attempt at this write. If the log may have forgotten request ids since
+       * then, the leader cannot recognize a retry, and replies `too-old`. Leaders up to 0.7.0 ignore this field.
+       */
       since: optional(uint(21)),
     }),
   ],
-  /** A put will never commit this blob. It gets a tombstone, and its replicas are deleted. */
+  /**
+   * Gives up the blob of a failed put. Its replicas are deleted, and the log records a "tombstone" for it, so that a
+   * delayed commit is refused. If the blob is already committed, nothing changes and the reply is `committed`.
+   */
   'abandon-put': [3, message({ blob: hex(1), holders: texts(2) })],
-  /** Replicas that became durable after the commit. */
+  /** Registers replicas that reached the disk after the commit. */
   'add-holders': [4, message({ items: list(1, message({ blob: hex(1), ack: nested(2, ackShape) })) })],
-  /** If the file has at most `inlineMax` bytes, the response may contain them. */
+  /**
+   * Finds a version, by default the newest, and its holders. If it has at most `inlineMax` bytes, the reply may contain
+   * its content.
+   */
   lookup: [
     5,
     message({
       name: text(1),
       version: optional(uint(2)),
       inlineMax: optional(uint(3)),
-      /** The client can read files in parts. Others get an error for them. */
+      /** True if the client can read a file that is stored in parts. Otherwise, the lookup of such a file fails. */
       readsParts: optional(bool(4)),
     }),
   ],
-  /** `after`: names after this one, in code-point order. */
+  /** Lists the files whose names have this prefix, in code-point order. The page starts after the name `after`. */
   list: [6, message({ prefix: text(1), after: optional(text(2)), limit: uint(3) })],
-  /** Newest first. `before`: only those with lower numbers. */
+  /** Lists the versions of a file, newest first. With `before`, it lists only versions with lower numbers. */
   versions: [7, message({ name: text(1), limit: uint(2), before: optional(uint(3)) })],
+  /** Removes a file by adding a deletion marker as its newest version, or erases versions for good. */
   remove: [
     8,
     message({
       name: text(1),
       requestId: text(2),
       ifVersion: optional(uint(3)),
-      /** Of the deletion marker. With them, also a file that does not exist gets one. */
+      /** The attributes of the deletion marker. If they are set, a marker is added even if the file does not exist. */
       attributes: optional(text(4)),
       keep: optional(uint(5)),
-      /** Adds no deletion marker, but deletes this version at once; 0: all versions. */
+      /** Deletes this version immediately, instead of adding a deletion marker. 0 deletes all versions. */
       erase: optional(uint(6)),
-      /** The time of the deletion marker in Unix ms, for a restore (default: now). */
+      /** Set by a restore to keep the marker's original time, in Unix ms. The default is the current time. */
       at: optional(uint(7)),
-      /** As in `commit-put`. With it, also a file that does not exist gets a deletion marker. */
+      /** As in `commit-put`. If it is set, a marker is added even if the file does not exist. */
       restoredVersion: optional(uint(8)),
       ifBucket: optional(nested(9, bucketShape)),
       /** As in `commit-put`. */
       since: optional(uint(10)),
     }),
   ],
+  /** Like `lookup` of the newest version, but it also finds a deletion marker. */
   stat: [9, message({ name: text(1) })],
   servers: [10, nothing],
-  /** With `node`, the response also says what its leaving means for the files. `intent`: `stop`, `discard-disk` or `retire`. */
+  /**
+   * Asks the master for the state of the repair. With `node`, the reply also says how the files would be affected if
+   * that server left. `intent` says how it would leave: `stop`, `discard-disk` or `retire`.
+   */
   'repair-status': [
     11,
     message({
       node: optional(text(1)),
       intent: optional(text(2)),
-      /** Asks for `corrupt-listed` instead. Masters up to 0.5.0 ignore it. */
+      /**
+       * Asks instead which replicas of these blobs are corrupt. The reply is `corrupt-listed`. Masters up to 0.5.0
+       * ignore this field.
+       */
       corruptOf: optional(nested(3, blobIds)),
     }),
   ],
   /**
-   * The blobs of a server, after a join and every few minutes. The response names blobs that it may delete. The report
-   * contains all blobs with `after` < id ≤ `through`. If a blob is missing that the server should have according to the
-   * log, this replica is lost.
+   * One page of a file server's inventory, which the server sends after it joins and then periodically. The page lists
+   * all its blobs with `after` < id ≤ `through`. If the log expects a blob in this range that is not listed, the master
+   * treats that replica as missing. The reply `unwanted` names the blobs that the server may delete.
    */
   'hold-report': [
     12,
@@ -182,98 +221,114 @@ export const requestShape = union({
       node: text(1),
       incarnation: uint(2),
       /**
-       * The epoch from the last response to a heartbeat or join before the server made the report. The report says
-       * nothing about later changes.
+       * The epoch in the last reply to a heartbeat or join before the server made the report. The report says nothing
+       * about changes after this position.
        */
       asOf: uint(3),
-      /** Default: from the first id on. */
+      /** If absent, the range starts at the first id. */
       after: optional(hex(4)),
-      /** Default: to the last id. */
+      /** If absent, the range ends at the last id. */
       through: optional(hex(5)),
       /** At most 10,000. */
       blobs: list(6, heldBlob),
     }),
   ],
-  /** A server's replica of a blob is missing or corrupt. The master has the server check it. */
+  /** Reports that a server's replica of a blob seems to be missing or corrupt. The master has the server verify it. */
   'rot-report': [13, message({ node: text(1), incarnation: uint(2), blob: hex(3) })],
   /**
-   * A server has started. It puts the incarnation from the response into each acknowledgement. `life` is a random id of
-   * the process. If the same process asks again, it gets the same incarnation.
+   * Registers a file server that has started or was expelled. The reply `joined` gives it the incarnation to put into
+   * its acknowledgements. `life` is a random id of the process, so that a retried join gets the same incarnation.
    */
   join: [14, message({ node: text(1), life: text(2), address: text(3), zone: text(4), freeBytes: uint(5) })],
-  /** A server tells the leader that it runs, and how much free space it has. Needs no log entry. */
+  /** Tells the leader that a file server is running, and how much free space it has. It needs no log entry. */
   heartbeat: [
     15,
     message({
       node: text(1),
       incarnation: uint(2),
       freeBytes: uint(3),
-      /** It stores the content that log entries contain. */
+      /** True if the server stores the small files that arrive inside log entries. Older releases do not. */
       storesInline: optional(bool(4)),
-      /** Its replica of the metadata keeps attributes and parts. */
+      /** True if the server's replica of the metadata keeps attributes and parts. Older releases do not. */
       keepsDetails: optional(bool(5)),
-      /** Its replicas are to move to other servers. */
+      /** True if the server is being retired, so the master must move its replicas to other servers. */
       isRetiring: optional(bool(6)),
-      /** It retires, has reported its replicas, and expects no more puts. Its further acknowledgements do not count. */
+      /**
+       * True if the server is retiring, has reported its replicas, and expects no more puts. The leader ignores its
+       * further acknowledgements.
+       */
       isClosed: optional(bool(7)),
-      /** The replicas that it has found corrupt, so that a new master learns of them. At most 10,000. */
+      /**
+       * The replicas that the server has found corrupt, repeated so that a new master learns of them. At most 10,000.
+       */
       corrupt: optional(nested(8, blobIds)),
     }),
   ],
   /**
-   * As `list`, with everything that is known of the versions. Names that have the delimiter after the prefix are one entry:
-   * their common beginning.
+   * Like `list`, but returns whole manifests. As in S3, names that contain `delimiter` after the prefix are grouped
+   * into one entry, which is their common beginning up to and including the delimiter.
    */
   browse: [
     16,
     message({
       prefix: text(1),
       after: optional(text(2)),
-      /** With `history`: continues with the versions of `after` that are older than this one. */
+      /** With `history`, the page starts with those versions of the file `after` that are older than this one. */
       afterVersion: optional(uint(3)),
       delimiter: optional(text(4)),
       limit: uint(5),
-      /** All versions and deletion markers, newest first, instead of the newest version. */
+      /**
+       * If true, lists all versions and deletion markers of each file, newest first, and not just the newest version.
+       */
       history: optional(bool(6)),
     }),
   ],
-  /** Replaces the attributes of a version, without its content. */
+  /** Replaces the attributes of a version, and leaves its content unchanged. */
   annotate: [
     17,
     message({
       name: text(1),
       version: uint(2),
       attributes: text(3),
-      /** The version must still have these; empty: none. Leaders up to 0.5.0 ignore this field and the next. */
+      /**
+       * The request succeeds only if the version still has these attributes. An empty string means that it must have
+       * none. Leaders up to 0.5.0 ignore this field and `requestId`.
+       */
       ifAttributes: optional(text(4)),
       /** A repeated request with the same id gets `conflict`. */
       requestId: optional(text(5)),
     }),
   ],
   /**
-   * The file server that gets it deletes none of these blobs in the next 60 s, because somebody reads them. It replaces the last
-   * request of this reader, so one without blobs frees them.
+   * Asks a file server to keep these blobs readable for the next 60 s, even if their versions are deleted, because
+   * `reader` is reading them. It replaces that reader's previous request, so an empty list releases the blobs.
    */
   'keep-blobs': [30, message({ reader: hex(1), blobs: hexes(2) })],
   /**
-   * The file server that gets it begins to read all its replicas, and reports the corrupt ones.
-   * With the same `check` again, it only says whether it has finished.
+   * Asks a file server to read all its replicas and report the corrupt ones. Repeat the request with the same id in
+   * `check` to poll for the result, `copies-checked`.
    */
   'check-copies': [31, message({ check: optional(text(1)) })],
   /** Removes a server that is permanently lost from the list of servers. If it still runs, it joins again. */
   'forget-server': [18, message({ node: text(1) })],
-  /** Sets the replication factor of the versions with these blobs, at most 1,000. The master then makes or deletes replicas. */
+  /**
+   * Sets the replication factor of the versions with these blobs, of which there may be up to 1,000. The master then
+   * makes or deletes replicas.
+   */
   'set-replicas': [19, message({ replicas: uint(1), blobs: hexes(2) })],
-  /** Raises the position to this one, so that a restore can use the numbers below it. */
+  /** Raises the log's position to at least this number, so that a restore can use the version numbers below it. */
   advance: [20, message({ position: uint(1) })],
   /**
-   * As `keep-blobs`, for all blobs that the file server has stored in `epoch` or before, because a backup reads them. A request
-   * without an epoch frees them.
+   * Like `keep-blobs`, but for all blobs that the file server stored in `epoch` or before. A backup uses it. A request
+   * without an epoch releases the blobs.
    */
   'keep-all': [32, message({ reader: hex(1), epoch: optional(uint(2)) })],
 });
 
-/** A request of a client or a file server to the metadata service. Any node accepts it. */
+/**
+ * A request from a client or a file server to the metadata service. It may be sent to any node. A node that cannot
+ * handle it replies `not-leader`.
+ */
 export type MetaRequest = ValueOf<typeof requestShape>;
 export type RequestOf<Kind extends MetaRequest['kind']> = Extract<MetaRequest, { kind: Kind }>;
 
@@ -352,47 +407,58 @@ export const replyShape = union({
    * acknowledgements.
    */
   placement: [1, message({ blob: hex(1), epoch: uint(2), targets: list(3, serverShape), writeQuorum: uint(4) })],
-  /** If `serversChangedAt` is above the epoch of the client's view, its view of the servers is out of date. */
+  /**
+   * The write has taken effect. If `serversChangedAt` is above the epoch of the client's `ServerView`, that view is
+   * stale. If the request had `since`, this reply, `conflict` and `not-found` include the current `position`, which the
+   * client can use as `since` in its next write.
+   */
   committed: [
     2,
     message({ version: uint(1), holders: texts(2), serversChangedAt: uint(3), position: optional(uint(4)) }),
   ],
   /**
-   * `ifVersion` or `ifAbsent` did not hold. `version`: the newest one at that time, or 0 if the file does not exist.
-   * `deleted`: that version is a deletion marker.
+   * A condition of the write did not hold. `version` was the file's newest version at that time, or 0 if the file did
+   * not exist. `deleted` is true if that version is a deletion marker.
    */
   conflict: [3, message({ version: uint(1), deleted: bool(2), position: optional(uint(3)) })],
   /**
-   * Too few acknowledgements have a current incarnation. Get more from further servers, and commit again. Those of the
-   * servers in `valid` still count.
+   * The commit had too few valid acknowledgements, for example because a server has restarted and has a new
+   * incarnation. The client must send the content to more servers, and commit again. The acknowledgements of the
+   * servers in `valid` can be used again.
    */
   'stale-epoch': [4, message({ view: nested(1, viewShape), valid: texts(2) })],
   /**
-   * The blob was abandoned or deleted before this commit, so nothing has changed. Send the content again with a new id.
-   * `forgottenTo`: the log may have forgotten the outcomes of requests up to this position.
+   * The blob was abandoned or deleted before this commit, so nothing has changed. Send the content again with a new
+   * blob id. If `forgottenTo` is set, the log may have forgotten the outcomes of requests up to that position, so an
+   * earlier attempt from that time may have succeeded.
    */
   tombstoned: [5, message({ forgottenTo: optional(uint(1)) })],
   /** This node does not lead. Ask `leader`, if it is known. */
   'not-leader': [6, message({ leader: optional(text(1)) })],
   /**
-   * The request failed, with a code of dfs's errors. `outcomeUnknown`: the request may still succeed. Repeat it with
-   * the same id.
+   * The request failed. `code` is one of the codes in errors.ts. If `outcomeUnknown` is true, the request may still
+   * take effect, so retry it with the same id.
    */
   failed: [7, message({ code: text(1), message: text(2), outcomeUnknown: bool(3) })],
   /**
-   * `holders`: those that are up; none if there is `content`, which is all of a small file. The reader compares it with the
-   * SHA-256. If it is wrong, the reader asks again without `inlineMax`.
+   * The reply to `lookup` and `stat`. `holders` lists the holders that are up. If a lookup finds none, it lists all
+   * running servers, because one of them may not have reported its replicas yet.
+   *
+   * If `content` is set, it is the whole of a small file, and `holders` may be empty. The client verifies its SHA-256,
+   * and on a mismatch asks again without `inlineMax`.
    */
   found: [
     8,
     message({ manifest: nested(1, manifestShape), holders: list(2, serverShape), content: optional(blob(3)) }),
   ],
-  /** `deletedAt`: the version of the deletion marker, if the file was removed. */
+  /** If the file was removed, `deletedAt` is the version of its deletion marker. */
   'not-found': [9, message({ deletedAt: optional(uint(1)), position: optional(uint(2)) })],
   listed: [10, message({ files: list(1, summaryShape), more: bool(2) })],
   /** Newest first, deletion markers included. */
   'versions-listed': [11, message({ versions: list(1, manifestShape) })],
-  /** `leader`: the node that responds reads fastest, because it does not have to ask others. */
+  /**
+   * The reply to `servers`. It names the leader because the leader serves reads fastest: it need not ask other nodes.
+   */
   'servers-listed': [12, message({ view: nested(1, viewShape), leader: optional(text(2)) })],
   'repair-status-reply': [
     13,
@@ -401,19 +467,24 @@ export const replyShape = union({
   /** The request has succeeded. */
   done: [14, nothing],
   /**
-   * The response to a hold report: blobs that the server does not need. It deletes those that it stored in `epoch` or
-   * before.
+   * The reply to `hold-report`: blobs that the server does not need. The server deletes those that it stored in `epoch`
+   * or before.
    */
   unwanted: [15, message({ epoch: uint(1), blobs: hexes(2) })],
   joined: [16, message({ incarnation: uint(1) })],
   /** The server was declared lost. It must join again, and then report its blobs or delete them. */
   expelled: [17, nothing],
-  /** The response to a heartbeat. `epoch`: the last log index that the leader has applied. `retiring`: servers that are to get no new replicas. */
+  /**
+   * The reply to `heartbeat`. `epoch` is the leader's current position, and `retiring` lists the servers that must not
+   * get new replicas.
+   */
   alive: [18, message({ epoch: uint(1), retiring: optional(nested(2, message({ ids: texts(1) }))) })],
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
   /**
-   * The result of `check-copies`; until there is one, the response is `done`. `lostFiles`: removed files that the server has written
-   * again. `problem`: why it could not read everything. `unrepairable`: versions whose last replica is among the damaged ones.
+   * The result of `check-copies`. While the check is running, the reply is `done` instead.
+   * - `lostFiles` counts the files that were removed from the server's disk, and that it has written again.
+   * - `problem` says why the server could not read everything.
+   * - `unrepairable` lists the versions whose last replica is among the damaged ones.
    */
   'copies-checked': [
     20,
@@ -428,8 +499,9 @@ export const replyShape = union({
   /** The replicas of the blobs in `corruptOf` that the master knows to be corrupt or missing. */
   'corrupt-listed': [21, message({ replicas: list(1, message({ blob: hex(1), node: text(2) })) })],
   /**
-   * The log may have forgotten ids after `since`, so this attempt has changed nothing. If no other one can have taken effect,
-   * repeat it with `position`. The final replies to a request with `since` have a `position`, too.
+   * The write was refused, because the log may have forgotten request ids after `since`, and so cannot tell whether
+   * this is a retry. This attempt has changed nothing. If no earlier attempt can have taken effect either, the client
+   * may retry with `position` as its new `since`.
    */
   'too-old': [22, message({ position: uint(1) })],
 });
@@ -437,7 +509,10 @@ export const replyShape = union({
 /** A reply of the metadata service. */
 export type MetaReply = ValueOf<typeof replyShape>;
 
-/** @param outcomeUnknown the request may still succeed */
+/**
+ * Creates a `failed` reply.
+ * @param outcomeUnknown true if the request may still take effect
+ */
 export function failed(code: string, message: string, outcomeUnknown = false): MetaReply {
   return { kind: 'failed', code, message, outcomeUnknown };
 }
@@ -445,12 +520,12 @@ export function failed(code: string, message: string, outcomeUnknown = false): M
 /** The response to a lookup: a version, and its content or the servers that have it. */
 export type FoundReply = Extract<MetaReply, { kind: 'found' }>;
 
-/** Room for everything but the content: a name of usual length, ids, acknowledgements. */
+/** Enough bytes for a typical message without its content: a name of usual length, ids and acknowledgements. */
 const headBytes = 512;
 
 /**
- * Writes a message with `contentBytes` of content. Its memory has the right size from the start, which saves several
- * copies.
+ * Encodes a message that carries `contentBytes` of file content. It allocates a large enough buffer at the start, so
+ * that the content is not copied each time the buffer grows.
  */
 export function encodeAround<Value>(shape: Shape<Value>, value: Value, contentBytes = 0): Uint8Array {
   if (contentBytes < headBytes) return encodeShape(shape, value);

@@ -1,4 +1,5 @@
-// The objects that programs pass to several parts of the package, and guards for their functions.
+// Run-time checks for the objects and callbacks ("ports") that an application passes to this package. The guards wrap a
+// callback so that a bug in it is reported, and does not crash the service that called it.
 import { callbackError, callNow, checkValue, is, type Check, type Report } from '@grp/core/edge';
 
 export const isClock = is.objectWith('now', 'wakeAt');
@@ -6,18 +7,24 @@ export const isRandom = is.objectWith('nextU32');
 export const isStreams = is.objectWith('dial');
 export const isStore = is.objectWith('open');
 export const isMeta = is.objectWith('apply', 'onApplied');
-/** `resolve` of the settings checks names and values. */
+/** Accepts any record. The names and values are checked later, by the `resolve` method of the table of settings. */
 export const isSettings = is.recordOf(is.anything);
 
-/** What a function of the program must return, and what counts instead if it fails. */
+/** Describes how to guard one callback of the application. */
 interface Expected<Result> {
+  /** The callback's name, for error messages. */
   readonly what: string;
+  /** The check that its result must pass. */
   readonly gives: Check;
+  /** The result to use if the callback fails, or its result does not pass the check. */
   readonly otherwise: Result;
   readonly report: Report;
 }
 
-/** Guards a function whose result is needed at once. */
+/**
+ * Wraps a synchronous callback. If it throws, or returns a promise or an invalid result, the wrapper reports the error
+ * and returns `otherwise`.
+ */
 export function guardSync<Result, Args extends readonly unknown[] = []>(
   { what, gives, otherwise, report }: Expected<NoInfer<Result>>,
   callback: (...args: Args) => Result,
@@ -34,7 +41,9 @@ export function guardSync<Result, Args extends readonly unknown[] = []>(
   };
 }
 
-/** Guards a function that returns a promise. The result never rejects. */
+/**
+ * Like `guardSync`, for a callback that returns a promise. The wrapper resolves with `otherwise` instead of rejecting.
+ */
 export function resolving<Argument, Result>(
   { what, gives, otherwise, report }: Expected<NoInfer<Result>>,
   callback: (argument: Argument) => Promise<Result>,

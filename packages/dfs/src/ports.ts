@@ -1,9 +1,12 @@
+// The two interfaces through which the metadata service uses the rest of the system: a replicated log and a failure
+// detector. The caller of `createMetaService` implements them, usually with Raft and SWIM.
 import type { ServerId } from './model.ts';
 
 /** The replicated log that the metadata service needs, such as raft. */
 export interface ReplicatedLog {
   /**
-   * Resolves with the result of `DfsMeta.apply` when the command is committed and applied here.
+   * Appends a command to the log. Resolves with the result of `DfsMeta.apply` once the command is committed and this
+   * server has applied it.
    * @throws GrpError of kind `conflict` (another server leads), `no-quorum`, `unreachable` (the outcome is not known),
    * or `failure` with `retryAfterMs` in its context (overloaded)
    */
@@ -14,20 +17,22 @@ export interface ReplicatedLog {
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
   /**
-   * Whether this server's replica has everything that is committed now. A leader with a lease knows this without asking
-   * others. Then a read needs no barrier. Without this method, every read needs one.
+   * Whether this server's replica has everything that is committed now, so that a read can skip `readBarrier`. A leader
+   * with a lease knows this without asking others. If the method is absent, every read uses a barrier.
    */
   isCurrent?(): boolean;
   /**
-   * The format level of the log. Objects and files with more than 1,000 versions need level 2. Without it, the leader
-   * refuses objects only while a running file server says that it cannot keep them.
+   * The log's format level, which says which features its entries may use, and so which releases can read it. For
+   * example, S3 objects and files with more than 1,000 versions need level 2. If `levels` is absent, the leader relies
+   * on the file servers' heartbeats instead, and refuses objects while a running server cannot keep them.
    */
   readonly levels?:
     | {
         readonly current: number;
         /**
-         * Raises the level if all servers can read it. Otherwise, resolves with a text that names the servers.
-         * `isFinal`: one of them has an older release, so it does not help to try again.
+         * Raises the level and resolves with undefined, if all servers can read the new level. Otherwise, `problem`
+         * names the servers that prevent it, and `isFinal` is true if one of them has an older release, so that a retry
+         * would not help.
          * @throws GrpError as `propose`
          */
         raise(level: number): Promise<{ readonly problem: string; readonly isFinal: boolean } | undefined>;
@@ -41,9 +46,12 @@ export interface ReplicatedLog {
   readonly serving: boolean;
 }
 
-/** The failure detector that the master needs, such as swim. It only makes suggestions. Log entries decide. */
+/**
+ * The failure detector that the master needs, such as swim. Its opinion is only a hint: a server is treated as down
+ * once the master has committed a log entry that says so.
+ */
 export interface Membership {
-  /** File servers that probably run now. */
+  /** Returns the file servers that are probably running now. */
   up(): readonly ServerId[];
   /** Calls the listener after every change of `up()`. The returned function removes it. */
   onChange(listener: () => void): () => void;

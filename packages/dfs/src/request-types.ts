@@ -1,19 +1,24 @@
-// A request from the network has the right types, because it was decoded. One from a program in the same process can have
-// anything, and would reach the log.
+// Checks at run time that a value has the fields and types of a `MetaRequest`.
+//
+// A request from the network has the right types, because the decoder built it. But a caller in the same process can
+// pass anything, and without this check, its values would reach the replicated log. `requestProblem` in codec.ts adds
+// the rules that depend on the kind of request.
 import { is } from '@grp/core/edge';
 import { failed, type MetaReply, type MetaRequest } from './messages.ts';
 
 type Holds = (value: unknown) => boolean;
 type FieldOf<Request> = Request extends unknown ? Exclude<keyof Request, 'kind'> : never;
 
-/** The last time that a `Date` can have. */
+/** The latest time that a `Date` can represent, in milliseconds since 1970. */
 export const timeMax = 8_640_000_000_000_000;
 const idMax = 256;
-/** Above the longest name of the store. */
+/** A generous limit for texts, longer than any name in the store. */
 const textMax = 4_096;
 
 const isString: Holds = (value) => typeof value === 'string';
-/** A lone surrogate would be stored as another character. */
+/**
+ * Accepts well-formed strings up to a length. Encoding a lone surrogate as UTF-8 would silently change it to U+FFFD.
+ */
 const textUpTo =
   (max: number): Holds =>
   (value) =>
@@ -48,7 +53,10 @@ export const isBucketCondition = recordWith({
   isEmpty: (value) => value === undefined || isBoolean(value),
 });
 
-/** A field has the same type in all requests that have it. */
+/**
+ * The check for each field name. One table serves all kinds of request, because they use each name for the same type.
+ * The exception is `blobs`, which lists either ids or the entries of a `hold-report`.
+ */
 const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   acks: listOf(isAck),
   address: isText,
@@ -108,6 +116,7 @@ const fields: Readonly<Record<FieldOf<MetaRequest>, Holds>> = {
   zone: textUpTo(textMax),
 };
 
+/** The fields that each kind of request must have. */
 const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly FieldOf<Request>[] } = {
   'open-put': ['name', 'requestId', 'avoid'],
   'commit-put': ['name', 'requestId', 'blob', 'epoch', 'bytes', 'sha256', 'acks'],
@@ -137,7 +146,7 @@ const needed: { readonly [Request in MetaRequest as Request['kind']]: readonly F
 const holdsByField: ReadonlyMap<string, Holds> = new Map(Object.entries(fields));
 const neededByKind: ReadonlyMap<unknown, readonly string[]> = new Map(Object.entries(needed));
 
-/** Why a value is no request, as part of a sentence. Undefined: it has the fields and types of one. */
+/** Returns a phrase that says why a value is not a request, or undefined if it is one. Unknown fields are ignored. */
 export function typeProblem(given: unknown): string | undefined {
   const request = (given ?? {}) as Readonly<Record<string, unknown>>;
   const names = neededByKind.get(request['kind']);
@@ -152,7 +161,7 @@ export function typeProblem(given: unknown): string | undefined {
   return undefined;
 }
 
-/** The reply to a value that is no request. Undefined: it is one. */
+/** Returns the `failed` reply for a value that is not a request, or undefined if it is one. */
 export function refusalOf(request: unknown): MetaReply | undefined {
   const problem = typeProblem(request);
   return problem === undefined ? undefined : failed('DFS_REQUEST_INVALID', problem);

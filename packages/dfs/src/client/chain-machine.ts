@@ -1,17 +1,36 @@
+// Decides which route the content of a large put takes to its file servers.
+//
+// A client that sends three replicas itself gets only a third of its link's speed. In a chain, it sends the content
+// once, and each server relays it to the next (Ghemawat, Gobioff, Leung 2003 §3.2, and
+// docs/adr/0025-servers-pass-large-files-on.md). The client still has a stream open to every server. Each server
+// confirms on its own stream how many bytes it has "taken", and the client keeps each frame until then. A chain
+// therefore affects only the speed of a put, and not its safety.
+//
+// The machine alternates between two routes:
+// - `direct`: the client sends to each server itself, up to a fixed offset. It then links the servers that have reached
+//   this offset into a chain. A put starts this way with a single frame, because the responses show which servers can
+//   relay, which are fastest, and how long a frame takes.
+// - `chain`: the client sends only to the first server. If a server fails, stalls or holds up the others, the machine
+//   goes back to `direct` for some frames, and then tries to form a new chain.
+//
+// The machine does no I/O. `PutChain` in nodejs/client/put-chain.ts feeds it and performs its effects.
 import { invariant, type Machine, type Millis, type Wake } from '@grp/core';
 
 /** Options of `ChainMachine`. */
 export interface ChainOptions {
   /** Content is sent in frames of this size. */
   readonly frameBytes: number;
-  /** As `ClientConfig.stallMs`. */
+  /** The base of all timeouts. See `ClientConfig.stallMs`. */
   readonly stallMs: Millis;
 }
 
-/** The inputs of the machine of a chain. */
+/** The inputs of `ChainMachine`. `stream` is the number of the put's stream to one server. */
 export type ChainInput =
   | { readonly type: 'opened'; readonly stream: number }
-  /** The server has taken `bytes` so far. `windowBytes`: how much more it accepts; 0: it cannot be in a chain. */
+  /**
+   * The server has confirmed `bytes` in total, and accepts `windowBytes` beyond that. A window of 0 means that its
+   * release is too old to be in a chain.
+   */
   | { readonly type: 'taken'; readonly stream: number; readonly bytes: number; readonly windowBytes: number }
   | { readonly type: 'stored'; readonly stream: number }
   /** The stream has failed, or the put has closed it. */
@@ -19,13 +38,15 @@ export type ChainInput =
   /** How many bytes have been read from the source. */
   | { readonly type: 'source'; readonly bytes: number; readonly isEnded: boolean };
 
-/** The effects that the machine of a chain asks for, in order. */
+/** The effects of `ChainMachine`. The caller must perform them in order. */
 export type ChainEffect =
-  /** Content up to this offset may be sent to the server. Before the first of these, none may. */
+  /**
+   * The client may send content up to the offset `bytes` to this server. Until the first `allow`, it may send nothing.
+   */
   | { readonly type: 'allow'; readonly stream: number; readonly bytes: number }
-  /** From `offset` on, only the first of these servers gets the content. Each passes it on to the next one. */
+  /** From `offset` on, the client sends only to the first of these servers, and each server relays to the next. */
   | { readonly type: 'link'; readonly streams: readonly number[]; readonly offset: number }
-  /** These servers pass nothing on, and get everything that they have not taken from the client. */
+  /** These servers stop relaying. The client itself sends each of them everything that it has not taken yet. */
   | { readonly type: 'unlink'; readonly streams: readonly number[] };
 
 /** The stream of a put to one server. */
@@ -33,54 +54,70 @@ interface Stream {
   readonly number: number;
   takenBytes: number;
   takenAt: Millis;
-  /** Undefined: the server has not responded yet. */
+  /** Undefined until the server has responded. */
   windowBytes: number | undefined;
+  /** The offset in the last `allow` effect. */
   allowedBytes: number;
-  /** Since when it has had content or the end of it to respond to, without responding. */
+  /**
+   * Since when the client has been waiting for this server to confirm a frame or the end of the content. Undefined if
+   * no confirmation is due.
+   */
   owesSince: Millis | undefined;
 }
 
-/** The client sends the content before `untilBytes` to each server. `reachedAt`: when the first one had taken it. */
+/** The client itself sends each server the content up to `untilBytes`. Infinity means that no more chains are tried. */
 interface Direct {
   readonly kind: 'direct';
   readonly untilBytes: number;
+  /** When the first server had taken everything up to `untilBytes`. */
   reachedAt: Millis | undefined;
 }
 
 interface Chain {
   readonly kind: 'chain';
-  /** The head first. */
+  /** The linked servers that have not finished yet, in the order in which the content passes through them. */
   streams: readonly Stream[];
+  /** The offset at which the chain began. */
   readonly fromBytes: number;
-  /** How much longer the fastest server has waited for the slowest one than it has worked, until `countedAt`. */
+  /**
+   * Detects a server that is slow but not silent. It grows while `isBlocked` is true, and otherwise shrinks at the same
+   * rate, down to 0. It was last updated at `countedAt`.
+   */
   blockedMs: Millis;
+  /** Whether a slow server was holding up a faster one at the end of the last step. */
   isBlocked: boolean;
   countedAt: Millis;
 }
 
-/** After a chain has failed, the client sends this many frames itself. The number doubles with each further failure. */
+/**
+ * After a chain has failed, or could not be formed, the client sends this many frames directly before it tries again.
+ * The number doubles with each further failure.
+ */
 const pauseFramesMin = 8;
-/** A chain that has transferred this many frames has worked, so the pause after it is the shortest again. */
+/** If a chain lasts for this many frames, it has proved useful, and the pause after it is reset to `pauseFramesMin`. */
 const provenFrames = 64;
-/** A server may be silent for `stallMs` and the time of so many frames: it can be the third one that gets a frame. */
+/**
+ * A server may be silent for `stallMs` plus the time of this many frames, because a frame may need three hops to reach
+ * it.
+ */
 const timeoutFrames = 3;
-/** The same for the first frame of a chain, which waits for two new connections, their handshakes and TCP's slow start. */
+/**
+ * Replaces `timeoutFrames` for a chain's first frame, which also waits for two new connections, their handshakes and
+ * TCP's slow start.
+ */
 const startFrames = 12;
 
-/**
- * Decides which way the content of a large put takes. In a chain, the client sends it once, and each server passes it on
- * to the next one (Ghemawat, Gobioff, Leung 2003 §3.2). Every server still acknowledges to the client, which keeps each
- * frame until then. So a chain changes only the speed: if a server fails, stalls or is slow, the client sends the
- * missing frames itself, and later links the servers that keep up. The first frame goes to each server, and its
- * responses show their versions, their order and the time that a frame takes.
- */
+/** Routes the content of one put, either directly to each server or through a chain of servers. */
 export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   readonly #options: ChainOptions;
   readonly #streams = new Map<number, Stream>();
   #route: Direct | Chain;
   #source = { bytes: 0, isEnded: false };
+  /** How many frames to send directly after the next failure. */
   #pauseFrames = pauseFramesMin;
-  /** The longest recent time that a server has needed for its next response. */
+  /**
+   * An estimate of the time that a frame takes: the longest wait for a confirmation, decaying by 5% with each new one.
+   */
   #frameMs: Millis = 0;
   #effects: ChainEffect[] = [];
 
@@ -92,15 +129,15 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
   step(inputs: readonly (ChainInput | Wake)[], now: Millis): readonly ChainEffect[] {
     this.#effects = [];
     for (const input of inputs) this.#take(input, now);
-    if (this.#route.kind === 'direct') this.#gather(this.#route, now);
-    else this.#watch(this.#route, now);
+    if (this.#route.kind === 'direct') this.#tryToLink(this.#route, now);
+    else this.#checkChain(this.#route, now);
     for (const stream of this.#streams.values()) this.#allow(stream, now);
     if (this.#route.kind === 'chain') this.#route.isBlocked = this.#isBlocked(this.#route);
     return this.#effects;
   }
 
   nextDeadline(): Millis | undefined {
-    const at = this.#route.kind === 'direct' ? this.#gatheredAt(this.#route) : this.#brokenAt(this.#route);
+    const at = this.#route.kind === 'direct' ? this.#linkDeadline(this.#route) : this.#brokenAt(this.#route);
     return at === Infinity ? undefined : at;
   }
 
@@ -132,7 +169,10 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
     stream.owesSince = undefined;
   }
 
-  /** A server that has stored the blob still passes on the rest of it. */
+  /**
+   * Removes a stream that has ended. A lost server breaks the chain. A server that has stored the blob does not,
+   * because it still relays the rest of the content.
+   */
   #onEnded(number: number, isLost: boolean): void {
     const stream = this.#streams.get(number);
     this.#streams.delete(number);
@@ -142,37 +182,42 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
     if (isLost || route.streams.length === 0) this.#unlink(route);
   }
 
-  /** Links the servers that have taken all that the client has sent, the fastest first. */
-  #gather(route: Direct, now: Millis): void {
+  /** Forms a chain of the servers that have reached `untilBytes`, with the fastest server first. */
+  #tryToLink(route: Direct, now: Millis): void {
     const { untilBytes } = route;
     const all = [...this.#streams.values()];
-    const able = all.filter(({ windowBytes }) => windowBytes !== 0);
+    const linkable = all.filter(({ windowBytes }) => windowBytes !== 0);
     const isAllSent = this.#source.isEnded && this.#source.bytes <= untilBytes;
-    if (isAllSent || (able.length < 2 && all.some(({ takenBytes }) => takenBytes > 0))) {
+    // Give up on chains if no content is left for one, or if fewer than two servers could be linked.
+    if (isAllSent || (linkable.length < 2 && all.some(({ takenBytes }) => takenBytes > 0))) {
       this.#route = direct(Infinity);
       return;
     }
     if (all.some(({ takenBytes }) => takenBytes >= untilBytes)) route.reachedAt ??= now;
-    const ready = able.filter(({ takenBytes }) => takenBytes === untilBytes);
-    if (route.reachedAt === undefined || (ready.length < able.length && now < this.#gatheredAt(route))) return;
+    const ready = linkable.filter(({ takenBytes }) => takenBytes === untilBytes);
+    // Once the first server is ready, wait a limited time for the others. Those that are late stay outside the chain.
+    if (route.reachedAt === undefined || (ready.length < linkable.length && now < this.#linkDeadline(route))) return;
     if (ready.length < 2) return this.#pause(untilBytes);
     const streams = ready.toSorted((a, b) => a.takenAt - b.takenAt);
     this.#route = { kind: 'chain', streams, fromBytes: untilBytes, blockedMs: 0, isBlocked: false, countedAt: now };
     this.#effects.push({ type: 'link', streams: streams.map(({ number }) => number), offset: untilBytes });
   }
 
-  #gatheredAt({ reachedAt = Infinity }: Direct): Millis {
+  #linkDeadline({ reachedAt = Infinity }: Direct): Millis {
     return reachedAt + this.#timeoutMs(timeoutFrames);
   }
 
-  #watch(chain: Chain, now: Millis): void {
+  /** Updates `blockedMs`, and dissolves the chain if its deadline has passed. */
+  #checkChain(chain: Chain, now: Millis): void {
     const isBroken = this.#brokenAt(chain) <= now;
     chain.blockedMs = Math.max(0, chain.blockedMs + (chain.isBlocked ? 1 : -1) * (now - chain.countedAt));
     chain.countedAt = now;
     if (isBroken) this.#unlink(chain);
   }
 
-  /** When a server has been silent for too long, or has kept the others waiting for too long. */
+  /**
+   * The time at which the chain is given up, because a server has been silent or has held up the others for too long.
+   */
   #brokenAt({ streams, fromBytes, isBlocked, blockedMs, countedAt }: Chain): Millis {
     const isStarting = streams.some(({ takenBytes }) => takenBytes === fromBytes);
     const timeoutMs = this.#timeoutMs(isStarting ? startFrames : timeoutFrames);
@@ -180,7 +225,10 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
     return Math.min(silentAt, isBlocked ? countedAt + timeoutMs - blockedMs : Infinity);
   }
 
-  /** A server has taken everything, and gets no more because the window of another one is full. */
+  /**
+   * Whether more content is available and a server is ready for it, but cannot get it because another server's window
+   * is full.
+   */
   #isBlocked({ streams }: Chain): boolean {
     return streams.some(
       ({ takenBytes, allowedBytes }) =>
@@ -199,17 +247,20 @@ export class ChainMachine implements Machine<ChainInput, ChainEffect> {
     this.#pause(bytes);
   }
 
+  /** Switches to the direct route for `#pauseFrames` frames after `fromBytes`, and doubles the next such pause. */
   #pause(fromBytes: number): void {
     this.#route = direct(fromBytes + this.#pauseFrames * this.#options.frameBytes);
     this.#pauseFrames *= 2;
   }
 
+  /** Updates how much may be sent to a server, and starts or stops the clock that measures its silence. */
   #allow(stream: Stream, now: Millis): void {
     const bytes = allowedBytesOf(this.#route, stream);
     if (bytes !== stream.allowedBytes) this.#effects.push({ type: 'allow', stream: stream.number, bytes });
     stream.allowedBytes = bytes;
     const { bytes: sourceBytes, isEnded } = this.#source;
     const nextBytes = Math.min(sourceBytes, stream.takenBytes + this.#options.frameBytes);
+    // A response is due only if the server's next frame may be sent, and that frame exists or the content has ended.
     const owes = nextBytes <= bytes && (isEnded || nextBytes > stream.takenBytes);
     stream.owesSince = owes ? (stream.owesSince ?? now) : undefined;
   }
@@ -223,7 +274,10 @@ function newStream(number: number, now: Millis): Stream {
   return { number, takenBytes: 0, takenAt: now, windowBytes: undefined, allowedBytes: 0, owesSince: undefined };
 }
 
-/** The head of a chain gets only what all its servers have room for. So they need no flow control between them. */
+/**
+ * The offset up to which content may be sent to a server. A chain gets only what all its servers have room for, so they
+ * need no flow control between them. Servers outside the chain are not limited here.
+ */
 function allowedBytesOf(route: Direct | Chain, stream: Stream): number {
   if (route.kind === 'direct') return route.untilBytes;
   if (!route.streams.includes(stream)) return Infinity;

@@ -1,3 +1,4 @@
+// Turns replies of the metadata service into the failures and errors that a client reports.
 import type { GrpError, LogFields } from '@grp/core';
 import { dfsError, type DfsErrorCode } from '../errors.ts';
 import type { MetaReply } from '../messages.ts';
@@ -11,8 +12,8 @@ export interface Failure {
 }
 
 /**
- * The failure in a reply. Undefined: a repeated request may succeed.
- * @param version the one that was asked for
+ * Returns the failure in a reply if a retry would not help. Returns undefined for all other replies.
+ * @param version the version that the request asked for, for the error message
  */
 export function finalFailure(reply: MetaReply, version?: number): Failure | undefined {
   switch (reply.kind) {
@@ -32,7 +33,10 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
   }
 }
 
-/** The failure of a write that may have taken effect, and that the store must not get again. */
+/**
+ * The failure of a write whose outcome is unknown, and which must not be retried. The store has forgotten the request's
+ * id, so it could apply the write a second time.
+ */
 export function forgotten(timeoutMs: number): Failure {
   const problem =
     'the outcome is unknown, because the response was lost, and the store no longer remembers the request';
@@ -41,10 +45,14 @@ export function forgotten(timeoutMs: number): Failure {
   return { code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem }, hint };
 }
 
-/** The error of a request that was repeated in vain. @param last the last reply; undefined: no node has responded */
+/**
+ * Creates the error for a request that was retried without success until its timeout.
+ * @param last the last reply, or undefined if no node responded
+ */
 export function unansweredError(last: MetaReply | undefined, timeoutMs: number): GrpError {
   const failure = last?.kind === 'failed' ? last : undefined;
-  // A store that is busy, or waits for one server before it raises its format level, does have a majority.
+  // The usual hint says that a majority of the nodes must be running. That would mislead after DFS_BUSY, which comes
+  // from a store that is overloaded, or waits for a server before it raises its format level.
   const hint = failure?.code === 'DFS_BUSY' ? 'The file store runs. Remove this cause, and try again.' : undefined;
   return dfsError('DFS_META_UNREACHABLE', { context: { timeoutMs, problem: failure?.message ?? 'no response' }, hint });
 }

@@ -1,3 +1,21 @@
+// The client's logic for reading one file (a "get"). The machine does no I/O. `GetRun` in nodejs/client/get-run.ts,
+// called the "caller" below, performs its effects and passes the content to the application, the "consumer".
+//
+// A get normally goes like this:
+//   1. A linearizable lookup returns the version and its "holders", the servers that have a replica. For a small file,
+//      the reply may contain the content, and no more is needed.
+//   2. The get reads the content, frame by frame, from the preferred holder. Meanwhile, a second holder checks its own
+//      replica, so that corruption is also found in replicas that nobody reads.
+//   3. The SHA-256 of the whole content is compared with the one from the lookup.
+//
+// If a server fails or stalls, the get continues at the next holder, at the same offset. Trying all holders once is a
+// "round". After a round, the get backs off and repeats the lookup, because the replicas may have moved. Once the
+// consumer has received a byte, each lookup asks for the same version. If the holders keep reporting that they have no
+// good replica, the get asks all file servers, and fails early if none has one. Otherwise, it fails after
+// `getTimeoutMs` without progress.
+//
+// A get also leaves a server that is still sending but is much slower than another holder is expected to be. See
+// `#tryFaster` and `#tryInsideFrame`.
 import { FailoverBackoff, type Machine, type Millis, type Wake } from '@grp/core';
 import type { FoundReply, MetaReply, MetaRequest } from '../messages.ts';
 import type { FileServer, Manifest, ServerId, BlobId } from '../model.ts';
@@ -6,36 +24,46 @@ import { finalFailure, type Failure } from './failure.ts';
 import type { ClientConfig } from '../config.ts';
 
 /**
- * `finding`: the lookup runs. `taking`: the caller checks content that came with the lookup. `digesting`: it computes
- * the SHA-256 of the whole file. `checking`: the get is done, and waits for the check of a second replica. `supplying`:
- * the caller reads the parts of an object, each with a get that has its own deadlines.
+ * The phases between `idle` and `closed`:
+ * - `finding`: a request to the metadata service is in flight, or waits to be retried.
+ * - `taking`: the caller verifies content that came with the lookup.
+ * - `supplying`: the file is stored in parts, and the caller reads each part with a separate get. Those gets have their
+ *   own deadlines, so this one has none.
+ * - `reading`: content is being read from a file server.
+ * - `digesting`: the caller computes the SHA-256 of the whole content.
+ * - `checking`: the get has succeeded, and waits up to `lateMs` for the check of the second replica.
  */
 type Phase = 'idle' | 'finding' | 'taking' | 'supplying' | 'reading' | 'digesting' | 'checking' | 'closed';
 
+/** One attempt to read the remaining content from one server. */
 interface Read {
   readonly number: number;
   readonly from: FileServer;
-  /** The bytes that the consumer had received before. */
+  /** How many bytes the consumer had received when this read began. */
   readonly startedAt: number;
 }
 
-// The stall time halves when data has arrived without a stall for this many stall times.
+// The stall timeout is halved after this many times its length has passed without a stall.
 const steadyFactor = 10;
-/** How often the stall time doubles at most. */
+/** The stall timeout doubles at most this many times. */
 const stallDoublingsMax = 8;
-/** After so many rounds in which no holder had a good replica, all servers are asked. One round may overlap a move of the replicas. */
+/**
+ * After this many consecutive rounds in which no holder had a good replica, the get asks all servers. One such round is
+ * not enough, because the replicas may just have been moving.
+ */
 const emptyRoundsMax = 2;
-/** A get leaves a slow server for one that may be so many times faster, if so many frames are left. */
+/** A get leaves a slow server only for one that is expected to be more than this many times as fast. */
 const fasterFactor = 4;
+/** Switching to a faster server between frames is worthwhile only if at least this many frames are left. */
 const framesLeftMin = 4;
-/** After so many stall times at a server that is slow but advances, a get tries another one. */
+/** A get may abandon a frame that is still arriving once its server has been slow for this many times `stallMs`. */
 export const switchAfterStalls = 10;
 const goneProblem = 'its content is gone: all file servers run, and none has a good replica';
 
 /**
- * One get: a linearizable lookup, then the bytes from the nearest server. If this server fails or stalls, the next one
- * continues at the same offset. Meanwhile a second server checks its replica. After the first byte, the version never
- * changes. A small file comes with the response to the lookup.
+ * The state machine of one get. It looks the file up, and reads the content from the nearest server that has it. If
+ * that server fails or stalls, it continues at the next one, at the same offset. The version that is being read never
+ * changes after the first byte. The machine does no I/O, and returns effects for the caller to perform.
  */
 export class GetMachine implements Machine<GetInput, GetEffect> {
   readonly #options: GetOptions;
@@ -43,40 +71,55 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #phase: Phase = 'idle';
   #manifest: Manifest | undefined;
   #holders: readonly FileServer[] = [];
-  /** Servers with a replica that were not asked yet, the next one first. */
+  /** The servers that are still to be tried in this round, in order. */
   #untried: FileServer[] = [];
   #read: Read | undefined;
+  /** The check of a second replica, while it is in progress. */
   #check: { readonly number: number; readonly at: FileServer } | undefined;
+  /** The servers that have supplied content. */
   readonly #sources = new Set<ServerId>();
-  /** Servers that have no replica, or a bad one. */
+  /** The servers whose replica has turned out to be missing or corrupt at any time during this get. */
   readonly #lacking = new Set<ServerId>();
-  /** The servers of `#lacking` that have reported this since the last lookup or the last data. */
+  /** Like `#lacking`, but only since the last successful lookup or the last frame. */
   readonly #lackingNow = new Set<ServerId>();
+  /** The number of consecutive rounds in which every holder's replica was missing or corrupt. */
   #emptyRounds = 0;
-  /** Set while this round asks all file servers, not only the holders. */
-  #everybody: readonly FileServer[] | undefined;
+  /** All file servers. It is set only during a round that tries them all, and not just the holders. */
+  #allServers: readonly FileServer[] | undefined;
+  /** `#offset` and `#length` are the range of the file to read. */
   #offset = 0;
   #length = 0;
-  /** Bytes that the consumer has received. */
-  #given = 0;
-  /** Since when the next frame has been arriving. Undefined on a fast link. */
+  /** How many bytes of that range the consumer has received. */
+  #deliveredBytes = 0;
+  /** When the first part of the current frame arrived. It stays undefined on a fast link, where frames arrive whole. */
   #arrivingSince: Millis | undefined;
-  /** How long the last frame of each server took that was asked. Infinity: it has sent none. */
+  /** For each server that was tried, how long its last frame took to arrive. Infinity if it has not sent a frame. */
   readonly #frameMs = new Map<ServerId, Millis>();
-  /** How long the latest frames of this read took, as far back as all were slow. */
+  /** The total time of the current read's latest run of slow frames. A fast frame resets it to 0. */
   #slowMs: Millis = 0;
-  #hasLeftFrame = false;
+  /** Whether this get has already abandoned a partly received frame in `#tryInsideFrame`. */
+  #hasAbandonedFrame = false;
+  /** The exponent of the stall timeout. Each stall raises it, and a steady period lowers it. */
   #stalls = 0;
-  /** When the last stall happened, or when the stall time was last shortened. */
+  /** When the last stall happened, or when the stall timeout was last halved. */
   #steadySince: Millis = 0;
+  /** True while the consumer applies backpressure. The stall timeout and `getTimeoutMs` are suspended meanwhile. */
   #isPaused = false;
-  /** The response to the lookup may contain the file. */
+  /** Whether lookups ask for the content of a small file. It is turned off if such content arrives corrupt. */
   #takesContent: boolean;
+  /** The last number given to a call, read or check. They share one sequence, so a number identifies any of them. */
   #number = 0;
-  #awaited = 0;
+  /** The number of the call whose reply is awaited, or 0. Replies to other calls are ignored. */
+  #awaitedCall = 0;
+  /** When to repeat the lookup. */
   #askAgainAt: Millis | undefined;
-  #movedAt: Millis = 0;
+  /** When the current read began, resumed or last received something. The stall timeout runs from here. */
+  #heardAt: Millis = 0;
+  /**
+   * When the get as a whole last made progress. `getTimeoutMs` runs from here, and switching servers does not reset it.
+   */
   #progressAt: Millis = 0;
+  /** The reason to report if the get times out. */
   #lastProblem = 'no server responded';
   #now: Millis = 0;
   #effects: GetEffect[] = [];
@@ -92,7 +135,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#effects = [];
     this.#now = now;
     for (const input of inputs) if (this.#phase !== 'closed') this.#take(input);
-    if (this.#phase !== 'closed') this.#watch();
+    if (this.#phase !== 'closed') this.#checkDeadlines();
     return this.#effects;
   }
 
@@ -111,9 +154,9 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
         this.#progressAt = this.#now;
         return this.#options.known === undefined ? this.#find() : this.#onFound(this.#options.known);
       case 'reply':
-        return input.call === this.#awaited ? this.#onReply(input.reply) : undefined;
+        return input.call === this.#awaitedCall ? this.#onReply(input.reply) : undefined;
       case 'unanswered':
-        return input.call === this.#awaited ? this.#findAgain('no node responded') : undefined;
+        return input.call === this.#awaitedCall ? this.#findAgain('no node responded') : undefined;
       case 'data':
         return this.#onData(input.read, input.bytes);
       case 'advanced':
@@ -123,8 +166,9 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       case 'paused':
         this.#isPaused = input.paused;
         this.#arrivingSince = undefined;
-        this.#movedAt = this.#progressAt = this.#now;
-        if (!input.paused && this.#phase === 'reading' && this.#read === undefined) this.#next();
+        this.#heardAt = this.#progressAt = this.#now;
+        // If a read failed during the pause, `#leave` has put off the next one until now.
+        if (!input.paused && this.#phase === 'reading' && this.#read === undefined) this.#readFromNext();
         return;
       case 'taken':
         return this.#onTaken(input.isGood);
@@ -142,7 +186,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     }
   }
 
-  #watch(): void {
+  #checkDeadlines(): void {
     const { getTimeoutMs, lateMs } = this.#options.config;
     if (this.#phase === 'checking') {
       if (this.#check === undefined || this.#progressAt + lateMs <= this.#now) this.#close();
@@ -153,14 +197,15 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     if (this.#read !== undefined && this.#stalledAt(this.#read.from) <= this.#now) {
       this.#stalls++;
       this.#steadySince = this.#now;
-      this.#leave('unreachable', true);
+      this.#leave('unreachable', { hasStalled: true });
     }
     if (this.#phase !== 'digesting' && this.#progressAt + getTimeoutMs <= this.#now) this.#giveUp();
   }
 
   /**
-   * The stall time doubles with each stall, so that a client also reads from a store in which all servers are slow. It
-   * halves again only after a while without stalls; otherwise the client would leave slow servers over and over.
+   * The stall timeout: how long a server may be silent before the get leaves it. It doubles with each stall, so that a
+   * get still succeeds if all servers are slow. It is halved only after a while without stalls, because the get would
+   * otherwise leave slow servers over and over.
    */
   #stallMs(): Millis {
     return this.#options.config.stallMs * 2 ** Math.min(this.#stalls, stallDoublingsMax);
@@ -168,53 +213,58 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
 
   #stalledAt(server: FileServer): Millis {
     const { config, patienceMs } = this.#options;
-    // Time must be left for another server.
-    return this.#movedAt + this.#stallMs() + Math.min(patienceMs?.(server) ?? 0, config.getTimeoutMs / 3);
+    // A slow link earns extra time, but it is capped so that the get can still try another server before it times out.
+    return this.#heardAt + this.#stallMs() + Math.min(patienceMs?.(server) ?? 0, config.getTimeoutMs / 3);
   }
 
   #find(): void {
     this.#phase = 'finding';
     this.#askAgainAt = undefined;
-    this.#awaited = ++this.#number;
+    this.#awaitedCall = ++this.#number;
     const { name } = this.#options;
-    const version = this.#given > 0 ? this.#manifest?.version : this.#options.version;
-    const inlineMax = this.#takesContent && this.#given === 0 ? inlineBytesMax : undefined;
+    const version = this.#deliveredBytes > 0 ? this.#manifest?.version : this.#options.version;
+    const inlineMax = this.#takesContent && this.#deliveredBytes === 0 ? inlineBytesMax : undefined;
     const request = { kind: 'lookup', name, version, inlineMax, readsParts: this.#options.readsParts } as const;
-    this.#effects.push({ type: 'request', call: this.#awaited, request });
+    this.#effects.push({ type: 'request', call: this.#awaitedCall, request });
   }
 
+  /** Schedules another lookup after a backoff. */
   #findAgain(problem: string): void {
     this.#lastProblem = problem;
     this.#phase = 'finding';
-    this.#awaited = 0;
+    this.#awaitedCall = 0;
     this.#askAgainAt = this.#now + this.#backoff.next();
   }
 
   #onReply(reply: MetaReply): void {
-    this.#awaited = 0;
+    this.#awaitedCall = 0;
     if (reply.kind === 'found') return this.#onFound(reply);
     if (reply.kind === 'servers-listed') return this.#askAll(reply.view.servers);
     const failure = finalFailure(reply, this.#options.version);
-    // The version was deleted, but its servers may keep the content for this reader.
+    // `not-found` can mean that the version was deleted during the get. If the caller has asked the servers to keep the
+    // content for this get (see `kept` and `keptAboveBytes`), continue with the holders that are already known.
     const { kept, keptAboveBytes = Infinity } = this.#options;
-    const manifest = this.#given > 0 && this.#length > keptAboveBytes ? this.#manifest : kept?.manifest;
+    const manifest = this.#deliveredBytes > 0 && this.#length > keptAboveBytes ? this.#manifest : kept?.manifest;
     const known = this.#manifest === undefined ? (kept?.holders ?? []) : this.#holders;
     const holders = known.filter(({ id }) => !this.#lacking.has(id));
     if (reply.kind === 'not-found' && manifest !== undefined && holders.length > 0) {
       return this.#onFound({ kind: 'found', manifest, holders });
     }
-    if (failure !== undefined && this.#given > 0) {
+    if (failure !== undefined && this.#deliveredBytes > 0) {
       return this.#fail(this.#unreadable('it was collected while it was read'));
     }
     if (failure !== undefined) return this.#fail(failure);
     this.#findAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
   }
 
+  /**
+   * Starts a round with the result of a lookup. If the lookup has found a new version, first announces that version.
+   */
   #onFound({ manifest, holders, content }: FoundReply): void {
     const isNew = this.#manifest?.version !== manifest.version;
     if (!isNew && content === undefined && this.#isGone(manifest)) return this.#fail(this.#unreadable(goneProblem));
     this.#lackingNow.clear();
-    this.#everybody = undefined;
+    this.#allServers = undefined;
     this.#manifest = manifest;
     this.#holders = holders;
     this.#untried = this.#inOrder(holders);
@@ -227,58 +277,69 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#offset = offset;
       this.#length = Math.min(length ?? Infinity, manifest.bytes - offset);
       this.#effects.push({ type: 'found', manifest, offset, length: this.#length });
-      if (manifest.parts !== undefined && this.#options.suppliesParts === true) return void (this.#phase = 'supplying');
+      if (manifest.parts !== undefined && this.#options.suppliesParts === true) {
+        this.#phase = 'supplying';
+        return undefined;
+      }
       if (this.#length === 0) return this.#finishReading();
     }
-    if (content !== undefined && this.#given === 0) {
+    if (content !== undefined && this.#deliveredBytes === 0) {
       this.#phase = 'taking';
       this.#effects.push({ type: 'take', content, sha256: manifest.sha256 });
       return undefined;
     }
     if (isNew) this.#startCheck();
-    return this.#next();
+    return this.#readFromNext();
   }
 
   /**
-   * All servers of this round have been tried. Repeats the lookup, or asks all servers after `emptyRoundsMax` rounds
-   * without a replica.
+   * Called when all servers of this round have been tried. Schedules another lookup. After `emptyRoundsMax` rounds
+   * without a good replica, it requests the list of all servers instead, for `#askAll`.
    */
   #endRound(): void {
     const isEmpty = this.#holders.length > 0 && this.#holders.every(({ id }) => this.#lackingNow.has(id));
     this.#emptyRounds = isEmpty ? this.#emptyRounds + 1 : 0;
-    if (this.#emptyRounds < emptyRoundsMax || this.#everybody !== undefined) return this.#findAgain(this.#lastProblem);
+    if (this.#emptyRounds < emptyRoundsMax || this.#allServers !== undefined) return this.#findAgain(this.#lastProblem);
     this.#phase = 'finding';
-    this.#awaited = ++this.#number;
-    this.#effects.push({ type: 'request', call: this.#awaited, request: { kind: 'servers' } });
+    this.#awaitedCall = ++this.#number;
+    this.#effects.push({ type: 'request', call: this.#awaitedCall, request: { kind: 'servers' } });
     return undefined;
   }
 
-  /** A server may have a replica that it has not reported yet. If one is down, the get waits for it. */
+  /**
+   * Starts a round over all file servers, because one may have a replica that it has not reported yet. If a server is
+   * down, it may have the last replica, so the get keeps repeating the lookup instead.
+   */
   #askAll(servers: readonly FileServer[]): void {
     if (servers.length === 0 || servers.some(({ up }) => !up)) return this.#findAgain(this.#lastProblem);
-    this.#everybody = servers;
+    this.#allServers = servers;
     this.#untried = servers.filter(({ id }) => !this.#lackingNow.has(id));
-    return this.#next();
+    return this.#readFromNext();
   }
 
-  /** Whether all servers have said that they have no good replica, and none has become a holder since. */
+  /**
+   * Whether the content is lost: every file server has said that it has no good replica, and the fresh manifest names
+   * no new holder.
+   */
   #isGone({ holders, bytes }: Manifest): boolean {
-    // The log may have a small file, but the lookup did not ask for it.
+    // The content of a small file may still be in the metadata log. A lookup that did not ask for it cannot tell.
     if (bytes <= inlineBytesMax && !this.#takesContent) return false;
     const before = this.#manifest?.holders ?? [];
-    const isNowhere = this.#everybody?.every(({ id }) => this.#lackingNow.has(id)) === true;
+    const isNowhere = this.#allServers?.every(({ id }) => this.#lackingNow.has(id)) === true;
     return isNowhere && holders.every((id) => before.includes(id));
   }
 
   #onTaken(isGood: boolean): void {
     if (this.#phase !== 'taking') return;
     if (isGood) return this.#finish();
-    // The bytes changed on their way, or at the server that responded. The file servers still have them.
+    // The content was corrupted in transit, or on the node that replied. Start again, and read it from the file
+    // servers.
     this.#takesContent = false;
     this.#manifest = undefined;
     this.#find();
   }
 
+  /** Sorts holders in the order of `prefer`, except that servers with a link that is known to be slow come last. */
   #inOrder(holders: readonly FileServer[]): FileServer[] {
     const { prefer, patienceMs, config } = this.#options;
     const slowness = (server: FileServer): number =>
@@ -287,7 +348,10 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     return holders.toSorted((a, b) => slowness(a) - slowness(b) || rank(a) - rank(b));
   }
 
-  /** Has the second server check its replica. That of the first one is checked by reading it. */
+  /**
+   * Asks the second holder to check its replica, unless only a range is read. The first holder's replica is checked by
+   * reading it.
+   */
   #startCheck(): void {
     const at = this.#untried[1];
     const blob = this.#manifest?.blob;
@@ -296,66 +360,70 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#effects.push({ type: 'check', check: this.#check.number, at, blob });
   }
 
-  #next(): void {
+  /** Starts to read the remaining content from the next untried server, or ends the round if there is none. */
+  #readFromNext(): void {
     const from = this.#untried.shift();
     const blob = this.#manifest?.blob;
     if (from === undefined || blob === undefined) return this.#endRound();
     this.#phase = 'reading';
-    this.#read = { number: ++this.#number, from, startedAt: this.#given };
+    this.#read = { number: ++this.#number, from, startedAt: this.#deliveredBytes };
     this.#arrivingSince = undefined;
     this.#slowMs = 0;
     this.#frameMs.set(from.id, Infinity);
-    this.#movedAt = this.#now;
-    const [offset, length] = [this.#offset + this.#given, this.#length - this.#given];
+    this.#heardAt = this.#now;
+    const [offset, length] = [this.#offset + this.#deliveredBytes, this.#length - this.#deliveredBytes];
     this.#effects.push({ type: 'read', read: this.#read.number, from, blob, offset, length });
   }
 
   #onAdvanced(read: number): void {
-    if (read === this.#awaited) this.#progressAt = this.#now;
+    // The number can also be that of a call, whose reply is arriving slowly.
+    if (read === this.#awaitedCall) this.#progressAt = this.#now;
     if (read !== this.#read?.number) return;
-    this.#movedAt = this.#progressAt = this.#now;
+    this.#heardAt = this.#progressAt = this.#now;
     this.#arrivingSince ??= this.#now;
     this.#tryInsideFrame(this.#read, this.#now - this.#arrivingSince);
   }
 
   /**
-   * Leaves a slow server for one that is not known to be slow. That loses a part of a frame, so a get does it only once.
+   * Switches, in the middle of a frame, from a slow server to one that is not known to be slow. This throws away the
+   * part of the frame that has arrived, so a get does it only once.
    *
-   * Example: a frame takes 8 s, and the get moves after 1 s. If the client's own link is the cause, the next server is as slow.
-   * The client then remembers both as slow, and later gets do not move to them.
+   * For example, if a frame takes 8 s, the get switches after 1 s with the default settings. If the client's own link
+   * is the cause, the next server is just as slow. The client then remembers both servers as slow (see `patienceMs`),
+   * and later gets do not switch to them.
    */
   #tryInsideFrame(read: Read, waitedMs: Millis): void {
     const { config, patienceMs = () => 0 } = this.#options;
-    if (this.#hasLeftFrame || this.#isPaused) return;
+    if (this.#hasAbandonedFrame || this.#isPaused) return;
     if (this.#slowMs + waitedMs < switchAfterStalls * config.stallMs) return;
 
     const fastMs = Math.min(config.stallMs, patienceMs(read.from) / fasterFactor);
     const other = this.#untried.find((server) => patienceMs(server) < fastMs);
     if (other === undefined) return;
-    this.#hasLeftFrame = true;
+    this.#hasAbandonedFrame = true;
     this.#frameMs.set(read.from.id, patienceMs(read.from));
     const moved = { from: read.from.address, to: other.address, waitedMs: this.#slowMs + waitedMs };
     this.#effects.push({ type: 'cancel', read: read.number, hasStalled: true, moved });
     this.#move(read.from, other);
   }
 
-  /** If the new server fails, the get returns to the slow one. */
+  /** Continues at `to`. The slow server `from` is next in line, in case `to` fails. */
   #move(from: FileServer, to: FileServer): void {
     this.#untried = [to, from, ...this.#untried.filter((server) => server !== to)];
-    this.#next();
+    this.#readFromNext();
   }
 
   #onData(read: number, bytes: number): void {
     if (read !== this.#read?.number) return;
-    const frameBytes = this.#read.startedAt + bytes - this.#given;
-    this.#given = this.#read.startedAt + bytes;
-    this.#movedAt = this.#progressAt = this.#now;
+    const frameBytes = this.#read.startedAt + bytes - this.#deliveredBytes;
+    this.#deliveredBytes = this.#read.startedAt + bytes;
+    this.#heardAt = this.#progressAt = this.#now;
     if (this.#stalls > 0 && this.#now - this.#steadySince >= steadyFactor * this.#stallMs()) {
       this.#stalls--;
       this.#steadySince = this.#now;
     }
     this.#backoff.reset();
-    // Each replica may be corrupt in another frame.
+    // Replicas may be corrupt in different frames, so a server that failed at an earlier frame may have the later ones.
     this.#lackingNow.clear();
     this.#sources.add(this.#read.from.id);
 
@@ -363,13 +431,15 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#arrivingSince = undefined;
     this.#frameMs.set(this.#read.from.id, tookMs);
     this.#slowMs = tookMs > this.#stallMs() ? this.#slowMs + tookMs : 0;
-    if (this.#given >= this.#length) this.#finishReading();
-    else if (this.#length - this.#given >= framesLeftMin * frameBytes) this.#tryFaster(this.#read, tookMs);
+    if (this.#deliveredBytes >= this.#length) this.#finishReading();
+    else if (this.#length - this.#deliveredBytes >= framesLeftMin * frameBytes) this.#tryFaster(this.#read, tookMs);
   }
 
   /**
-   * The slow link may be that of this server alone. So a long get tries each other holder between two frames, where
-   * little is lost. If the client's own link is slow, none is faster, and the get stays at the last one.
+   * Called between two frames, where switching servers wastes little. If the last frame was slow, switches to a holder
+   * that is expected to be much faster. A holder that is neither tried nor known to be slow is assumed to be fast, so a
+   * long get tries each of them. If the client's own link is the cause, none is faster, and the get stays at the last
+   * one.
    */
   #tryFaster({ number, from }: Read, tookMs: Millis): void {
     if (tookMs <= this.#stallMs() || this.#isPaused) return;
@@ -382,7 +452,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#move(from, faster);
   }
 
-  #leave(problem: ReadProblem, hasStalled = false): void {
+  /** Cancels the current read because of a problem, and continues at the next server. */
+  #leave(problem: ReadProblem, { hasStalled = false } = {}): void {
     const read = this.#read;
     if (read === undefined) return;
     this.#effects.push({ type: 'cancel', read: read.number, hasStalled });
@@ -393,11 +464,11 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
       this.#lackingNow.add(read.from.id);
       if (this.#holders.some(({ id }) => id === read.from.id)) this.#report(read.from);
     }
-    // Each new read would bring another window of content, which the consumer does not want yet.
-    if (!this.#isPaused) this.#next();
+    // While paused, wait. Each new read would bring another window of content, which the consumer does not want yet.
+    if (!this.#isPaused) this.#readFromNext();
   }
 
-  /** Reports a bad replica, so that the master replaces it. Nobody waits for the response. */
+  /** Reports a missing or corrupt replica, so that the master verifies and replaces it. The reply is ignored. */
   #report({ id: node, incarnation }: FileServer): void {
     const blob = this.#manifest?.blob;
     if (blob === undefined) return;
@@ -415,7 +486,8 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onWhole(sha256: string): void {
     if (this.#phase !== 'digesting') return;
     if (sha256 === this.#manifest?.sha256) return this.#finish();
-    // Each frame has the right checksum, but the file does not. If all frames came from one server, its replica is bad.
+    // Each frame had the right checksum, but the whole file does not. A replica can be blamed only if all frames came
+    // from the same server.
     const only = this.#sources.size === 1 ? this.#holders.find(({ id }) => this.#sources.has(id)) : undefined;
     if (only !== undefined) this.#report(only);
     this.#fail({ code: 'DFS_CORRUPT', context: { problem: 'their digest is another' } });
@@ -445,6 +517,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   }
 
   #fail(failure: Failure): void {
+    // The get has already reported its success.
     if (this.#phase === 'checking') return;
     if (this.#read !== undefined) this.#effects.push({ type: 'cancel', read: this.#read.number, hasStalled: false });
     this.#effects.push({ type: 'failed', failure });
@@ -460,48 +533,67 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
 /** Options of a get. */
 export interface GetOptions {
   readonly name: string;
-  /** Default: the newest. */
+  /** The version to read. The default is the newest one. */
   readonly version?: number | undefined;
-  /** The response to an earlier lookup of this version. The get then starts without a lookup of its own. */
+  /** The reply to an earlier lookup of this version. If it is given, the get skips its first lookup. */
   readonly known?: FoundReply | undefined;
-  /** This version and its servers, which keep the content for the caller. They are asked if the lookup finds nothing. */
+  /**
+   * The version and its holders, if the caller has asked them to keep the content even after a deletion (`keep-blobs`).
+   * The get reads from them if a lookup no longer finds the version.
+   */
   readonly kept?: FoundReply | undefined;
-  /** The servers also keep the content of each get that is longer than this (default: of none). */
+  /**
+   * Tells the machine that the caller sends `keep-blobs` for every get of more than this many bytes. Once such a get
+   * has delivered content, it continues even if its version is deleted. By default, this applies to no get.
+   */
   readonly keptAboveBytes?: number | undefined;
-  /** In bytes. Without `length`: to the end. Without a range: the whole file. */
+  /** The bytes to read. Without `length`, the get reads to the end. Without a range, it reads the whole file. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
-  /** Checks the SHA-256 of the whole file. Not possible for a range. */
+  /** Whether to verify the SHA-256 of the whole file. It must be false if only a part of the file is read. */
   readonly isWhole: boolean;
   /** Servers in the order in which they are asked, the nearest first. */
   readonly prefer: readonly ServerId[];
-  /** The caller supports the effect `take`, so the response to the lookup may contain a small file. */
+  /** Set this if the caller supports the effect `take`. The reply to the lookup may then contain a small file. */
   readonly takesContent?: boolean | undefined;
-  /** The caller handles responses with `parts` itself. */
+  /** Set this if the caller can handle a file that is stored in parts. Otherwise, the lookup of such a file fails. */
   readonly readsParts?: boolean | undefined;
-  /** After the effect `found` with `parts`, the caller gives the consumer their bytes, and responds with `supplied`. */
+  /**
+   * Set this if the caller reads the parts itself. After a `found` effect whose manifest has `parts`, it must pass
+   * their content to the consumer, and then respond with `supplied`.
+   */
   readonly suppliesParts?: boolean | undefined;
-  /** How much longer a server may be silent, because the link to it is slow (default 0). */
+  /**
+   * Returns how much longer than usual a server may be silent, because the link to it is slow (default 0). The machine
+   * also uses this as an estimate of how long a frame from that server takes.
+   */
   readonly patienceMs?: ((server: FileServer) => Millis) | undefined;
   readonly config: ClientConfig;
 }
 
-/** `missing`: the holder does not have the blob. `bad`: the content does not match its checksum. */
+/**
+ * Why a read or a check failed. `missing` means that the server does not have the blob, and `bad` that its replica is
+ * corrupt.
+ */
 export type ReadProblem = 'unreachable' | 'missing' | 'bad';
 
-/** The inputs of the machine of a get. */
+/** The inputs of `GetMachine`. `call`, `read` and `check` repeat the number of the effect that they respond to. */
 export type GetInput =
   | { readonly type: 'start' }
   | { readonly type: 'reply'; readonly call: number; readonly reply: MetaReply }
   | { readonly type: 'unanswered'; readonly call: number }
-  /** How many bytes of this read the consumer has received so far. Their checksums were right. */
+  /** The consumer has received another frame, whose checksum was right. `bytes` is the total for this read. */
   | { readonly type: 'data'; readonly read: number; readonly bytes: number }
-  /** A part of the next frame has arrived, or of one that it waits behind. With the number of a call: of its response. */
+  /**
+   * Part of the next frame has arrived, or part of a frame that is ahead of it on the connection. `read` can also be
+   * the number of a call, if part of its reply has arrived.
+   */
   | { readonly type: 'advanced'; readonly read: number }
   | { readonly type: 'read-failed'; readonly read: number; readonly problem: ReadProblem }
-  /** The consumer is busy. This time does not count as a stall of the server. */
+  /** The consumer has become busy, or is ready again. The time in between is not treated as a stall of the server. */
   | { readonly type: 'paused'; readonly paused: boolean }
-  /** Whether the content in the response had the right SHA-256. If so, the consumer has received it. */
+  /** The response to `take`. If `isGood`, the SHA-256 was right and the consumer has received the content. */
   | { readonly type: 'taken'; readonly isGood: boolean }
+  /** The consumer has received all parts. See `suppliesParts`. */
   | { readonly type: 'supplied' }
   /** The response to `digest-whole`: the SHA-256 of everything that the consumer has received. */
   | { readonly type: 'whole'; readonly sha256: string }
@@ -509,12 +601,13 @@ export type GetInput =
   | { readonly type: 'check-failed'; readonly check: number; readonly problem: ReadProblem }
   | { readonly type: 'abort' };
 
-/** The effects that the machine of a get asks for, in order. */
+/** The effects of `GetMachine`. The caller must perform them in order. */
 export type GetEffect =
+  /** Send this request to the metadata service. Respond with `reply` or `unanswered`. */
   | { readonly type: 'request'; readonly call: number; readonly request: MetaRequest }
   /**
-   * What will be read: `length` bytes from `offset` on. It may be repeated for a newer version, but only before the
-   * consumer has received something.
+   * Announces the version and the range that will be read. It may be repeated for a newer version, but only before the
+   * consumer has received anything.
    */
   | { readonly type: 'found'; readonly manifest: Manifest; readonly offset: number; readonly length: number }
   /**
@@ -531,8 +624,9 @@ export type GetEffect =
       readonly length: number;
     }
   /**
-   * The consumer must not receive anything more of this read. `hasStalled`: the server made too little progress for too long.
-   * `moved`: it was still sending, and the get continues at another address.
+   * Stop this read, and pass nothing more from it to the consumer. `hasStalled` is true if the server made too little
+   * progress for too long. `moved` is set if the server was still sending, but so slowly that the get switches to the
+   * address `to`.
    */
   | {
       readonly type: 'cancel';
@@ -540,9 +634,9 @@ export type GetEffect =
       readonly hasStalled: boolean;
       readonly moved?: { readonly from: string; readonly to: string; readonly waitedMs: Millis };
     }
-  /** Ask a second holder for the digest of its replica, computed from its bytes as they are now. */
+  /** Ask a second holder for the SHA-256 of its replica. Respond with `checked` or `check-failed`. */
   | { readonly type: 'check'; readonly check: number; readonly at: FileServer; readonly blob: BlobId }
-  /** The consumer has received everything. Respond with its SHA-256. */
+  /** The consumer has received everything. Respond with `whole`, which carries the SHA-256 of that content. */
   | { readonly type: 'digest-whole' }
   | { readonly type: 'done' }
   | { readonly type: 'failed'; readonly failure: Failure }
