@@ -1,3 +1,17 @@
+// The rules of the metadata log: decides for each command whether it takes effect, and what its result is. `DfsMeta`
+// calls `applyCommand` on every node, so the code here must be deterministic. state.ts does the bookkeeping, and
+// commands.ts describes the commands.
+//
+// A command is proposed on the basis of a state that may be stale by the time it is applied, and it may be applied more
+// than once. So each function checks its preconditions again. These terms from PROTOCOL.md appear throughout:
+// - A blob is the content of one attempt to put a file. Its holders are the servers that store it according to the log.
+// - A position is the sequence number of a command. An epoch is the position at which a put, copy or deletion was
+//   ordered.
+// - An incarnation is the position of a server's latest join. A restarted server may have lost its disk, so what it
+//   acknowledged in an earlier incarnation is ignored.
+// - A tombstone records that a blob was abandoned or deleted, so that a late commit cannot create a version whose
+//   content is gone. To "bury" a blob is to give it a tombstone and order its replicas deleted.
+// - A deletion marker is a version without content, which says that the file was removed.
 import { defined } from '@grp/core';
 import type { Conditions, RequestOf } from '../messages.ts';
 import type { ServerId } from '../model.ts';
@@ -7,7 +21,7 @@ import type { MetaState } from './state.ts';
 
 const done: Result = { kind: 'done' };
 
-/** Applies one command. Deterministic for all inputs. */
+/** Applies one command at `state.position`, and returns its result. */
 export function applyCommand(state: MetaState, command: Command): Result {
   switch (command.kind) {
     case 'put':
@@ -45,22 +59,26 @@ function applyPut(state: MetaState, command: CommandOf<'put'>): Result {
   const { requestId, blob, name, acks } = command;
   const remembered = state.requests.get(requestId);
   if (remembered !== undefined) {
-    // A repeated put has sent its content again, with another id. These replicas belong to no version.
+    // A retry may have uploaded the content again under a new blob id. No version will use those replicas.
     if (!state.blobs.has(blob)) state.bury(blob, nodesOf(acks));
     return remembered;
   }
+  // A retry whose request id has been forgotten can still be recognized by its blob.
   const known = state.blobs.get(blob);
   if (known !== undefined) {
     return known.name === name
       ? { kind: 'committed', version: known.version, holders: [...known.holders] }
       : { kind: 'tombstoned' };
   }
+  // A put from at or before the floor may have had a tombstone that has since been evicted.
   if (state.tombstones.has(blob) || command.epoch <= state.tombstoneFloor) return { kind: 'tombstoned' };
   const valid = validHolders(state, command);
+  // The blob is not buried here, because the client can send it to further servers and commit again.
   if (valid.length < writeQuorumOf(command.replicas)) return { kind: 'stale', valid };
   const refusal = conflictOf(state, name, command) ?? fullness(state, command);
   if (refusal === undefined) return commit(state, command, valid);
   state.bury(blob, valid);
+  // A retry must get the same conflict. `full` is not remembered, so the request id can be used again later.
   if (refusal.kind === 'conflict') state.remember(requestId, refusal, name);
   return refusal;
 }
@@ -69,7 +87,8 @@ function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly S
   const { name, blob, bytes, sha256, replicas, keep, at, author, attributes, parts, partsOf } = command;
   const version = command.restoredVersion ?? state.position;
   const described = { blob, name, version, bytes, sha256, replicas, at, author, attributes, parts };
-  if (partsOf !== undefined && parts !== undefined) state.forgetFile(partsOf, true);
+  // This put completes a multipart upload. The upload's file is deleted, and the new version takes over its parts.
+  if (partsOf !== undefined && parts !== undefined) state.forgetFile(partsOf, { keepsParts: true });
   const record = state.addBlob({ ...described, holders, changedAt: state.position });
   if (command.content !== undefined && state.rules.keepsInline) state.inline.add(blob, command.content);
   state.addVersion(name, record, keep);
@@ -78,7 +97,7 @@ function commit(state: MetaState, command: CommandOf<'put'>, holders: readonly S
   return outcome;
 }
 
-/** The servers whose acknowledgements have their current incarnation, each once. */
+/** Returns the servers that have acknowledged the put in their current incarnation, without duplicates. */
 function validHolders(state: MetaState, { acks }: CommandOf<'put'>): readonly ServerId[] {
   const { fencesLives } = state.rules;
   const valid = acks.filter(({ node, incarnation }) =>
@@ -91,7 +110,7 @@ function nodesOf(acks: CommandOf<'put'>['acks']): readonly ServerId[] {
   return acks.map(({ node }) => node);
 }
 
-/** Undefined: the condition holds. */
+/** Returns the conflict that prevents a put, or undefined if all its conditions hold. */
 export function conflictOf(
   state: MetaState,
   name: string,
@@ -102,21 +121,28 @@ export function conflictOf(
   const version = newest?.version ?? 0;
   const isThere = newest?.blob !== undefined;
   const holds = (ifVersion === undefined || ifVersion === version) && !(ifAbsent === true && isThere);
-  return holds && mayReturn(state, version, put.restoredVersion) && arePartsThere(state, name, put)
+  return holds && canRestoreAs(state, version, put.restoredVersion) && arePartsValid(state, name, put)
     ? undefined
     : { kind: 'conflict', version, deleted: newest !== undefined && !isThere };
 }
 
 /**
- * Whether a version can get its number from a backup. Invariant: the numbers of a file only grow, and the log never gives out a
- * number that a version has. For example, at position 100, a file whose newest version is 7 can get 8 to 99.
+ * Whether a version from a backup may get its original number. The number must be above the file's newest version, so
+ * that the file's numbers keep growing. It must also be below the current position, so that the log cannot assign it
+ * again later. For example, at position 100, a file whose newest version is 7 can get 8 to 99.
  */
-function mayReturn({ position }: MetaState, newest: number, restoredVersion: number | undefined): boolean {
+function canRestoreAs({ position }: MetaState, newest: number, restoredVersion: number | undefined): boolean {
   return restoredVersion === undefined || (newest < restoredVersion && restoredVersion < position);
 }
 
-/** Parts must not change after they were taken over, and what is taken over must be what the client has seen. */
-function arePartsThere(
+/**
+ * Checks a put that belongs to a multipart upload. `partsOf` names the upload's file, which must still exist.
+ * - A put without `parts` adds a part, whose name must have the upload's prefix. A part that arrives after the upload
+ *   was completed is refused, because it would change the finished object.
+ * - A put with `parts` completes the upload. The parts must be those that the client saw: none is newer than the
+ *   version `partsAt`, and their sizes add up to the expected total.
+ */
+function arePartsValid(
   state: MetaState,
   name: string,
   { parts, partsOf, partsAt = Infinity }: Pick<RequestOf<'commit-put'>, 'parts' | 'partsOf' | 'partsAt'>,
@@ -133,19 +159,19 @@ function arePartsThere(
   return prefix === parts.prefix && bytes === parts.bytes;
 }
 
-/** A format: replicas compare their results, so these texts stay the same in all releases. */
+/** These texts are part of the log's format. Nodes compare their results, so all releases must use the same words. */
 const fullTexts = {
   files: (count: number): string => `it has ${count} files`,
   quota: (bytes: number): string => `its quota is ${bytes} bytes`,
 };
 
-/** The setting that has refused a put. */
+/** Returns the name of the setting that caused a `full` result, for the error message. */
 export function limitOf({ config, hasDetails }: MetaState, { problem }: Extract<Result, { kind: 'full' }>): string {
   if (problem === fullTexts.quota(config.quotaBytes)) return 'quotaBytes';
   return hasDetails ? 'objectsMax' : 'filesMax';
 }
 
-/** Undefined: the put is within the limits of the store. */
+/** Returns a `full` result if the put would exceed the store's file count or quota, and otherwise undefined. */
 export function fullness(
   state: MetaState,
   { name, bytes }: Pick<CommandOf<'put'>, 'name' | 'bytes'>,
@@ -159,7 +185,7 @@ export function fullness(
   return undefined;
 }
 
-/** Undefined: the removal can take effect. */
+/** Returns the conflict that prevents a removal, or undefined if it can take effect. */
 function removalConflictOf(state: MetaState, command: CommandOf<'remove'>): Remembered | undefined {
   const { name, ifVersion, attributes, erase, restoredVersion } = command;
   const newest = state.newest(name);
@@ -168,8 +194,8 @@ function removalConflictOf(state: MetaState, command: CommandOf<'remove'>): Reme
   const conflict = { kind: 'conflict', version, deleted: newest !== undefined && !isThere } as const;
 
   if (ifVersion !== undefined && ifVersion !== version) return conflict;
-  if (!mayReturn(state, version, restoredVersion)) return conflict;
-  // The deletion marker of S3, or of a restore, needs no file.
+  if (!canRestoreAs(state, version, restoredVersion)) return conflict;
+  // S3 (whose markers have attributes) and restores may add a deletion marker even if the file does not exist.
   if (attributes !== undefined || restoredVersion !== undefined) return undefined;
   // A removed file still has versions to erase.
   if (erase !== undefined && newest !== undefined) return undefined;
@@ -187,6 +213,8 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
   }
 
   const version = restoredVersion ?? state.position;
+  // The master purges a removed file by the age of its marker. A restored marker has an old number, so its age is
+  // measured from the current position instead.
   const changedAt = restoredVersion === undefined ? undefined : state.position;
   const marker = {
     version,
@@ -206,7 +234,7 @@ function applyRemove(state: MetaState, command: CommandOf<'remove'>): Result {
 }
 
 function applyTombstone(state: MetaState, { blob, holders }: CommandOf<'tombstone'>): Result {
-  // The put was committed before. A blob with a version is kept.
+  // The put may have committed without the client's knowledge. In that case, the blob must be kept.
   const known = state.blobs.get(blob);
   if (known !== undefined) return { kind: 'committed', version: known.version, holders: [...known.holders] };
   state.bury(blob, holders);
@@ -221,10 +249,11 @@ function applyAddHolders(state: MetaState, { items }: CommandOf<'add-holders'>):
     const isStale = fencesLives && !state.isCurrent(ack.node, ack.incarnation);
     if (server === undefined || !server.up || isStale) continue;
     if (record === undefined) {
-      // This replica was stored after its version was deleted.
+      // If the blob was deleted or abandoned before this replica arrived, the replica must be deleted too.
       if (state.tombstones.has(blob)) state.orderDeletion(blob, ack.node);
       continue;
     }
+    // Ignore a replica that a pending or delayed deletion could still remove from the server's disk.
     if (fencesDrops && (ack.epoch <= (server.dropped.get(blob) ?? -1) || server.deletions.has(blob))) continue;
     state.addHolder(record, ack.node);
   }
@@ -235,10 +264,11 @@ function applyDropHolder(state: MetaState, command: CommandOf<'drop-holder'>): R
   const { blob, node, incarnation, onlyExcess, asOf } = command;
   const record = state.blobs.get(blob);
   if (record === undefined || !state.isCurrent(node, incarnation)) return done;
+  // The holders have changed since the master decided to drop this replica, so the decision is stale.
   if (asOf > 0 && record.changedAt > asOf) return done;
   const isHolder = record.holders.includes(node);
   if (isHolder && onlyExcess && record.holders.length <= record.replicas) return done;
-  // A report may be wrong, so the last replica is never deleted.
+  // Never delete the last replica, even if it was reported as corrupt. The report may be wrong.
   if (isHolder && record.holders.length === 1) return done;
   state.removeHolder(record, node);
   state.orderDeletion(blob, node);
@@ -254,7 +284,7 @@ function applyDeleted(state: MetaState, { node, incarnation, items }: CommandOf<
 
 function applyJoin(state: MetaState, command: CommandOf<'join'>): Result {
   const old = state.servers.get(command.node);
-  // The same process asks again, because it has missed the response.
+  // The same process is retrying because it missed the response. It keeps its incarnation.
   if (old !== undefined && old.life === command.life && old.up) return { kind: 'joined', incarnation: old.incarnation };
   return { kind: 'joined', incarnation: state.beginLife(command) };
 }
@@ -286,6 +316,7 @@ function applySetReplicas(state: MetaState, { replicas, blobs }: CommandOf<'set-
 
 function applyPurge(state: MetaState, { name, version }: CommandOf<'purge'>): Result {
   const newest = state.newest(name);
+  // The file may have been put again since the master proposed the purge.
   if (newest?.version === version) state.purge(name);
   return done;
 }

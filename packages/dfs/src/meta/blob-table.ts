@@ -1,3 +1,14 @@
+// The table of all blobs in the metadata. A blob is the content of one version of a file, and its "holders" are the
+// servers that store it according to the log. `MetaState` changes the table, and the master reads it to plan repairs.
+//
+// There may be millions of blobs. As objects, they would cost three times the memory and garbage collection time. So
+// each blob has a numbered "slot" in typed arrays, and a `BlobRecord` object is built only when somebody asks for it.
+// The arrays are split into copy-on-write chunks, so that a snapshot can be read while the table changes. tables.ts has
+// these building blocks.
+//
+// A blob does not store its own list of holders. It belongs to a `BlobGroup` of blobs with the same holders and the
+// same replication factor, and stores only the order of the holders, as a number (holder-order.ts). There are few
+// groups, so removing a lost server or finding the blobs that lack replicas does not have to visit every blob.
 import { defined, invariant } from '@grp/core';
 import type { BlobId, Details, ServerId } from '../model.ts';
 import { canonicalOrder, decodeOrder, encodeOrder, orderedMax } from './holder-order.ts';
@@ -18,26 +29,30 @@ import {
 
 const idWords = 4;
 const sha256Words = 8;
-/** The 32-bit words of one record: id, SHA-256, and three doubles. */
+/** The size of one record in 32-bit words: the id, the SHA-256, and the three doubles of `field`. */
 const recordWords = idWords + sha256Words + 6;
-/** Where the doubles of a record begin, counted in doubles. */
+/** The offset of a record's first double, counted in doubles. */
 const numbersAt = (idWords + sha256Words) / 2;
 const field = { version: 0, bytes: 1, at: 2 } as const;
-/** Three holders have six orders. Their lists are shared, because the table of requests keeps one for each recent put. */
+/**
+ * A group caches its list of holders for this many orders, which covers all orders of three holders. Sharing the lists
+ * saves memory, because the table of requests keeps the list of every recent put.
+ */
 const sharedOrders = 6;
 
-/** The holders of a blob. Creating this takes a fifth of the time of the whole record. */
+/** The part of a blob's record that concerns its replicas. It is five times faster to build than the whole record. */
 export type BlobCopies = Pick<BlobRecord, 'blob' | 'bytes' | 'holders' | 'replicas' | 'version' | 'changedAt'>;
 
-/** The records of some blobs. */
+/** The records of `chunkSlots` consecutive slots. */
 interface Chunk {
   readonly words: Uint32Array;
+  /** A view of the same memory as `words`, for the fields that are doubles. */
   readonly numbers: Float64Array;
-  /** 1 + the slot of the name. 0: the slot is free. */
+  /** For each blob, 1 + the slot of its file's name in the `NameTable`. 0 marks a free slot. */
   readonly names: Uint32Array;
-  /** Undefined: none of them has attributes. */
+  /** Undefined until a blob in this chunk has attributes. */
   attributes: Texts | undefined;
-  /** Authors and parts. Most files have none. */
+  /** The author and parts of each blob. Most blobs have neither. */
   readonly details: (Details | undefined)[];
 }
 
@@ -57,9 +72,11 @@ function copyOf(chunk: Chunk | undefined): Chunk {
  * entry can change the holders in a thousand chunks.
  */
 interface Holding {
+  /** The index of each blob's group in `BlobTable.#groups`. */
   readonly groups: Uint32Array;
   /** The order of each blob's holders: see `holder-order.ts`. */
   readonly orders: Float64Array;
+  /** The log position at which each blob's holders last changed, not counting changes to its whole group. */
   readonly changedAt: Float64Array;
 }
 
@@ -72,56 +89,57 @@ function copyOfHolding(holding: Holding | undefined): Holding {
 }
 
 /**
- * Blobs with the same set of holders and the same replication factor. There are few groups, so a lost server changes
- * the holders of a million blobs at once. Its groups are not merged with those that already have the remaining holders,
- * because that would touch every blob. They disappear as the repair empties them.
+ * Blobs with the same set of holders and the same replication factor. When a server is lost, its groups are not merged
+ * with the groups that already have the remaining holders, because that would touch every blob. So several groups can
+ * have the same holders, until the repair has emptied them.
  */
 export interface BlobGroup {
-  /** The order of this list means nothing. Each blob has its own order. */
+  /** The order of this list is irrelevant, because each blob stores its own order. */
   readonly holders: readonly ServerId[];
   readonly replicas: number;
-  /** When the holders of the whole group last changed. Those of a single blob may have changed later. */
+  /** The log position at which the group last lost a server, or 0. This is a lower bound for its blobs' `changedAt`. */
   readonly changedAt: number;
-  /** One of its blobs. The others follow in a ring. */
+  /** The blob that has been in the group the longest. The other blobs follow it in a circular list. */
   first: Slot | undefined;
   count: number;
 }
 
 interface StoredGroup extends BlobGroup {
-  /** The holders when the group was created. The orders of its blobs refer to this list, so they survive a lost server. */
+  /** The holders when the group was created. Order numbers refer to this list, so they survive the loss of a server. */
   readonly originalHolders: readonly ServerId[];
-  /** The holders in each of the first `sharedOrders` orders, once a blob has needed them. */
+  /** The cached lists of holders, indexed by order number. See `sharedOrders`. */
   lists: (readonly ServerId[])[] | undefined;
 }
 
-/**
- * The records of all blobs, by id. There may be millions of them, and as objects they would take three times the memory and
- * time of the garbage collector. So their numbers and hashes are in arrays, and `get` makes an object of them.
- */
+/** The records of all blobs, by id. Every read builds a new record object. */
 export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   readonly #names: NameTable;
   readonly #chunks = new Chunks(copyOf);
   readonly #holdings = new Chunks(copyOfHolding);
   readonly #free: Slot[] = [];
+  /** The number of slots that were ever used, including those in `#free`. */
   #slotCount = 0;
+  /** Finds a blob's slot. Ids are random, so the first word of an id serves as its hash. */
   readonly #index = new SlotIndex();
   readonly #groups: StoredGroup[] = [];
   readonly #freeGroups: number[] = [];
+  /** Maps the `keyOf` of a group to its index in `#groups`. If several groups have the same key, only one is here. */
   readonly #groupKeys = new Map<string, number>();
+  /** Links the blobs of each group. */
   readonly #rings = new Rings();
-  /** The blob that was looked up last. A command asks for the same one several times. */
+  /** Caches the latest lookup, because a command asks for the same blob several times. */
   #last: BlobId | undefined;
   #lastSlot: Slot | undefined;
-  /** The group that a blob has entered last. The next one usually enters it, too. */
+  /** The group that a blob entered most recently. The next blob usually enters the same group. */
   #lastGroup: number | undefined;
-  /** Blobs with fewer holders than wanted. */
+  /** The number of blobs with fewer holders than their replication factor. */
   deficientCount = 0;
-  /** Blobs with more holders than wanted. */
+  /** The number of blobs with more holders than their replication factor. */
   excessCount = 0;
-  /** The length of all attributes. */
+  /** The total size of all attributes, in bytes of UTF-8. */
   textBytes = 0;
 
-  /** @param names has the names of the files of all blobs */
+  /** @param names the table of file names, which is shared with the `FileTable` */
   constructor(names = new NameTable()) {
     this.#names = names;
   }
@@ -142,7 +160,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   slotOf(blob: BlobId): Slot | undefined {
     if (blob === this.#last) return this.#lastSlot;
     const id = wordsOf(blob);
-    const slot = this.#index.find(id[0], (one) => this.#isAt(one, id));
+    const slot = this.#index.find(id[0], (one) => this.#hasId(one, id));
     this.#last = blob;
     this.#lastSlot = slot;
     return slot;
@@ -164,7 +182,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return hexAt(this.#chunks.of(slot).words, (slot % chunkSlots) * recordWords + idWords, sha256Words);
   }
 
-  /** All groups with blobs. */
+  /** Returns the groups that are not empty. */
   groups(): readonly BlobGroup[] {
     return this.#groups.filter(({ count }) => count > 0);
   }
@@ -175,8 +193,8 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
   }
 
   /**
-   * The blobs of a group, in the order in which they entered it. If `after` is in the group, starts behind it and wraps
-   * around.
+   * Yields all blobs of a group, in the order in which they entered it. If the blob `after` is in the group, starts
+   * with its successor and wraps around.
    */
   *blobsOf(group: BlobGroup, after?: BlobId): Generator<BlobCopies> {
     const isResumed = after !== undefined && this.groupOf(after) === group;
@@ -187,7 +205,10 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     }
   }
 
-  /** The versions that own the parts with these prefixes. It scans all blobs, because only reports of losses need it. */
+  /**
+   * Yields the versions whose parts have one of these prefixes. This scans all blobs, which is acceptable because only
+   * reports of lost files need it.
+   */
   *ownersOf(prefixes: ReadonlySet<string>): Generator<BlobRecord> {
     for (let first = 0; first < this.#slotCount; first += chunkSlots) {
       const { details, names } = this.#chunks.of(first);
@@ -199,22 +220,23 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     }
   }
 
-  /** Adds a record, or replaces the one with the same id. Returns the list of holders that is kept. */
+  /** Adds a record, or replaces the record with the same id. Returns the table's possibly shared list of holders. */
   set(record: BlobRecord): readonly ServerId[] {
     const known = this.slotOf(record.blob);
     const slot = known ?? this.#free.pop() ?? this.#slotCount++;
+    // `slotOf` has just cached this blob, possibly as missing.
     this.#lastSlot = slot;
     const chunk = this.#chunks.changeable(slot);
     const index = slot % chunkSlots;
     writeHex(record.blob, chunk.words, { from: index * recordWords, words: idWords });
     writeHex(record.sha256, chunk.words, { from: index * recordWords + idWords, words: sha256Words });
-    this.#describe(slot, record);
+    this.#writeFields(slot, record);
     const { author, parts, attributes } = record;
     if (attributes !== undefined) chunk.attributes ??= new Texts();
     this.textBytes -= attributeBytes(chunk, slot);
     chunk.attributes?.set(slot, attributes);
     this.textBytes += attributeBytes(chunk, slot);
-    // A chunk without details needs no memory for them.
+    // Avoid writing undefined over undefined, so that the array stays empty in a chunk without details.
     const details = (author ?? parts) === undefined ? undefined : defined({ author, parts });
     if (details !== chunk.details[index]) chunk.details[index] = details;
     if (known === undefined) this.#index.add(this.#firstWordAt(slot), slot);
@@ -222,7 +244,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return this.#enterGroup(slot, record);
   }
 
-  /** Adds a record that is not there yet. Returns its slot. */
+  /** Adds a new blob straight from the bytes of a snapshot, and returns its slot. */
   addPlain(file: PlainFile): Slot {
     this.#last = this.#lastSlot = undefined;
     const slot = this.#free.pop() ?? this.#slotCount++;
@@ -231,15 +253,18 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     let at = (slot % chunkSlots) * recordWords;
     for (let word = 0; word < idWords; word++) chunk.words[at++] = wordIn(encoded, blobAt + 4 * word);
     for (let word = 0; word < sha256Words; word++) chunk.words[at++] = wordIn(encoded, sha256At + 4 * word);
-    if (attributesAt !== undefined) (chunk.attributes ??= new Texts()).setBytes(slot, encoded, attributesAt);
+    if (attributesAt !== undefined) {
+      chunk.attributes ??= new Texts();
+      chunk.attributes.setBytes(slot, encoded, attributesAt);
+    }
     this.textBytes += attributeBytes(chunk, slot);
-    this.#describe(slot, file);
+    this.#writeFields(slot, file);
     this.#index.add(this.#firstWordAt(slot), slot);
     this.#enterGroup(slot, file);
     return slot;
   }
 
-  /** Changes the holders of one blob. */
+  /** Changes the holders of one blob, by moving it to the matching group. */
   setHolders(blob: BlobId, holders: readonly ServerId[], changedAt: number): void {
     const slot = this.slotOf(blob);
     if (slot === undefined) return;
@@ -247,17 +272,16 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     this.#enterGroup(slot, { holders, replicas, changedAt });
   }
 
-  /**
-   * The replicas of this server no longer count. The time depends on the number of groups, not on that of the blobs.
-   */
+  /** Removes a server from the holders of all blobs. This visits only the groups, not the blobs. */
   removeServer(server: ServerId, changedAt: number): void {
     for (const [number, group] of this.#groups.entries()) {
       if (group.count === 0 || !group.holders.includes(server)) continue;
       this.#forgetKey(number);
-      this.#tally(group, -group.count);
+      this.#adjustCounts(group, -group.count);
+      // Replace the group instead of modifying it, because a snapshot in progress may still read the old object.
       const changed = withoutServer(group, server, changedAt);
       this.#groups[number] = changed;
-      this.#tally(changed, changed.count);
+      this.#adjustCounts(changed, changed.count);
       if (!this.#groupKeys.has(keyOf(changed))) this.#addKey(number);
     }
   }
@@ -276,12 +300,13 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     this.#free.push(slot);
   }
 
-  /** The records whose holders fulfil a condition, and whose id is after `after` and not after `through`. */
+  /** Yields the records whose holders satisfy `isWanted`, and with `after` < id ≤ `through`. This scans all slots. */
   *where(
     isWanted: (holders: readonly ServerId[]) => boolean,
     // 'g' sorts after every hexadecimal id.
     { after = '', through = 'g' }: { readonly after?: BlobId; readonly through?: BlobId } = {},
   ): Generator<BlobRecord> {
+    // Filter by the id's first word and by group before building a record, which is the expensive step.
     const [first, last] = [firstWord(after, 0), firstWord(through, 0xffff_ffff)];
     const areWanted = this.#groups.map(({ holders }) => isWanted(holders));
     for (let from = 0; from < this.#slotCount; from += chunkSlots) {
@@ -292,7 +317,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     }
   }
 
-  /** Whether any file has a version with this number and with content. It scans all blobs. */
+  /** Whether any blob has this version number. This scans all slots. */
   hasVersion(version: number): boolean {
     for (let from = 0; from < this.#slotCount; from += chunkSlots) {
       const { names, numbers } = this.#chunks.of(from);
@@ -323,14 +348,15 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     for (const [blob, record] of this) action(record, blob, this);
   }
 
-  /** All present records, by their slots. Later changes of the table do not affect them. */
+  /** Returns a function that reads the record in a slot as it is now, unaffected by later changes to the table. */
   capture(): (slot: Slot) => BlobRecord {
     const [chunkOf, holdingOf] = [this.#chunks.capture(), this.#holdings.capture()];
     const all = { groups: [...this.#groups], name: this.#names.capture() };
     return (slot) => recordAt(chunkOf(slot), holdingOf(slot), slot, all);
   }
 
-  #describe(slot: Slot, { name, version, bytes, at }: BlobRecord | PlainFile): void {
+  /** Writes the name and the numeric fields of a record. */
+  #writeFields(slot: Slot, { name, version, bytes, at }: BlobRecord | PlainFile): void {
     const chunk = this.#chunks.changeable(slot);
     const from = numbersOf(slot);
     chunk.numbers[from + field.version] = version;
@@ -339,6 +365,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     chunk.names[slot % chunkSlots] = 1 + this.#names.add(name);
   }
 
+  /** Adds a blob to the group for its holders, which is created if necessary. Returns the blob's list of holders. */
   #enterGroup(
     slot: Slot,
     { holders, replicas, changedAt }: Pick<BlobRecord, 'holders' | 'replicas' | 'changedAt'>,
@@ -360,10 +387,11 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     holding.changedAt[slot % chunkSlots] = changedAt;
     group.first = this.#rings.add(slot, group.first);
     group.count++;
-    this.#tally(group, 1);
+    this.#adjustCounts(group, 1);
     return holdersInOrder(group, order);
   }
 
+  /** Returns the index of a group with these holders, if one is found. They must be in canonical order. */
   #groupWith(holders: readonly ServerId[], replicas: number): number | undefined {
     const last = this.#lastGroup === undefined ? undefined : this.#groups[this.#lastGroup];
     const isLast =
@@ -375,19 +403,21 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return isLast ? this.#lastGroup : this.#groupKeys.get(keyOf({ holders, replicas }));
   }
 
+  /** Takes a blob out of its group, and returns that group. The index of an empty group is freed for reuse. */
   #leaveGroup(slot: Slot): BlobGroup {
     const number = this.#groupAt(slot);
     const group = this.#groups[number] as BlobGroup;
     group.first = this.#rings.remove(slot, group.first);
     group.count--;
-    this.#tally(group, -1);
+    this.#adjustCounts(group, -1);
     if (group.count > 0) return group;
     this.#forgetKey(number);
     this.#freeGroups.push(number);
     return group;
   }
 
-  #tally({ holders, replicas }: BlobGroup, count: number): void {
+  /** Updates `deficientCount` and `excessCount` when `count` blobs enter a group, or leave it if it is negative. */
+  #adjustCounts({ holders, replicas }: BlobGroup, count: number): void {
     if (holders.length < replicas) this.deficientCount += count;
     if (holders.length > replicas) this.excessCount += count;
   }
@@ -416,7 +446,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     };
   }
 
-  #isAt(slot: Slot, id: readonly number[]): boolean {
+  #hasId(slot: Slot, id: readonly number[]): boolean {
     const { words } = this.#chunks.of(slot);
     const from = (slot % chunkSlots) * recordWords;
     for (let word = 0; word < idWords; word++) if (words[from + word] !== id[word]) return false;
@@ -443,7 +473,8 @@ function emptyGroup(holders: readonly ServerId[], replicas: number): StoredGroup
 
 function withoutServer(group: StoredGroup, server: ServerId, changedAt: number): StoredGroup {
   const holders = group.holders.filter((holder) => holder !== server);
-  // All blobs of such a large group have the order 0, and no other order of its original list could be stored exactly.
+  // With more than `orderedMax` holders, order numbers would not be exact. All blobs of such a group have the order 0,
+  // so the list that the orders refer to can safely be replaced.
   const originalHolders = group.originalHolders.length > orderedMax ? holders : group.originalHolders;
   return { ...group, holders, originalHolders, lists: undefined, changedAt };
 }
@@ -461,18 +492,18 @@ function decodeHolders({ holders, originalHolders }: StoredGroup, order: number)
 }
 
 function keyOf({ holders, replicas }: Pick<BlobGroup, 'holders' | 'replicas'>): string {
-  // Each id has its length in front, so that it can contain any character.
+  // Each server id is prefixed with its length, so that the key is unambiguous whatever characters the ids contain.
   let key = String(replicas);
   for (const holder of holders) key += ` ${holder.length} ${holder}`;
   return key;
 }
 
-/** Where the numbers of a record begin in its chunk. */
+/** Returns the index in `Chunk.numbers` of a record's first double. */
 function numbersOf(slot: Slot): number {
   return ((slot % chunkSlots) * recordWords) / 2 + numbersAt;
 }
 
-/** The records of a chunk that are in a wanted group, and whose id begins with a word from `first` to `last`. */
+/** Returns the indices of a chunk's blobs that are in a wanted group and whose id's first word is in `first`…`last`. */
 function indicesIn(
   { words, names }: Chunk,
   { groups }: Holding,
@@ -517,6 +548,7 @@ function recordAt(
   };
 }
 
+/** Returns the first 32 bits of an id, or `otherwise` for a bound such as 'g' that is not hexadecimal. */
 function firstWord(blob: BlobId, otherwise: number): number {
   const word = Number.parseInt(blob.slice(0, 8).padEnd(8, '0'), 16);
   return Number.isNaN(word) ? otherwise : word;

@@ -1,3 +1,12 @@
+// The commands of the metadata log and their results, in the wire format of `proto/grp/dfs/v1/log.proto`. The request
+// service and the master propose commands, several to an entry, and apply.ts executes them. This file also describes
+// entries in words, for people who inspect the log.
+//
+// A "blob" is the content of one attempt to put a file, and its "holders" are the servers that store it according to
+// the log. A "position" is the sequence number of a command. An "epoch" is the position at which a put, copy or
+// deletion was ordered, and a server's "incarnation" is the position of its latest join.
+//
+// A command that needs a format level may be proposed only once the log has that level: see service/levels.ts.
 import {
   blob,
   bool,
@@ -18,18 +27,17 @@ import {
 } from '@grp/core/wire';
 import { encodeAround, ackShape, partsShape } from '../messages.ts';
 
-// Entries of the metadata log and their results, in the wire format of `proto/grp/dfs/v1/log.proto`.
-
+/** An order to delete a server's replica of a blob. */
 export const deletionShape = message({
   blob: hex(1),
-  /** The position of the command that orders the deletion. Replicas from later orders are kept. */
+  /** The position of the command that ordered the deletion. The server keeps a replica with a later epoch. */
   epoch: uint(2),
 });
 
 export type Deletion = ValueOf<typeof deletionShape>;
 
 const commandShape = union({
-  /** A blob becomes the newest version of a file. */
+  /** Makes a blob the newest version of a file. See `commit-put` in messages.ts for the other fields. */
   put: [
     1,
     message({
@@ -41,22 +49,32 @@ const commandShape = union({
       sha256: hex(6),
       acks: list(7, ackShape),
       replicas: uint(8),
-      /** Undefined: as before. The command must always set it. */
+      /**
+       * How many versions the file keeps from now on, or undefined for no change. The cast makes the key mandatory, so
+       * that code which builds this command cannot forget it.
+       */
       keep: optional(uint(9)) as Field<number | undefined>,
       ifVersion: optional(uint(10)),
       ifAbsent: optional(bool(11)),
       at: uint(12),
-      /** If it is set, the servers in the acknowledgements store the content when they apply the entry. */
+      /**
+       * The content of a small file. If it is set, `acks` names the servers that will store it once they apply the
+       * entry, instead of servers that already have it.
+       */
       content: optional(blob(13)),
       author: optional(text(14)),
       attributes: optional(text(15)),
       parts: optional(nested(16, partsShape)),
       partsOf: optional(text(17)),
       partsAt: optional(uint(18)),
-      /** The number of the version, instead of the position. Needs format level 6. */
+      /** The version's number in a backup, which it gets instead of the command's position. Needs format level 6. */
       restoredVersion: optional(uint(19)),
     }),
   ],
+  /**
+   * Removes a file by adding a deletion marker as its newest version. With `erase`, it adds no marker, but deletes that
+   * version for good, or all versions if `erase` is 0.
+   */
   remove: [
     2,
     message({
@@ -70,38 +88,41 @@ const commandShape = union({
       restoredVersion: optional(uint(8)),
     }),
   ],
-  /** An abandoned blob, which will never have a version. The holders may have some of its content. */
+  /** Abandons a blob that has no version, so that it can never get one. `holders` are ordered to delete it. */
   tombstone: [3, message({ blob: hex(1), holders: texts(2) })],
+  /** Records that servers have these blobs on disk. */
   'add-holders': [4, message({ items: list(1, message({ blob: hex(1), ack: nested(2, ackShape) })) })],
-  /** A server's replica stops counting, and the server deletes it. The last replica of a blob is never dropped. */
+  /** Removes a server from a blob's holders, and orders it to delete its replica. Never removes the last holder. */
   'drop-holder': [
     5,
     message({
       blob: hex(1),
       node: text(2),
       incarnation: uint(3),
-      /** True: only drop it if there are too many replicas. False: the replica is bad, so always drop it. */
+      /** If true, the replica is dropped only if the blob has too many. False is used for a bad replica. */
       onlyExcess: bool(4),
-      /**
-       * For blobs that were missing in a report: only if the holders have not changed since this position. 0: always.
-       */
+      /** The command is ignored if the blob's holders have changed after this position. 0 disables the check. */
       asOf: uint(5),
     }),
   ],
-  /** A server has deleted these blobs. */
+  /** Confirms that a server has carried out these deletion orders. */
   deleted: [6, message({ node: text(1), incarnation: uint(2), items: list(3, deletionShape) })],
-  /** A server joins. Its earlier replicas no longer count. */
+  /** Begins a new incarnation of a server. It holds no blobs until it reports them. `life` identifies its process. */
   join: [7, message({ node: text(1), life: text(2), address: text(3), zone: text(4) })],
-  /** A server is declared lost. Its replicas no longer count. */
+  /** Declares a server lost, which removes it from the holders of all blobs. */
   down: [8, message({ node: text(1), incarnation: uint(2) })],
-  /** Deletes a file with all its versions, if its newest one is this deletion marker; otherwise versions beyond the limit. */
+  /**
+   * Deletes a file with all its versions if the newest is a deletion marker, and otherwise only the versions beyond the
+   * file's limit. Ignored unless `version` is still the newest version.
+   */
   purge: [9, message({ name: text(1), version: uint(2) })],
+  /** Replaces the attributes of a version. */
   annotate: [10, message({ name: text(1), version: uint(2), attributes: text(3) })],
-  /** As `down`, and the server leaves the list. Needs format level 4. */
+  /** Like `down`, but also deletes the server's record. Needs format level 4. */
   'forget-server': [11, message({ node: text(1) })],
-  /** Needs format level 5. */
+  /** Changes the replication factor of these blobs. Needs format level 5. */
   'set-replicas': [12, message({ replicas: uint(1), blobs: hexes(2) })],
-  /** The position jumps to this one, unless it is higher. Needs format level 6. */
+  /** Raises the position to at least this value, beyond the versions of a backup to restore. Needs format level 6. */
   advance: [13, message({ position: uint(1) })],
 });
 
@@ -111,9 +132,13 @@ export type CommandOf<Kind extends Command['kind']> = Extract<Command, { kind: K
 
 const resultShape = union({
   committed: [1, message({ version: uint(1), holders: texts(2) })],
+  /** A condition failed. `version` is the file's newest (0 if none), and `deleted` means it is a deletion marker. */
   conflict: [2, message({ version: uint(1), deleted: bool(2) })],
+  /** Too few of a put's acknowledgements are from current incarnations. `valid` lists the servers of those that are. */
   stale: [3, message({ valid: texts(1) })],
+  /** The put's blob cannot be committed, usually because it was abandoned or deleted. */
   tombstoned: [4, message({})],
+  /** The write would exceed a limit of the store. */
   full: [5, message({ problem: text(1) })],
   joined: [6, message({ incarnation: uint(1) })],
   done: [7, message({})],
@@ -126,64 +151,66 @@ interface Many<Item> {
   readonly items: readonly Item[];
 }
 
-// Each item is a union in its own message. Unknown items of newer versions are decoded as undefined.
+// Each item is a union in its own message. A kind that only a newer release knows is decoded as undefined.
 const entryShape = message<Many<object>>({ items: list(1, commandShape as never) });
 const resultsShape = message<Many<object>>({ items: list(1, resultShape as never) });
 
-/** One log entry. */
+/** Encodes commands as one log entry. */
 export function encodeCommands(commands: readonly Command[]): Uint8Array {
   const contentBytes = commands.reduce((sum, one) => sum + (one.kind === 'put' ? (one.content?.length ?? 0) : 0), 0);
   return encodeAround(entryShape, { items: commands }, contentBytes);
 }
 
-/** Undefined: the bytes are no entry, or contain an unknown command. */
+/** Returns the commands of a log entry, or undefined if it is malformed or contains an unknown command. */
 export function decodeCommands(bytes: Uint8Array): readonly Command[] | undefined {
-  return whole(decodeShape(entryShape, bytes)) as readonly Command[] | undefined;
+  return itemsIfAllKnown(decodeShape(entryShape, bytes)) as readonly Command[] | undefined;
 }
 
-/** The results of one entry, in the order of its commands. */
+/** Encodes the results of one entry, in the order of its commands. */
 export function encodeResults(results: readonly Result[]): Uint8Array {
   return encodeShape(resultsShape, { items: results });
 }
 
-/** The results of the commands in one log entry. Undefined: the bytes are invalid. */
+/** Decodes what `DfsMeta.apply` returned. Returns undefined if it is malformed or contains an unknown result. */
 export function decodeResults(bytes: Uint8Array): readonly Result[] | undefined {
-  return whole(decodeShape(resultsShape, bytes)) as readonly Result[] | undefined;
+  return itemsIfAllKnown(decodeShape(resultsShape, bytes)) as readonly Result[] | undefined;
 }
 
-function whole(many: Many<object> | undefined): readonly object[] | undefined {
+function itemsIfAllKnown(many: Many<object> | undefined): readonly object[] | undefined {
   const items = many?.items as readonly (object | undefined)[] | undefined;
   return items === undefined || items.includes(undefined) ? undefined : many?.items;
 }
 
+/** A description shows this many digits of a blob id. */
 const blobDigits = 8;
+/** A description lists at most this many servers or replicas. */
 const namesMax = 8;
 
 /**
- * Describes an entry of the metadata log, with one sentence for each command. Invalid bytes give an empty list. Never
- * throws.
+ * Describes an entry of the metadata log, with one phrase for each command. Returns an empty list for an invalid entry,
+ * and never throws.
  * @param result what `DfsMeta.apply` returned for the entry
- * @returns such as `put report.txt: version 3 on n1, n2, n4`, `replica of 5f3a91c0 on n5` or `n2 joined`
+ * @returns phrases such as `put report.txt: version 3 on n1, n2, n4`, `replica of 5f3a91c0 on n5` or `n2 joined`
  */
 export function describeEntry(entry: Uint8Array, result: Uint8Array): readonly string[] {
   const results = decodeResults(result) ?? [];
-  return (decodeCommands(entry) ?? []).map((command, index) => sentence(command, results[index]));
+  return (decodeCommands(entry) ?? []).map((command, index) => describeCommand(command, results[index]));
 }
 
-function sentence(command: Command, result: Result | undefined): string {
+function describeCommand(command: Command, result: Result | undefined): string {
   switch (command.kind) {
     case 'put':
     case 'remove':
-      return `${command.kind} ${command.name}: ${outcome(result)}`;
+      return `${command.kind} ${command.name}: ${describeResult(result)}`;
     case 'tombstone':
-      return `${short(command.blob)} given up`;
+      return `${shortId(command.blob)} given up`;
     case 'add-holders':
       return command.items
         .slice(0, namesMax)
-        .map(({ blob, ack }) => `replica of ${short(blob)} on ${ack.node}`)
+        .map(({ blob, ack }) => `replica of ${shortId(blob)} on ${ack.node}`)
         .join(', ');
     case 'drop-holder':
-      return `no replica of ${short(command.blob)} on ${command.node}`;
+      return `no replica of ${shortId(command.blob)} on ${command.node}`;
     case 'deleted':
       return `${command.node} deleted ${command.items.length}`;
     case 'join':
@@ -203,7 +230,7 @@ function sentence(command: Command, result: Result | undefined): string {
   }
 }
 
-function outcome(result: Result | undefined): string {
+function describeResult(result: Result | undefined): string {
   if (result === undefined) return 'unknown';
   if (result.kind === 'committed') {
     return `version ${result.version} on ${result.holders.slice(0, namesMax).join(', ')}`;
@@ -211,6 +238,6 @@ function outcome(result: Result | undefined): string {
   return result.kind === 'conflict' ? `conflict with version ${result.version}` : result.kind;
 }
 
-function short(blob: string): string {
+function shortId(blob: string): string {
   return blob.slice(0, blobDigits);
 }

@@ -1,30 +1,40 @@
+// The table of all files in the metadata, which maps each name to its list of versions. `MetaState` owns it.
+//
+// A version either has content (a "blob") or is a deletion marker, which says that the file was removed. To save memory
+// with millions of files, this table stores very little itself. Names are in the `NameTable`, and versions with content
+// are in the `BlobTable`. Both are referred to by "slot", their index in that table. A typical file with one version is
+// a single number here, and `FileRecord` objects are built on demand.
+//
+// Each file has a limit, `keep`, on its number of versions. `add` and `trim` return the versions that exceed it, and
+// the caller deletes their blobs.
 import type { BlobTable } from './blob-table.ts';
 import { Chunks, chunkSlots, Rings, type NameTable, type Slot } from './tables.ts';
 import { keepsAll, type BlobRecord, type FileRecord, type VersionRecord } from './records.ts';
 
 /**
- * The most versions, and parts, of one file that a command deletes, because a node does nothing else meanwhile. The
- * master proposes further commands for the rest.
+ * Limits how many versions of a file one command deletes, because applying a command blocks the event loop. The master
+ * proposes further commands for the rest.
  */
 export const versionsPerCommand = 1_000;
 
-/** A deletion marker, or the slot of the blob's record. */
+/** A deletion marker is stored as its record, and any other version as its slot in the `BlobTable`. */
 type PackedVersion = VersionRecord | Slot;
 
 interface ManyVersions {
   readonly keep: number;
-  /** Later versions are added to the same list, so what was captured before has only the first `count` of them. */
+  /** Oldest first. New versions are appended in place, even if a snapshot in progress shares the array. */
   readonly versions: PackedVersion[];
+  /** The length of `versions` when this object was created. A snapshot reads only this many versions. */
   readonly count: number;
 }
 
 /**
- * A file in the table. Most files have one version, so the slot of its blob is enough: `slot` if the file keeps the
- * default number of versions, and `−1 − slot` if it keeps only one, as objects do.
+ * A file as it is stored. Most files have one version, and are stored as just the slot of its blob: `slot` if the file
+ * keeps the default number of versions, and `−1 − slot` if it keeps only one, as S3 objects without versioning do.
  */
 type PackedFile = ManyVersions | Slot;
 
-/** In snapshots, a file with more versions comes in several records. */
+/** A snapshot splits a file with more versions than this into several records. */
 export const versionsPerRecord = 1_000;
 
 function isMarker(version: PackedVersion | undefined): boolean {
@@ -35,20 +45,24 @@ function slotIn(packed: number): Slot {
   return packed < 0 ? -1 - packed : packed;
 }
 
-/** All files by name, in the order of their creation. The records of their versions are in the table of blobs. */
+/** All files by name, including removed files that are not purged yet. Iterates in the order of their creation. */
 export class FileTable implements ReadonlyMap<string, FileRecord> {
   readonly #names: NameTable;
   readonly #blobs: BlobTable;
   readonly #keepVersions: number;
-  /** By the slots of the names. */
+  /** The files, indexed by the slots of their names. */
   readonly #chunks = new Chunks<(PackedFile | undefined)[]>((chunk) => [...(chunk ?? [])]);
+  /** Links the files in the order of their creation, starting at `#first`. */
   readonly #order = new Rings();
   #first: Slot | undefined;
   size = 0;
-  /** Some file has, or had, more versions than one record of a snapshot. */
+  /**
+   * Whether snapshots need a format that can split records. It is set once a file has more than `versionsPerRecord`
+   * versions, or when the log's format level allows that format, and is never cleared.
+   */
   hasLong = false;
 
-  /** @param keepVersions how many versions a file keeps unless it was put with another number */
+  /** @param keepVersions how many versions a file keeps unless a put sets a different limit */
   constructor({ names, blobs }: { readonly names: NameTable; readonly blobs: BlobTable }, keepVersions: number) {
     this.#names = names;
     this.#blobs = blobs;
@@ -85,20 +99,23 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return found?.version === version ? found : undefined;
   }
 
-  /** The versions of a file, newest first, created one by one. `before`: only those with lower numbers. */
+  /** Yields the versions of a file, newest first. With `before`, yields only the versions with lower numbers. */
   *history(name: string, before?: number): Generator<VersionRecord> {
     const { versions } = this.#manyOf(name);
     const end = before === undefined ? versions.length : this.#positionOf(versions, before);
     for (let index = end - 1; index >= 0; index--) yield this.#versionOf(versions[index] as PackedVersion);
   }
 
-  /** Whether the master has to purge this file: because it was removed, or still has versions beyond the limit. */
+  /**
+   * Whether the master still has to purge this file, because it has more versions than it keeps or because it was
+   * removed. A file that keeps all its versions (`keepsAll`) is not purged after a removal.
+   */
   isPurged(name: string): boolean {
     const { keep, versions } = this.#manyOf(name);
     return versions.length > keep || (keep < keepsAll && isMarker(versions.at(-1)));
   }
 
-  /** Adds a file, or later versions of one. Their blobs must be in the table of blobs. */
+  /** Adds a file from a snapshot, or appends versions to it. Their blobs must already be in the `BlobTable`. */
   extend({ name, versions, keep }: FileRecord): void {
     const known = this.#manyOf(name).versions;
     for (const version of versions) known.push(this.#pack(version));
@@ -110,23 +127,30 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     this.#set(name, { keep, versions: [slot] });
   }
 
-  /** Adds the newest version, whose blob is in the table of blobs. Returns the versions beyond the limit. */
+  /**
+   * Appends a version, whose blob must already be in the `BlobTable`. Returns the old versions that this has pushed
+   * out.
+   * @param keep the file's new limit (default: unchanged)
+   */
   add(name: string, version: VersionRecord, keep?: number): readonly VersionRecord[] {
     const { versions, keep: usual } = this.#manyOf(name);
     versions.push(this.#pack(version));
     return this.trim(name, { keep: keep ?? usual, versions });
   }
 
-  /** Removes the oldest versions beyond the limit, and returns them. If there are very many, some stay for the next call. */
+  /**
+   * Removes the oldest versions beyond the file's limit, and returns them. If there are more than `versionsPerCommand`,
+   * the rest stays for the next call.
+   */
   trim(name: string, { keep, versions }: Omit<ManyVersions, 'count'> = this.#manyOf(name)): readonly VersionRecord[] {
     let first = Math.min(versionsPerCommand, Math.max(0, versions.length - keep));
-    // A deletion marker hides older versions. As the oldest version it is useless.
+    // A deletion marker with no older version hides nothing, so remove it too. The newest version always stays.
     if (keep < keepsAll) while (first < versions.length - 1 && isMarker(versions[first])) first++;
     this.#set(name, { keep, versions: first === 0 ? versions : versions.slice(first) });
     return versions.slice(0, first).map((one) => this.#versionOf(one));
   }
 
-  /** Removes a version that exists. False: it is the only one. */
+  /** Removes a version, which must exist. If it is the file's only version, changes nothing and returns false. */
   removeVersion(name: string, version: number): boolean {
     const { keep, versions } = this.#manyOf(name);
     if (versions.length === 1) return false;
@@ -164,8 +188,8 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   }
 
   /**
-   * All present files, created one by one. Later changes of the tables do not affect them.
-   * @param versionsMax a file with more versions comes in several records
+   * Returns all files as they are now, unaffected by later changes to the tables. The records are built on demand.
+   * @param versionsMax a file with more versions than this is split into several records
    */
   capture(versionsMax = Infinity): Generator<FileRecord> {
     const [first, count, next] = [this.#first, this.size, this.#order.capture()];
@@ -192,6 +216,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return { name, versions: versions.map((one) => (typeof one === 'number' ? blobAt(one) : one)), keep: packed.keep };
   }
 
+  /** Creates or replaces a file, in the most compact form of `PackedFile` that fits. */
   #set(name: string, { keep, versions }: Omit<ManyVersions, 'count'>): void {
     const slot = this.#names.add(name);
     if (versions.length > versionsPerRecord) this.hasLong = true;
@@ -218,7 +243,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return typeof packed === 'number' ? this.#blobs.at(packed) : packed;
   }
 
-  /** How many versions have lower numbers. */
+  /** Returns the index of the first version whose number is at least `version`, by binary search. */
   #positionOf(versions: readonly PackedVersion[], version: number): number {
     let [low, high] = [0, versions.length];
     while (low < high) {
@@ -229,7 +254,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
     return low;
   }
 
-  /** The versions of a file as a list; without a file, an empty one. */
+  /** Returns a file in its list form, however it is stored. A file that does not exist has an empty list. */
   #manyOf(name: string): ManyVersions {
     const packed = this.#packedOf(name);
     if (typeof packed === 'object') return packed;

@@ -1,17 +1,27 @@
-// The sums of buckets, for quotas and for their list. They follow each change, so that a request need not visit files or uploads.
+// Keeps running totals of the bytes in each top-level directory, for the quotas and listings of S3 buckets. A bucket is
+// such a directory. `MetaState` reports every added and dropped version, so that a request never has to scan the files.
+//
+// An unfinished multipart upload is a file under `uploadPrefix`. It owns a directory, with one file for each part.
 import { ownPrefix, uploadPrefix } from '../names.ts';
 import type { VersionRecord } from './records.ts';
 
-/** The first directory of a name; for the store's own files, the whole directory. */
+/**
+ * Returns the directory that a file is counted in: `photos/` for `photos/2026/a.jpg`, or '' if the name has no slash.
+ * The store's internal files, such as parts, are counted in their immediate parent directory instead.
+ */
 function folderOf(name: string): string {
   return name.slice(0, 1 + (name.startsWith(ownPrefix) ? name.lastIndexOf('/') : name.indexOf('/')));
 }
 
 type Content = Pick<VersionRecord, 'blob' | 'bytes' | 'parts'>;
 
-/** What a bucket takes: its newest versions, its older ones, and the parts of its unfinished uploads. */
+/**
+ * The space that a bucket uses. `objects` and `bytes` cover the newest version of each object that is not removed,
+ * `olderBytes` all other versions, and `uploadBytes` the parts of unfinished uploads.
+ */
 export type FolderSpace = Readonly<Record<'objects' | 'bytes' | 'olderBytes' | 'uploadBytes', number>>;
 
+/** The size of a version as a client sees it: 0 for a deletion marker, and the total of its parts if it has any. */
 function lengthOf(content: Content | undefined): number {
   return content?.blob === undefined ? 0 : (content.parts?.bytes ?? content.bytes);
 }
@@ -23,18 +33,20 @@ function addTo(sums: Map<string, number>, key: string, bytes: number): void {
 }
 
 /**
- * The length of the content in each directory, and in the unfinished uploads of each bucket.
- *
- * Invariant: the sum of a bucket is that of the directories of parts that its uploads own. The order does not matter. For
- * example, a snapshot may bring a part before its upload, and the upload then adds the whole directory.
+ * Invariant: a bucket's upload total equals the sum of the part directories that its uploads own. This holds in
+ * whatever order the files are added. For example, a snapshot may contain a part before its upload, in which case the
+ * upload adds everything that its directory has so far.
  */
 export class FolderBytes {
+  /** The size of all versions, by directory. */
   readonly #folders = new Map<string, number>();
+  /** The size of the parts of unfinished uploads, by bucket name. */
   readonly #buckets = new Map<string, number>();
-  /** Of the newest versions: their length, and how many are no deletion markers. */
+  /** The size of only the newest versions, by directory. */
   readonly #newestBytes = new Map<string, number>();
+  /** The number of files whose newest version is not a deletion marker, by directory. */
   readonly #fileCounts = new Map<string, number>();
-  /** By the prefix of their parts. */
+  /** The unfinished uploads, by the directory of their parts. */
   readonly #uploads = new Map<string, { readonly bucket: string; readonly version: number }>();
 
   bytesIn(folder: string): number {
@@ -47,7 +59,10 @@ export class FolderBytes {
     return { objects, bytes, olderBytes: this.bytesIn(folder) - bytes, uploadBytes: this.#buckets.get(bucket) ?? 0 };
   }
 
-  /** The newest version of a file has changed. Undefined: there was, or is, no such file. */
+  /**
+   * Records that a file's newest version has changed. `before` is undefined for a new file, and `after` is undefined
+   * for a deleted one. The caller must also report the versions themselves to `add` or `drop`.
+   */
   replaceNewest(name: string, before: Content | undefined, after: Content | undefined): void {
     const folder = name.startsWith(ownPrefix) ? '' : folderOf(name);
     if (folder === '') return;
@@ -61,6 +76,7 @@ export class FolderBytes {
     if (parts === undefined || !name.startsWith(uploadPrefix)) return;
 
     const [bucket = ''] = name.slice(uploadPrefix.length).split('/', 1);
+    // If an earlier version of the upload owns the same directory, avoid counting the parts twice.
     this.#endUpload(parts.prefix);
     this.#uploads.set(parts.prefix, { bucket, version });
     addTo(this.#buckets, bucket, this.bytesIn(parts.prefix));
@@ -72,7 +88,7 @@ export class FolderBytes {
     if (parts !== undefined && this.#uploads.get(parts.prefix)?.version === version) this.#endUpload(parts.prefix);
   }
 
-  /** Counts a file with one version and without parts. */
+  /** A shortcut for `add` and `replaceNewest`, for a new file with one version and no parts. */
   addPlain(name: string, bytes: number): void {
     this.#count(name, bytes);
     this.replaceNewest(name, undefined, { blob: '', bytes });

@@ -1,19 +1,24 @@
-// Stores the order of a blob's holders as a single number. Blobs with the same holders can then share one group, whatever
-// the order in which their servers got them. The order matters because the master verifies the newest holder first.
+// Encodes the order of a blob's holders (the servers that store it) as a single number. Blobs with the same holders can
+// then share one group in blob-table.ts, whatever the order in which the servers received them. The order must be
+// preserved because the master verifies the newest holder first.
 //
-// The number is a Lehmer code: its digits, lowest first, say which of the remaining servers comes next. For example, with
-// the servers [a, b, c], the order [c, b, a] has the digits 2 (of 3), 1 (of 2) and 0 (of 1), which gives 2 + 3 × 1 = 5.
+// The number is a Lehmer code: its digits, lowest first, say which of the remaining servers comes next. For example,
+// with the servers [a, b, c], the order [c, b, a] has the digits 2 (of 3), 1 (of 2) and 0 (of 1), which gives 2 + 3 × 1
+// = 5.
 import type { ServerId } from '../model.ts';
 
-/** A double can number all orders of this many servers, because 18! is less than 2⁵³. The replication factor is at most 16. */
+/** The most servers whose orders a double can number exactly: 18! < 2⁵³. The replication factor is at most 16. */
 export const orderedMax = 18;
 
-/** The list that orders refer to. A list that is too long to number its orders stays as it is, so its order is always 0. */
+/**
+ * Returns the sorted list that order numbers refer to. A list of more than `orderedMax` holders is returned unsorted,
+ * so that its order number is 0.
+ */
 export function canonicalOrder(holders: readonly ServerId[]): readonly ServerId[] {
   return holders.length > orderedMax ? holders : holders.toSorted();
 }
 
-/** The number of the order in which `holders` lists some or all of `servers`. */
+/** Returns the number of the order in which `holders` lists some or all of `servers`. */
 export function encodeOrder(servers: readonly ServerId[], holders: readonly ServerId[]): number {
   const remaining = [...servers];
   let order = 0;
@@ -27,7 +32,7 @@ export function encodeOrder(servers: readonly ServerId[], holders: readonly Serv
   return order;
 }
 
-/** All of `servers` in the given order. Those that `encodeOrder` did not get as holders come last. */
+/** Returns all of `servers` in the given order. Servers that were not among the encoded holders come last. */
 export function decodeOrder(servers: readonly ServerId[], order: number): readonly ServerId[] {
   if (order === 0) return servers;
   const ordered = [...servers];

@@ -1,3 +1,12 @@
+// The metadata of the file store, as the state machine of a replicated log. The metadata records which files exist,
+// which versions they have, and which servers (the "holders") store the content of each version (its "blob"). The
+// content itself is on the file servers. PROTOCOL.md describes the whole protocol.
+//
+// The log calls `DfsMeta` to apply entries and to take and restore snapshots. The class delegates the work:
+// - commands.ts decodes an entry into commands, and encodes their results.
+// - apply.ts decides what each command does.
+// - state.ts holds the state, which the request service and the master read through `DfsMeta.state`.
+// - snapshot.ts writes and reads snapshots.
 import { invariant } from '@grp/core';
 import { checkValue, guarded, is, warn, type SizedState } from '@grp/core/edge';
 import { joined } from '@grp/core/wire';
@@ -10,23 +19,28 @@ import { safeRules, type MetaRules } from './records.ts';
 import { captureState, SnapshotRestorer } from './snapshot.ts';
 import { MetaState } from './state.ts';
 
-/** A start applies fewer changes in about a second. */
+/** `isSnapshotDue` ignores fewer changes than this, because a starting node replays them in about a second. */
 const snapshotChangesMin = 250_000;
 const isWhole = is.whole();
 
 /**
- * The metadata as the state machine of a replicated log: names, versions, holders, and the incarnations of the servers.
- * The same entries at the same indices give the same results and the same snapshot on every node.
+ * The metadata of a file store, as the state machine of a replicated log. It records the files, their versions, the
+ * file servers, and which servers store each version. It is deterministic: the same entries at the same indices give
+ * the same results and the same snapshot on every node.
  */
 export class DfsMeta {
-  /** The size of the metadata and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  /**
+   * Estimates the memory that the metadata uses and that a new entry would add. The leader of the log uses it to refuse
+   * writes that would not fit into the memory of its servers.
+   */
   readonly sized: SizedState = sizedMeta(() => this.#state);
   readonly #config: MetaConfig;
   readonly #rules: MetaRules;
   readonly #listeners = new Set<() => void>();
   #state: MetaState;
+  /** The restore in progress, between the first and the last call of `restorePiece`. */
   #restorer: SnapshotRestorer | undefined;
-  /** The commands since the last snapshot. One with several blobs counts for each. */
+  /** The number of commands since the last snapshot. A command with a list of `items` counts once per item. */
   #changeCount = 0;
 
   /** @throws GrpError CONFIG_INVALID */
@@ -38,41 +52,46 @@ export class DfsMeta {
     this.#state = new MetaState(this.#config, this.#rules);
   }
 
-  /** The present state, for reading only. `restore` replaces the object. */
+  /** The current state, for reading only. Do not keep the object, because a restore or `setLimits` replaces it. */
   get state(): MetaState {
     return this.#state;
   }
 
-  /** Whether the store has never had a name. A removed file leaves a request or a tombstone. */
+  /**
+   * Whether the store has never had a file. A store whose files were all deleted is not unused: it still has remembered
+   * requests or tombstones (records of deleted content).
+   */
   get isUnused(): boolean {
     const { files, requests, tombstones, tombstoneFloor } = this.#state;
     return files.size + requests.size + tombstones.size + tombstoneFloor === 0;
   }
 
-  /** The format level that a release must read to restore a snapshot of the present state. */
+  /** The format level that a release must support to restore a snapshot of the current state. */
   get level(): number {
     return this.#state.hasDetails || this.#state.files.hasLong ? 2 : 1;
   }
 
   /**
-   * Whether the log should take a snapshot, although it has few entries. A server that joins reports all its replicas
-   * in few bytes, and each later start would spend more time on these entries than on the snapshot. While many replicas
-   * are missing, the reports have not ended, and a snapshot would only slow them down.
+   * Whether the log should take a snapshot now, even if it has few entries. A joining server reports all its replicas
+   * in entries that are small but slow to apply, so every later start would take longer to replay them than to restore
+   * a snapshot. Returns false while more than 1% of the blobs lack replicas, because the reports are probably still
+   * arriving and a snapshot would slow them down.
    */
   get isSnapshotDue(): boolean {
     const { size, deficientCount } = this.#state.blobs;
     return this.#changeCount >= Math.max(snapshotChangesMin, size / 2) && deficientCount <= size / 100;
   }
 
-  /** Call it when the log applies the entry that raises its format level. */
+  /** Call this when the log applies the entry that raises its format level. */
   raiseLevel(level: number): void {
     checkValue('raiseLevel', 'level', level, isWhole);
-    // This changes only the format of snapshots.
+    // From level 2 on, a snapshot may split a file or server into several records. Commands are not affected.
     if (level >= 2) this.#state.files.hasLong = true;
   }
 
   /**
-   * Replaces the limits. Every node must call it at the same place in the log.
+   * Replaces the limits. Omitted limits return to their defaults. Every node must call this at the same point in the
+   * log, or the nodes would diverge.
    * @throws GrpError CONFIG_INVALID
    */
   setLimits(limits: Partial<MetaConfig>): void {
@@ -80,15 +99,16 @@ export class DfsMeta {
     const { keepVersions, requestsMax } = this.#config;
     Object.assign(this.#config, metaConfig.resolve(limits)); // the state shares this object
     if (keepVersions === this.#config.keepVersions && requestsMax === this.#config.requestsMax) return;
-    // These two decide the layout of tables.
+    // The tables of files and requests are laid out for these two limits, so rebuild the state through a snapshot.
     const restorer = new SnapshotRestorer(new MetaState(this.#config, this.#rules));
     for (const piece of captureState(this.#state)) restorer.push(piece);
     this.#state = restorer.finish();
   }
 
   /**
-   * Applies one entry. Invalid bytes change nothing and give no results. The bytes must not change afterwards, because
-   * small files in them are not copied.
+   * Applies one log entry, and returns the encoded results of its commands. An entry that is malformed or contains an
+   * unknown command changes nothing and has no results. Do not modify `entry` afterwards: the state refers to the
+   * content of small files in it without copying.
    */
   apply(entry: Uint8Array, index: number): Uint8Array {
     checkValue('apply', 'entry', entry, is.bytes);
@@ -96,7 +116,8 @@ export class DfsMeta {
     const state = this.#state;
     const commands = decodeCommands(entry) ?? [];
     const results = commands.map((command) => {
-      // The first command of an entry is at the entry's index, unless longer entries before it have counted further.
+      // Every command gets its own position, which is at least the index of its entry. For example, if entry 10 has
+      // three commands, they get the positions 10 to 12, and the first command of entry 11 gets 13.
       state.position = Math.max(state.position + 1, index);
       this.#changeCount += 'items' in command ? command.items.length : 1;
       return applyCommand(state, command);
@@ -106,31 +127,39 @@ export class DfsMeta {
     return encodeResults(results);
   }
 
+  /** Returns a snapshot of the whole state in one array. For a large store, prefer `snapshotPieces`. */
   snapshot(): Uint8Array {
     return joined([...this.snapshotPieces()]);
   }
 
-  /** The snapshot in pieces of about 50 KB. Later commands may be applied while they are read. */
+  /**
+   * Returns a snapshot in pieces of about 50 KB. It shows the state at the time of this call, even if further entries
+   * are applied while the pieces are read.
+   */
   snapshotPieces(): Iterable<Uint8Array> {
     this.#changeCount = 0;
     return captureState(this.#state);
   }
 
-  /** @throws GrpError DFS_SNAPSHOT_INVALID; the state is then as before */
+  /**
+   * Replaces the state with a snapshot.
+   * @throws GrpError DFS_SNAPSHOT_INVALID, in which case the state is unchanged
+   */
   restore(snapshot: Uint8Array): void {
     this.restorePiece(snapshot, { isFirst: true, isLast: true });
   }
 
   /**
-   * Restores a snapshot from pieces of any size. The state changes with the last one.
-   * @throws GrpError DFS_SNAPSHOT_INVALID; the state is then as before
+   * Restores a snapshot from consecutive pieces of any size. The state is replaced when the last piece arrives.
+   * @throws GrpError DFS_SNAPSHOT_INVALID, in which case the state is unchanged
    */
   restorePiece(piece: Uint8Array, place: { readonly isFirst: boolean; readonly isLast: boolean }): void {
     checkValue('restore', 'the snapshot', piece, is.bytes);
     checkValue('restorePiece', 'place', place, is.recordOf(is.anything));
     const { isFirst, isLast } = place;
     const restorer = isFirst ? new SnapshotRestorer(new MetaState(this.#config, this.#rules)) : this.#restorer;
-    this.#restorer = undefined; // after an invalid piece, the rest is of no use
+    // If `push` throws, this stays undefined, so that the remaining pieces of the invalid snapshot are ignored.
+    this.#restorer = undefined;
     restorer?.push(piece);
     if (!isLast) this.#restorer = restorer;
     if (!isLast || restorer === undefined) return;
@@ -139,17 +168,17 @@ export class DfsMeta {
     for (const listener of this.#listeners) listener();
   }
 
-  /** Calls the listener after every entry and every restore. The returned function removes it. */
+  /** Calls the listener after every entry and every restore. Returns a function that removes the listener. */
   onApplied(listener: () => void): () => void {
     checkValue('onApplied', 'listener', listener, is.function);
-    // An error must not reach the log, which has applied the entry.
+    // A listener's exception must not reach the log, because the entry has already been applied.
     const own = guarded(warn, 'A listener of onApplied', listener);
     this.#listeners.add(own);
     return () => void this.#listeners.delete(own);
   }
 }
 
-/** What holds after every entry, whatever its commands are. */
+/** Checks the invariants that must hold after every entry, whatever its commands were. */
 function assertCounts({ files, blobs, removed, inline, versionCount, deletionCount }: MetaState): void {
   invariant(files.size <= versionCount, 'every file has a version');
   invariant(blobs.size <= versionCount, 'every blob belongs to a version');
@@ -159,12 +188,13 @@ function assertCounts({ files, blobs, removed, inline, versionCount, deletionCou
   invariant(deletionCount >= 0, 'only deletions that were ordered are confirmed');
 }
 
-/** So many commands always fit into one log entry. */
+/** This many `down` commands always fit into one log entry. */
 const commandsMax = 1_000;
 
 /**
- * Log entries that declare every file server lost. When a server returns, it reports its blobs. Until then, no replica
- * counts, so the last one is never deleted.
+ * Returns log entries that declare every file server lost, for a recovery that continues the store from one surviving
+ * node. The metadata then counts no replica until its server joins again and reports it. Otherwise, the survivor could
+ * delete its own replica as surplus, relying on servers that no longer exist.
  */
 export function declareAllDown({ state }: DfsMeta): readonly Uint8Array[] {
   const commands = [...state.servers.values()]

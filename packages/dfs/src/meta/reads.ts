@@ -1,3 +1,10 @@
+// Answers queries from the metadata: lookups, listings and version histories. Nothing here changes the state or talks
+// to other nodes. For a linearizable read, the caller must first make sure that its state is up to date, as the request
+// service does. `answerLocally` is for callers that accept a stale answer.
+//
+// A "blob" is the content of a version, and its "holders" are the servers that store it according to the log. A removed
+// file has a "deletion marker", a version without a blob, as its newest version. The content of a small file is also in
+// the metadata itself ("inline") until its holders have written it: see inline-content.ts.
 import { compareNames, nameAfterAll, ownPrefix } from '../names.ts';
 import type { BlobId, FileServer, FileSummary, Manifest, ServerId, ServerView } from '../model.ts';
 import { failed, type MetaReply, type RequestOf, type MetaRequest } from '../messages.ts';
@@ -9,7 +16,7 @@ export type FreeBytes = ReadonlyMap<ServerId, number>;
 
 const none: FreeBytes = new Map();
 
-/** The servers in this state, and its epoch. */
+/** Returns all known servers, with the state's position in the log as the epoch of the view. */
 export function viewOf(state: MetaState, free: FreeBytes = none): ServerView {
   const servers = [...state.servers.values()].map((server) => serverOf(server, free));
   return { epoch: state.position, servers };
@@ -17,7 +24,7 @@ export function viewOf(state: MetaState, free: FreeBytes = none): ServerView {
 
 const tooOld = failed('DFS_REQUEST_INVALID', 'the file has several parts, which this client cannot read; upgrade it');
 
-/** The response to a lookup: the newest version, or the one that is asked for. */
+/** Answers a lookup of the given version of a file, or of its newest version if none is given. */
 export function lookup(
   state: MetaState,
   { name, version, inlineMax = 0, readsParts }: Omit<RequestOf<'lookup'>, 'kind'>,
@@ -28,11 +35,11 @@ export function lookup(
   if (found.parts !== undefined && readsParts !== true) return tooOld;
   const content = found.parts === undefined && found.bytes <= inlineMax ? state.inline.get(found.blob) : undefined;
   const manifest = state.manifest(name, found);
-  // A reader that has the content asks no file server.
+  // A client that gets the content with the reply needs no servers to read from.
   if (content !== undefined) return { kind: 'found', manifest, holders: [], content };
   const holders = holdersOf(state, found);
-  // After a restart of all servers, replicas count only when they are reported, which takes a while for millions of
-  // them.
+  // After a restart of all servers, a blob has no holder until a server reports it, which takes a while with millions
+  // of blobs. In the meantime, let the client try every server that is up.
   return {
     kind: 'found',
     manifest,
@@ -40,7 +47,7 @@ export function lookup(
   };
 }
 
-/** Content from a log entry that a file server has to store. */
+/** The content of a small file from a log entry, which a file server has to write to its disk. */
 export interface InlineBlob {
   readonly blob: BlobId;
   readonly content: Uint8Array;
@@ -48,12 +55,14 @@ export interface InlineBlob {
 }
 
 /**
- * The content that this server has to store, because the log already counts its replica, or counts no replica at all,
- * as after a restart of all servers.
- * @param isCorrupt whether the server has found its replica corrupt. It then stores the content again, because the repair
- * copies only from servers, and the log may have the last good copy.
- * @param mayBeWrongDisk the server's disk may belong to another store. Content without a replica then stays in the log.
- * Otherwise, the log would drop it after a start with exchanged disks, and it would leave with them.
+ * Returns up to `limit` small files whose content is in the metadata and that the server `node` has to write to its
+ * disk. These are the files that list it as a holder but that it has not confirmed yet, and the files that have no
+ * holder at all, as happens after a restart of all servers.
+ * @param isCorrupt whether the server has found its replica corrupt. It then has to write the content again, because
+ * the repair copies only between servers, and the metadata may have the last good copy.
+ * @param mayBeWrongDisk whether the server's disk may belong to another store. If so, files without a holder are left
+ * out. The metadata would release their content once it is on that disk, and it would be lost when the right disk is
+ * put back.
  */
 export function inlineFor(
   { inline, blobs }: MetaState,
@@ -80,7 +89,7 @@ export function stat(state: MetaState, name: string): MetaReply {
   return { kind: 'found', manifest: state.manifest(name, newest), holders: holdersOf(state, newest) };
 }
 
-/** Files whose names start with `prefix`, without removed ones, in the order of the names' bytes. */
+/** Lists a page of the files whose names start with `prefix`, in UTF-8 byte order. Removed files are left out. */
 export function listFiles(
   state: MetaState,
   { prefix, after, limit }: { readonly prefix: string; readonly after?: string | undefined; readonly limit: number },
@@ -95,16 +104,17 @@ export function listFiles(
   return { kind: 'listed', files, more: false };
 }
 
-/** A page of removed files ends after so many names, because the node does nothing else meanwhile. */
+/** A page of removed files ends after this many names have been scanned, because the scan blocks the event loop. */
 const namesScannedMax = 10_000;
 
-/** `removedAs`: the version of the deletion marker. A page can be empty although it has a `next`. */
 interface RemovedPage {
+  /** `removedAs` is the version number of the file's deletion marker. */
   readonly files: readonly (FileSummary & { readonly removedAs?: number })[];
+  /** The value of `after` for the next page, or undefined at the end. Even an empty page can have a next page. */
   readonly next?: string | undefined;
 }
 
-/** As `listFiles`, for removed files that still have content: each with its last version before the removal. */
+/** Like `listFiles`, but lists the removed files that still have content, each with its last version that has any. */
 export function listRemoved(
   state: MetaState,
   { prefix, after, limit }: Omit<RequestOf<'list'>, 'kind'>,
@@ -112,10 +122,10 @@ export function listRemoved(
 ): RemovedPage {
   const files: RemovedPage['files'][number][] = [];
   let scanned = 0;
-  for (const name of visibleNames(state, prefix, after, true)) {
+  for (const name of visibleNames(state, prefix, after, { withRemoved: true })) {
     if (name === after) continue;
     const { blob, version: removedAs } = state.newest(name) as VersionRecord;
-    // An overdue file was erased, and only waits for its purge.
+    // Skip an overdue file: it was erased, and its versions only remain until the master has purged them.
     for (const record of blob === undefined && !state.overdue.has(name) ? state.files.history(name) : []) {
       if (record.blob === undefined) continue;
       files.push({ ...state.manifest(name, record), removedAs });
@@ -126,8 +136,13 @@ export function listRemoved(
   return { files };
 }
 
-/** The names of files with a prefix, without the store's own. */
-function* visibleNames(state: MetaState, prefix: string, from = prefix, withRemoved = false): Generator<string> {
+/** Yields the names with a prefix, starting at `from`. Jumps over the store's internal files. */
+function* visibleNames(
+  state: MetaState,
+  prefix: string,
+  from = prefix,
+  { withRemoved = false } = {},
+): Generator<string> {
   for (const name of state.namesWith(prefix, from, withRemoved)) {
     if (name.startsWith(ownPrefix)) {
       yield* state.namesWith(prefix, nameAfterAll(ownPrefix) as string, withRemoved);
@@ -137,15 +152,21 @@ function* visibleNames(state: MetaState, prefix: string, from = prefix, withRemo
   }
 }
 
-/** Attributes in one response, in characters. A message has at most 4 MiB. */
+/** A page of `browse` ends once its names and attributes exceed this many characters. A message is limited to 4 MiB. */
 const browsedMax = 500_000;
 
-/** The versions of files as a client of S3 lists them. The time depends on the length of the response, not on that of the bucket. */
+/**
+ * Lists a page of files as S3 does: their newest versions, or all versions with `history`. Names that contain the
+ * delimiter after the prefix are rolled up into a common prefix. For example, with the delimiter `/`, `a/x` and `a/y`
+ * are listed once, as `a/`. The scan jumps over such names, so its time depends on the size of the page and not on the
+ * size of the bucket.
+ */
 export function browse(state: MetaState, request: Omit<RequestOf<'browse'>, 'kind'>): MetaReply {
   const { prefix, after, afterVersion, delimiter = '', limit, history = false } = request;
   const [versions, prefixes]: [Manifest[], string[]] = [[], []];
   let length = 0;
   const isFull = (): boolean => versions.length + prefixes.length >= limit || length > browsedMax;
+  // The inner loop stops at each common prefix, and the outer loop restarts it at the first name behind that prefix.
   for (let from: string | undefined = after ?? prefix; from !== undefined;) {
     let next: string | undefined;
     for (const name of state.namesWith(prefix, from, history)) {
@@ -153,6 +174,7 @@ export function browse(state: MetaState, request: Omit<RequestOf<'browse'>, 'kin
       if (end !== -1) {
         const common = name.slice(0, end + delimiter.length);
         next = nameAfterAll(common);
+        // An earlier page has already covered this common prefix.
         if (after !== undefined && compareNames(common, after) <= 0) break;
         if (isFull()) return { kind: 'browsed', versions, prefixes, more: true };
         prefixes.push(common);
@@ -171,7 +193,7 @@ export function browse(state: MetaState, request: Omit<RequestOf<'browse'>, 'kin
   return { kind: 'browsed', versions, prefixes, more: false };
 }
 
-/** Newest first, deletion markers included. `before`: only those with lower numbers. */
+/** Lists a file's versions, newest first, including deletion markers. With `before`, lists only lower numbers. */
 export function versionsOf(state: MetaState, name: string, limit: number, before?: number): MetaReply {
   const versions: Manifest[] = [];
   for (const record of state.files.history(name, before)) {
@@ -193,8 +215,9 @@ export function serverOf({ id, incarnation, address, zone, up }: ServerRecord, f
 }
 
 /**
- * Serves a read from this node's replica of the metadata, for a store without a majority. The replica may lack the last
- * changes. The holders of a file are not certain then, so the response names every server that can be reached.
+ * Answers a read from this node's copy of the metadata, without needing a majority. The copy may lack the latest
+ * changes, so its lists of holders may be stale. A lookup therefore names all `reached` servers, with the known holders
+ * first. Writes and other requests that need the log get the error DFS_META_NO_QUORUM.
  */
 export function answerLocally(state: MetaState, request: MetaRequest, reached: readonly FileServer[]): MetaReply {
   switch (request.kind) {
@@ -212,15 +235,16 @@ export function answerLocally(state: MetaState, request: MetaRequest, reached: r
     case 'versions':
       return versionsOf(state, request.name, request.limit, request.before);
     case 'rot-report':
-      return { kind: 'done' }; // the log has no majority
+      return { kind: 'done' }; // the report is dropped, because the master may be unreachable
     default:
       return failed('DFS_META_NO_QUORUM', 'this replica is read-only');
   }
 }
 
 /**
- * The log remembers outcomes by request id alone. For example, a photo and its thumbnail are put with one id: the log stores
- * only the photo, and gives both its version. After a snapshot, the only proof is that another file has this version.
+ * Whether the request's id was already used for a different file. The log remembers results by request id alone. So if
+ * a photo and its thumbnail are put with the same id, only the photo is stored, but both puts get its version. The
+ * request service uses this check to report an error instead of that false success.
  */
 export function isIdOfOtherFile({ requests, files, blobs }: MetaState, request: MetaRequest): boolean {
   if (request.kind !== 'commit-put' && request.kind !== 'remove') return false;
@@ -228,6 +252,8 @@ export function isIdOfOtherFile({ requests, files, blobs }: MetaState, request: 
   const isOther = requests.hasOtherName(requestId, name);
   if (isOther !== undefined) return isOther;
 
+  // The table does not know the name, because the result came from a snapshot. The only evidence left is that the
+  // remembered version belongs to some other file.
   const result = requests.get(requestId);
   if (result?.kind !== 'committed' || restoredVersion !== undefined) return false;
   return files.version(name, result.version) === undefined && blobs.hasVersion(result.version);

@@ -1,21 +1,27 @@
+// The records that make up the metadata: files, versions, blobs and file servers. A "blob" is the content of a version,
+// and a "deletion marker" is a version without content, which says that the file was removed. A "position" is the
+// sequence number of a command in the log, and a server's "incarnation" is the position of its latest join.
 import type { BlobId, Details, ServerId } from '../model.ts';
 import type { Result } from './commands.ts';
 
 /** One version of a file. Unless it is a deletion marker, it is also the record of its blob. */
 export interface VersionRecord extends Details {
+  /** The position of the command that created the version, or its original number if it came from a backup. */
   readonly version: number;
   /** Undefined in a deletion marker. */
   readonly blob: BlobId | undefined;
   readonly bytes: number;
   readonly sha256: string;
+  /** The replication factor: how many holders the blob should have. */
   readonly replicas: number;
+  /** The time of the version in Unix milliseconds. */
   readonly at: number;
   /**
-   * Servers that have it, according to the log. Undefined in a deletion marker. Blobs with the same holders share one
-   * list.
+   * The servers that store the blob according to the log. Undefined in a deletion marker. Do not modify the list,
+   * because several blobs may share it.
    */
   readonly holders?: readonly ServerId[];
-  /** In a deletion marker from a backup: the position of its restore, from which its age counts. */
+  /** In a deletion marker from a backup, the position at which it was restored. Its age is measured from there. */
   readonly changedAt?: number;
 }
 
@@ -24,47 +30,50 @@ export interface FileRecord {
   readonly name: string;
   /** Oldest first; never empty. */
   readonly versions: readonly VersionRecord[];
+  /** How many versions the file keeps, including deletion markers. */
   readonly keep: number;
 }
 
-/** A blob that a version has. */
+/** A version that has content, together with the name of its file. */
 export interface BlobRecord extends VersionRecord {
   readonly blob: BlobId;
   readonly name: string;
   readonly holders: readonly ServerId[];
-  /** Position of the last change of `holders`. */
+  /** The position at which `holders` last changed. */
   readonly changedAt: number;
 }
 
 export interface ServerRecord {
   readonly id: ServerId;
   readonly incarnation: number;
-  /** A random id of the process. */
+  /** A random id of the server's process. It distinguishes a retransmitted join from a restart. */
   readonly life: string;
   readonly address: string;
   readonly zone: string;
   up: boolean;
+  /** The total size of the blobs that the server holds. */
   heldBytes: number;
-  /** @deprecated Looks at all blobs each time. Use `MetaState.heldBy`. */
+  /** @deprecated Scans all blobs on every access. Use `MetaState.heldBy`. */
   readonly held: Set<BlobId>;
-  /** The blobs that it must delete, with the positions of the orders. */
+  /** The blobs that the server still has to delete, each with the position at which the deletion was ordered. */
   readonly deletions: Map<BlobId, number>;
   /**
-   * Blobs that other servers have and that this one had to delete, with the position of the last order. Replicas that
-   * were ordered before it do not count, because a late deletion could still remove them.
+   * The blobs that still exist but that this server was ordered to delete, each with the position of the latest such
+   * order. A replica whose put or copy was ordered at or before that position does not make the server a holder again,
+   * because a delayed deletion request could still remove it.
    */
   readonly dropped: Map<BlobId, number>;
 }
 
-/** Rules that the simulator can switch off, to show that its checkers notice the consequences. */
+/** Safety rules that the simulator can switch off, to show that its checkers notice the consequences. */
 export interface MetaRules {
-  /** Acknowledgements with an old incarnation do not count (default true). */
+  /** Ignore acknowledgements from an earlier incarnation of a server (default true). */
   readonly fencesLives: boolean;
-  /** When a server joins or is declared lost, its replicas no longer count (default true). */
+  /** Remove a server from the holders of all blobs when it joins or is declared lost (default true). */
   readonly clearsLives: boolean;
-  /** A replica that was ordered before the server was last told to delete the blob does not count (default true). */
+  /** Ignore a replica that was ordered before the server was last told to delete that blob (default true). */
   readonly fencesDrops: boolean;
-  /** Content of log entries is kept until the servers have stored it (default true). */
+  /** Keep the content of small files from log entries until their holders have it on disk (default true). */
   readonly keepsInline: boolean;
 }
 
@@ -72,29 +81,32 @@ export interface MetaRules {
 export const safeRules: MetaRules = { fencesLives: true, clearsLives: true, fencesDrops: true, keepsInline: true };
 
 /**
- * A file that keeps so many versions keeps its deletion markers, too, and is never purged. Buckets with versions have such
- * files.
+ * The value of `keep` that stands for "keep everything", as used in S3 buckets with versioning. Such a file keeps up to
+ * this many versions, including all deletion markers, and is not purged after its removal.
  */
 export const keepsAll = 100_000;
 
-/** How many replicas on disk a put needs: a majority. */
+/** Returns how many replicas must be on disk before a put can commit: a majority of the replication factor. */
 export function writeQuorumOf(replicas: number): number {
   return Math.floor(replicas / 2) + 1;
 }
 
-/** The result of a request, for retries with the same id. */
+/** The result of a request, which is kept so that a retry with the same id gets the same result. */
 export type Remembered = Extract<Result, { kind: 'committed' | 'conflict' }>;
 
-/** A file of a snapshot that has one version with content, and neither an author nor parts. */
+/**
+ * The most common kind of file in a snapshot: it has a single version, with content but without an author or parts. It
+ * is only partly decoded, which speeds up a restore.
+ */
 export interface PlainFile extends Pick<
   BlobRecord,
   'name' | 'version' | 'bytes' | 'replicas' | 'at' | 'holders' | 'changedAt'
 > {
   readonly keep: number;
-  /** The encoded file. The following fields are positions in it, which cost less than views. */
+  /** The file's bytes in the snapshot. The following fields are offsets into them, which are cheaper than subarrays. */
   readonly encoded: Uint8Array;
   readonly blobAt: number;
   readonly sha256At: number;
-  /** The attributes reach from here to the end. Undefined: there are none. */
+  /** The attributes extend from this offset to the end of `encoded`. Undefined if there are none. */
   readonly attributesAt: number | undefined;
 }

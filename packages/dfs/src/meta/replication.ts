@@ -1,26 +1,35 @@
-// How many replicas the files really have. It only reads the metadata, so every server can tell it without its leader.
+// Summarizes how many replicas the files currently have, for the store's status. It needs only the local copy of the
+// metadata and the list of running servers, so any node can answer without the leader.
 import type { ServerId } from '../model.ts';
 import type { BlobGroup } from './blob-table.ts';
 import type { MetaState } from './state.ts';
 
-/** The replicas of all versions on the servers that run. */
+/** How well the versions of all files are replicated. Only replicas on running servers are counted. */
 export interface Replication {
-  /** The fewest replicas that a readable version has. Absent: there is no such version. */
+  /** The lowest number of replicas of any version that has at least one. Absent if there is no such version. */
   readonly replicasMin?: number;
-  /** Versions with the replication factor 1. */
+  /** The number of versions with a replication factor of 1. */
   readonly single: number;
-  /** Readable versions with fewer replicas than are wanted and possible, without those that were just put. */
+  /**
+   * The number of readable versions that have fewer replicas than their replication factor, although a running server
+   * could take another. Versions that were just put are left out.
+   */
   readonly underReplicated: number;
-  /** Versions without a replica on a running server. */
+  /** The number of versions whose content is neither on a running server nor in the log. */
   readonly unreadable: number;
 }
 
-/** A put succeeds with a majority of its replicas. The others follow within this time. */
+/** A put commits once a majority of its replicas is stored. The other replicas are expected within this time. */
 const completeMs = 5_000;
 
-/** Counts the replicas on these servers. The time depends on the number of groups of blobs, not on that of the blobs. */
+/**
+ * Counts the replicas that the `running` servers hold. It visits each group of blobs with the same holders once, so it
+ * is fast even for millions of blobs.
+ * @param wallMs the current time in Unix milliseconds
+ */
 export function replicationOf({ blobs, inline }: MetaState, running: readonly ServerId[], wallMs: number): Replication {
   const liveOf = (holders: readonly ServerId[]): number => holders.filter((id) => running.includes(id)).length;
+  // The first blob of a group is the one that has been in it the longest.
   const isNew = (group: BlobGroup): boolean => Math.abs(wallMs - blobs.at(group.first as number).at) < completeMs;
   let [replicasMin, single, underReplicated, unreadable] = [Infinity, 0, 0, 0];
   for (const group of blobs.groups()) {
@@ -28,11 +37,11 @@ export function replicationOf({ blobs, inline }: MetaState, running: readonly Se
     const live = liveOf(holders);
     if (replicas === 1) single += count;
     if (live === 0) unreadable += count;
-    // Surplus replicas are deleted soon.
+    // Replicas beyond the replication factor are not counted, because they will soon be deleted.
     else replicasMin = Math.min(replicasMin, live, replicas);
     if (live > 0 && live < Math.min(replicas, running.length) && !isNew(group)) underReplicated += count;
   }
-  // The log itself has the content of these.
+  // A small file is readable without a holder as long as the metadata still has its content.
   if (unreadable > 0) {
     for (const { blob } of inline.entries()) if (liveOf(blobs.copiesOf(blob)?.holders ?? []) === 0) unreadable--;
   }

@@ -1,38 +1,46 @@
+// Remembers the results of the latest puts and removals by request id, which makes retries idempotent: apply.ts returns
+// the remembered result instead of executing a request again. The results are part of the replicated state.
+//
+// The table is a ring buffer with a hash index, and evicts the oldest result when it is full. It keeps 65,536 results
+// by default, which would take four times the memory as a map of objects. So they are stored in typed arrays, which are
+// allocated in chunks as needed. A "slot" is an index into the ring.
 import type { ServerId } from '../model.ts';
 import { chunkSlots, hexAt, SlotIndex, wordsOf } from './tables.ts';
 import type { Remembered } from './records.ts';
 import { fnv1a } from '@grp/core/wire';
 
 const idWords = 4;
+/** An id of this form is packed into four words. Any other id is kept as a string in `#texts`. */
 const packedId = /^[\da-f]{32}$/;
 
 interface Chunk {
+  /** `idWords` words per slot: the packed id, or the hash of an id that cannot be packed. The index uses the first. */
   readonly words: Uint32Array;
   readonly versions: Float64Array;
-  /** A hash of the file's name. 0: unknown, because snapshots do not have it. So no command may depend on it. */
+  /**
+   * A hash of the file's name, or 0 if it is unknown. Snapshots do not contain it, so it differs between nodes and must
+   * not influence the result of a command.
+   */
   readonly names: Uint32Array;
-  /** For a version, its holders. For a conflict, whether the newest version is a deletion marker. */
+  /** For a commit, the servers that held the content. For a conflict, whether the file had been removed. */
   readonly outcomes: (readonly ServerId[] | boolean)[];
 }
 
-/**
- * The outcomes of the last requests, by request id. Every node has 65,536 of them, and as a map of objects they would take four
- * times the memory.
- */
 export class RequestTable {
   readonly #max: number;
-  /** A ring: the oldest outcome is in the slot `#first`. */
+  /** The ring. It has at least one spare slot, because `add` writes the new result before it evicts the oldest. */
   readonly #chunks: (Chunk | undefined)[];
   readonly #index = new SlotIndex();
   /** Ids that are not 32 hexadecimal digits, by slot. */
   readonly #texts = new Map<number, string>();
+  /** The slot of the oldest result. */
   #first = 0;
-  /** Changes with each write of a client. It is not replicated. */
+  /** The number of calls to `add` on this node. The master watches it to notice that clients are writing. */
   addedCount = 0;
-  /** The snapshot that has filled this table may lack outcomes up to this position, also if the limit is higher now. */
+  /** The snapshot that filled this table may lack results up to this log position, even if the table is not full. */
   forgottenInSnapshot = 0;
 
-  /** @param max how many outcomes are kept */
+  /** @param max how many results are kept */
   constructor(max: number) {
     this.#max = max;
     this.#chunks = Array.from({ length: Math.ceil((max + 1) / chunkSlots) });
@@ -51,7 +59,10 @@ export class RequestTable {
     return slot === undefined ? undefined : outcomeAt(this.#chunks, slot);
   }
 
-  /** Whether the id was used for another name. Undefined: the table does not know the name. */
+  /**
+   * Whether the id was used for a file with a different name. Returns false for an unknown id, and undefined if the id
+   * is known but its name is not.
+   */
   hasOtherName(requestId: string, name: string): boolean | undefined {
     const slot = this.#slotOf(requestId);
     if (slot === undefined) return false;
@@ -59,7 +70,7 @@ export class RequestTable {
     return hash === 0 ? undefined : hash !== fnv1a(name) >>> 0;
   }
 
-  /** The id must not be there yet. Forgets the oldest outcome if there are too many. */
+  /** Adds the result for an id that is not in the table yet. Evicts the oldest result if the table is full. */
   add(requestId: string, outcome: Remembered, name?: string): void {
     this.addedCount++;
     const slot = this.#slotAfter(this.size);
@@ -78,7 +89,7 @@ export class RequestTable {
     this.#first = this.#slotAfter(1);
   }
 
-  /** All present outcomes, oldest first, created one by one. Later changes of the table do not affect them. */
+  /** Returns all results as they are now, oldest first, unaffected by later changes to the table. */
   capture(): Generator<readonly [requestId: string, outcome: Remembered]> {
     const chunks = this.#chunks.map((chunk) => chunk && copyOf(chunk));
     const texts = new Map(this.#texts);
@@ -122,6 +133,7 @@ function newChunk(): Chunk {
   };
 }
 
+/** Copies a chunk for `capture`. `names` is not copied, because a snapshot never reads it. */
 function copyOf({ words, versions, names, outcomes }: Chunk): Chunk {
   return { words: words.slice(), versions: versions.slice(), names, outcomes: [...outcomes] };
 }

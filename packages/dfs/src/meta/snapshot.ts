@@ -1,3 +1,12 @@
+// Writes the metadata to a snapshot and restores it, for `DfsMeta`. A store can have millions of files, so both
+// directions work in small pieces and avoid blocking the event loop for long.
+//
+// A snapshot is a single `Snapshot` message of `proto/grp/dfs/v1/log.proto`. Concatenating protobuf messages appends
+// their repeated fields, so each piece is encoded as a message of its own that contains a few items. The order is:
+// header, servers, files, tombstones, results of requests, and the content of small files. The restorer accepts the
+// bytes split at any point, and decodes as many complete fields as it has.
+//
+// Indexes and totals are not stored. They are rebuilt as the records are added to the new `MetaState`.
 import { defined } from '@grp/core';
 import { dfsError } from '../errors.ts';
 import {
@@ -32,8 +41,10 @@ interface StoredVersion extends VersionRecord {
 }
 
 /**
- * 2: there are attributes or parts, which older releases would lose. 3: there are none, but a file with very many versions. In
- * both, further records of a file or server continue the first one.
+ * The snapshot formats that this release can read. An older release refuses a format that it would misread.
+ * - 1: Each file and each server is a single record.
+ * - 2: Versions may have attributes or parts, and a file or server may continue in further records.
+ * - 3: Records may continue as in format 2, but there are no attributes or parts.
  */
 const formats = [1, 2, 3];
 
@@ -86,23 +97,27 @@ const snapshotFields = {
   inline: list(9, inlineShape),
 };
 const snapshotShape = message({ ...snapshotFields, files: list(6, fileShape) });
-/** `restoreFile` decodes each file. */
+/** The same message with the files left encoded, so that `restoreFile` can use its fast path. */
 const restoredShape = message({ ...snapshotFields, files: blobs(6) });
 
 type Snapshot = ValueOf<typeof restoredShape>;
 
-/** Each piece of a snapshot has some of these lists. */
-const nothing = create(snapshotShape);
+/** The base of every piece, which then fills in only its own fields. */
+const empty = create(snapshotShape);
 
-/** Versions, deletions or requests in one piece: about 50 KB. */
+/** The number of versions, deletions, tombstones or requests in one piece, which then has up to about 50 KB. */
 const itemsPerPiece = 256;
+/** The number of small files, of up to 16 KiB each, whose content is in one piece. */
 const inlinePerPiece = 4;
-/** One part of the names is sorted for so many restored requests. The 65,536 of a large snapshot suffice for a million names. */
+/**
+ * A restore sorts one part of the `NameTable` for every this many requests. The 65,536 requests of a large snapshot
+ * then sort 4,096 parts, which is enough for a million names.
+ */
 const requestsPerSort = 16;
 
 /**
- * The present state, in the wire format of `proto/grp/dfs/v1/log.proto`. Later commands may be applied while the pieces
- * are read, because they replace records and do not change them.
+ * Captures the current state, and returns its snapshot as pieces that are encoded on demand. Further commands may be
+ * applied while the pieces are read, because the large tables are copy-on-write and everything else is copied here.
  */
 export function captureState(state: MetaState): Iterable<Uint8Array> {
   const { position, serversChangedAt, tombstoneFloor, hasDetails } = state;
@@ -116,30 +131,31 @@ export function captureState(state: MetaState): Iterable<Uint8Array> {
   const requests = state.requests.capture();
   const inline = Array.from(state.inline.entries(), (waiting) => ({ ...waiting, storedBy: [...waiting.storedBy] }));
   return (function* () {
-    yield encodeShape(snapshotShape, { ...nothing, format, position, serversChangedAt, tombstoneFloor });
+    yield encodeShape(snapshotShape, { ...empty, format, position, serversChangedAt, tombstoneFloor });
     for (const { deletions, dropped, ...server } of servers) {
       for (let from = 0; from === 0 || from < Math.max(deletions.length, dropped.length); from += deletionsMax) {
         const some = (orders: typeof deletions): readonly Deletion[] =>
           orders.slice(from, from + deletionsMax).map(([blob, epoch]) => ({ blob, epoch }));
         const record = { ...server, deletions: some(deletions), dropped: some(dropped) };
-        yield encodeShape(snapshotShape, { ...nothing, servers: [record] });
+        yield encodeShape(snapshotShape, { ...empty, servers: [record] });
       }
     }
     for (const some of inPieces(files, ({ versions }) => versions.length)) {
-      yield encodeShape(snapshotShape, { ...nothing, files: some.map(storedFile) });
+      yield encodeShape(snapshotShape, { ...empty, files: some.map(storedFile) });
     }
     for (const some of inPieces(tombstones)) {
-      yield encodeShape(snapshotShape, { ...nothing, tombstones: some.map(([blob, epoch]) => ({ blob, epoch })) });
+      yield encodeShape(snapshotShape, { ...empty, tombstones: some.map(([blob, epoch]) => ({ blob, epoch })) });
     }
     for (const some of inPieces(requests)) {
-      yield encodeShape(snapshotShape, { ...nothing, requests: some.map(storedRequest) });
+      yield encodeShape(snapshotShape, { ...empty, requests: some.map(storedRequest) });
     }
     for (const some of inPieces(inline, () => itemsPerPiece / inlinePerPiece)) {
-      yield encodeShape(snapshotShape, { ...nothing, inline: some });
+      yield encodeShape(snapshotShape, { ...empty, inline: some });
     }
   })();
 }
 
+/** Splits items into batches. A batch ends as soon as the sizes of its items add up to `itemsPerPiece`. */
 function* inPieces<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number = () => 1): Generator<readonly Item[]> {
   let piece: Item[] = [];
   let size = 0;
@@ -154,9 +170,10 @@ function* inPieces<Item>(items: Iterable<Item>, sizeOf: (item: Item) => number =
   if (piece.length > 0) yield piece;
 }
 
-/** Restores a state from the pieces of a snapshot, which can have any size. */
+/** Fills an empty state from a snapshot. Call `push` with consecutive pieces of any size, and then `finish`. */
 export class SnapshotRestorer {
   readonly #state: MetaState;
+  /** The incomplete field at the end of the bytes so far, which the next piece continues. */
   #rest: Uint8Array = new Uint8Array(0);
   #hasBegun = false;
 
@@ -176,7 +193,8 @@ export class SnapshotRestorer {
     if (!this.#hasBegun && !formats.includes(part.format)) throw invalid(`it has format ${part.format}`);
     this.#hasBegun = true;
     restorePart(this.#state, part);
-    // Requests come after the files. Names are sorted meanwhile, so that `finish` does not block the node for long.
+    // The requests follow the files, so all names are known by the time they arrive. Sorting a few names with each
+    // piece keeps `finish` from blocking the event loop for long.
     this.#state.names.sortParts(Math.ceil(part.requests.length / requestsPerSort));
   }
 
@@ -185,13 +203,14 @@ export class SnapshotRestorer {
     if (!this.#hasBegun || this.#rest.length > 0) throw invalid('its bytes are no snapshot');
     const { names, requests, position } = this.#state;
     names.resumeOrder();
+    // The snapshot's writer may have evicted older results, even if this node's table has room for more.
     requests.forgottenInSnapshot = position - requests.size;
     return this.#state;
   }
 }
 
 function restorePart(state: MetaState, part: Snapshot): void {
-  // A number is in one of the parts; in the others it is 0.
+  // These numbers are set only in the header and decode as 0 in all other parts, so adding them preserves them.
   state.position += part.position;
   state.serversChangedAt += part.serversChangedAt;
   state.tombstoneFloor += part.tombstoneFloor;
@@ -237,7 +256,7 @@ function restoreFile(state: MetaState, encoded: Uint8Array): void {
   const { name, keep, versions } = file;
   if (versions.length === 0) throw invalid('a file has no version');
   const kept = versions.map((stored): VersionRecord => {
-    // Field by field, which takes a fraction of the time of a spread.
+    // Copying field by field is several times faster than a spread.
     const { version, blob, bytes, sha256, replicas, at, holders, changedAt, author, attributes, parts } = stored;
     state.bytes += bytes;
     if (blob === undefined) {
@@ -254,26 +273,28 @@ function restoreFile(state: MetaState, encoded: Uint8Array): void {
 const [blobBytes, sha256Bytes] = [16, 32];
 
 /**
- * Reads the usual kind of file faster than `fileShape`, because it does not turn ids and attributes into text. Undefined: the file
- * is of another kind, or invalid.
+ * The fast path for a file with one version that has content, no author and no parts. Unlike `fileShape`, it does not
+ * convert the blob id, hash and attributes to strings. Returns undefined for any other file and for invalid bytes. The
+ * field numbers must match `fileShape` and `versionShape`.
  */
 function readPlainFile(encoded: Uint8Array): PlainFile | undefined {
   const reader = new ByteReader(encoded);
-  const name = takes(reader, encoded, 1, 2) ? reader.text() : '';
-  const keep = takes(reader, encoded, 2, 0) ? reader.varint() : 0;
-  if (keep === 0 || !takes(reader, encoded, 3, 2) || reader.varint() !== reader.remaining) return undefined;
-  const version = takes(reader, encoded, 1, 0) ? reader.varint() : 0;
-  if (!takes(reader, encoded, 2, 2) || reader.varint() !== blobBytes) return undefined;
+  const name = takeTag(reader, encoded, 1, 2) ? reader.text() : '';
+  const keep = takeTag(reader, encoded, 2, 0) ? reader.varint() : 0;
+  // The first version must extend to the end of the file, which proves that there is no second version.
+  if (keep === 0 || !takeTag(reader, encoded, 3, 2) || reader.varint() !== reader.remaining) return undefined;
+  const version = takeTag(reader, encoded, 1, 0) ? reader.varint() : 0;
+  if (!takeTag(reader, encoded, 2, 2) || reader.varint() !== blobBytes) return undefined;
   const blobAt = reader.skip(blobBytes);
-  const bytes = takes(reader, encoded, 3, 0) ? reader.varint() : 0;
-  if (!takes(reader, encoded, 4, 2) || reader.varint() !== sha256Bytes) return undefined;
+  const bytes = takeTag(reader, encoded, 3, 0) ? reader.varint() : 0;
+  if (!takeTag(reader, encoded, 4, 2) || reader.varint() !== sha256Bytes) return undefined;
   const sha256At = reader.skip(sha256Bytes);
-  const replicas = takes(reader, encoded, 5, 0) ? reader.varint() : 0;
-  const at = takes(reader, encoded, 6, 0) ? reader.varint() : 0;
+  const replicas = takeTag(reader, encoded, 5, 0) ? reader.varint() : 0;
+  const at = takeTag(reader, encoded, 6, 0) ? reader.varint() : 0;
   const holders: string[] = [];
-  while (takes(reader, encoded, 7, 2)) holders.push(reader.text());
-  const changedAt = takes(reader, encoded, 8, 0) ? reader.varint() : 0;
-  const attributesAt = takes(reader, encoded, 10, 2) ? reader.skip(reader.varint()) : undefined;
+  while (takeTag(reader, encoded, 7, 2)) holders.push(reader.text());
+  const changedAt = takeTag(reader, encoded, 8, 0) ? reader.varint() : 0;
+  const attributesAt = takeTag(reader, encoded, 10, 2) ? reader.skip(reader.varint()) : undefined;
   const file = {
     name,
     keep,
@@ -291,8 +312,12 @@ function readPlainFile(encoded: Uint8Array): PlainFile | undefined {
   return reader.whole(file);
 }
 
-/** Passes over the tag of this field, if it is the next one. Fields come in the order of their numbers, and empty ones are left out. */
-function takes(reader: ByteReader, encoded: Uint8Array, number: number, wireType: 0 | 2): boolean {
+/**
+ * Consumes the next tag if it belongs to this field, and returns whether it did. The encoder writes fields in the order
+ * of their numbers, and omits empty ones.
+ * @param wireType 0 for a varint, 2 for a length-delimited field
+ */
+function takeTag(reader: ByteReader, encoded: Uint8Array, number: number, wireType: 0 | 2): boolean {
   return encoded[reader.offset] === ((number << 3) | wireType) && reader.u8() > 0;
 }
 

@@ -1,3 +1,19 @@
+// The replicated metadata of the file store, and the indexes and totals that are derived from it. apply.ts decides
+// whether a command is allowed, and calls the methods here, which keep all tables consistent. snapshot.ts uses them to
+// rebuild a state. The request service and the master (the log's leader, which repairs replicas) only read it.
+//
+// A file has a list of versions. A version is either a deletion marker or has a blob, which is its content. The blob's
+// holders are the servers that store it according to the log. A version can also own other files, its "parts", as the
+// result of a multipart upload does.
+//
+// Data is deleted in steps:
+// 1. Removing a file only adds a deletion marker. The older versions that the file keeps stay readable.
+// 2. A version is dropped when it exceeds the file's limit, when it is erased, or when the master purges the removed
+//    file. Its blob gets a tombstone, and each holder gets a deletion order.
+// 3. The master sends the orders to the servers, and confirms them in the log.
+//
+// Applying a command blocks the event loop, so one command drops only a limited number of versions and parts. The rest
+// is marked as `overdue`, and the master purges it with further commands.
 import type { MetaConfig } from '../config.ts';
 import type { BlobId, Manifest, Parts, ServerId } from '../model.ts';
 import type { CommandOf } from './commands.ts';
@@ -19,43 +35,57 @@ import { compareNames, ownPrefix } from '../names.ts';
 import { RequestTable } from './request-table.ts';
 import { FileTable, versionsPerCommand } from './file-table.ts';
 
+/** The most parts that are deleted together with the version that owns them. The rest is purged later. */
 const partsPerCommand = 100;
 /**
- * Parts that a command could not delete get a deletion marker under this prefix, so that the master purges them later.
+ * The prefix of placeholder files that own the parts which a command left undeleted. A placeholder consists of a
+ * deletion marker, so the master purges it, and that deletes the next batch of parts.
  */
 const leftPrefix = `${ownPrefix}left/`;
 
-/** The replicated state and its indexes. The methods keep both consistent; `apply.ts` decides what is allowed. */
 export class MetaState {
   readonly config: MetaConfig;
   readonly rules: MetaRules;
-  /** Counts commands; at least the log index of the last entry. Versions, incarnations and epochs are positions. */
+  /**
+   * The sequence number of the latest command, which is at least the log index of its entry. Version numbers, the
+   * incarnations of servers and the epochs of orders are all positions.
+   */
   position = 0;
-  /** The names of all files. */
   readonly names = new NameTable();
   readonly blobs = new BlobTable(this.names);
   readonly files: FileTable;
   readonly servers = new Map<ServerId, ServerRecord>();
+  /** The position at which a server last joined, was declared lost or was forgotten. */
   serversChangedAt = 0;
-  /** Abandoned and deleted blobs, oldest first, with the position of their tombstone. */
+  /** Abandoned and deleted blobs, which can no longer be committed. Oldest first, with the position of each entry. */
   readonly tombstones = new Map<BlobId, number>();
-  /** A put with a placement from this position or before is refused, because its tombstone may be forgotten. */
+  /**
+   * The position of the newest tombstone that was evicted to stay within `tombstonesMax`. A put that began at or before
+   * this position is refused, because its blob may have had one of the evicted tombstones.
+   */
   tombstoneFloor = 0;
   readonly requests: RequestTable;
   /** The total size of all versions. */
   bytes = 0;
   versionCount = 0;
   readonly #folders = new FolderBytes();
+  /** The number of unconfirmed deletion orders, over all servers. */
   deletionCount = 0;
   readonly inline = new InlineContent();
-  /** Files that the master has to purge: see `FileTable.isPurged`. In the order of their last changes, or of a snapshot. */
+  /**
+   * The files that the master has to purge (see `FileTable.isPurged`), least recently changed first. After a restore,
+   * they are in the order of the snapshot.
+   */
   readonly removed = new Set<string>();
   /**
-   * The files of `removed` that are purged at once: the rest of a large deletion, and files with versions beyond the
-   * limit.
+   * The files in `removed` that the master purges without waiting: what is left of a large deletion, and files that
+   * have more versions than they should keep.
    */
   readonly overdue = new Set<string>();
-  /** Some version has, or had, attributes or parts. */
+  /**
+   * Whether any version has ever had attributes or parts. If so, snapshots need format level 2, and `objectsMax` limits
+   * the number of files instead of `filesMax`.
+   */
   hasDetails = false;
 
   constructor(config: MetaConfig, rules: MetaRules) {
@@ -65,16 +95,17 @@ export class MetaState {
     this.requests = new RequestTable(config.requestsMax);
   }
 
-  /** Blobs with fewer holders than wanted: a new set each time. */
+  /** The blobs with fewer holders than their replication factor. Builds a new set on every access. */
   get deficient(): ReadonlySet<BlobId> {
     return this.#blobsIn(({ holders, replicas }) => holders.length < replicas);
   }
 
-  /** Blobs with more holders than wanted: a new set each time. */
+  /** The blobs with more holders than their replication factor. Builds a new set on every access. */
   get excess(): ReadonlySet<BlobId> {
     return this.#blobsIn(({ holders, replicas }) => holders.length > replicas);
   }
 
+  /** Whether the server is up and this is its current incarnation, which means that it has not joined again since. */
   isCurrent(node: ServerId, incarnation: number): boolean {
     const server = this.servers.get(node);
     return server !== undefined && server.up && server.incarnation === incarnation;
@@ -96,6 +127,7 @@ export class MetaState {
     return this.files.newest(name);
   }
 
+  /** Describes a version for clients. If it has parts, `bytes` is their total size, not the size of its own blob. */
   manifest(name: string, record: VersionRecord): Manifest {
     const { version, blob, parts, sha256, holders = [], replicas, at, author, attributes } = record;
     const { bytes } = parts ?? record;
@@ -103,7 +135,11 @@ export class MetaState {
     return { name, version, blob, bytes, sha256, holders, replicas, at, ...details };
   }
 
-  /** Adds the newest version of a file, and deletes versions beyond the limit. */
+  /**
+   * Adds the newest version of a file, and drops the oldest versions beyond the limit. The version's blob must already
+   * have been added with `addBlob`.
+   * @param keep the file's new limit, or undefined to leave it unchanged
+   */
   addVersion(name: string, record: VersionRecord, keep: number | undefined): void {
     invariant(
       record.blob === undefined || !this.tombstones.has(record.blob),
@@ -114,106 +150,116 @@ export class MetaState {
     this.#folders.add(name, record);
     this.#folders.replaceNewest(name, this.newest(name), record);
     if ((record.attributes ?? record.parts) !== undefined) this.hasDetails = true;
-    for (const version of this.files.add(name, record, keep)) this.#drop(name, version);
-    this.#noteRemoval(name);
+    for (const version of this.files.add(name, record, keep)) this.#dropVersion(name, version);
+    this.#updatePurgeSets(name);
   }
 
-  /** Deletes a removed file, or versions beyond the limit. */
+  /** Deletes the whole file if it was removed, and otherwise only its versions beyond the limit. */
   purge(name: string): void {
     if (this.newest(name)?.blob === undefined) return this.forgetFile(name);
-    for (const version of this.files.trim(name)) this.#drop(name, version);
-    this.#noteRemoval(name);
+    for (const version of this.files.trim(name)) this.#dropVersion(name, version);
+    this.#updatePurgeSets(name);
   }
 
-  /** Adds a file from a snapshot, or further versions of one. */
+  /**
+   * Adds a file from a snapshot, or appends versions to it. The caller adds the blobs first, and updates `bytes` and
+   * `versionCount`.
+   */
   extendFile(file: FileRecord): void {
     const before = this.newest(file.name);
     this.files.extend(file);
     this.#folders.replaceNewest(file.name, before, file.versions.at(-1) ?? before);
     for (const version of file.versions) this.#folders.add(file.name, version);
-    this.#noteRemoval(file.name);
+    this.#updatePurgeSets(file.name);
   }
 
-  /** Adds a file from a snapshot, whose name and blob are new. */
+  /** Adds a single-version file from a snapshot, together with its blob. Neither may exist yet. */
   addPlainFile(file: PlainFile): void {
     const { name, keep, bytes, holders } = file;
     this.files.addPlain(name, keep, this.blobs.addPlain(file));
     this.versionCount++;
     this.bytes += bytes;
-    for (const node of holders) this.#count(node, bytes);
+    for (const node of holders) this.#addHeldBytes(node, bytes);
     this.#folders.addPlain(name, bytes);
   }
 
-  /** @param isEmptied its parts belong to another file now */
-  forgetFile(name: string, isEmptied = false): void {
+  /**
+   * Deletes a file with all its versions. A file with too many versions for one command is left for the master to
+   * purge. With `keepsParts`, the file's parts are not deleted, because another file has taken them over.
+   */
+  forgetFile(name: string, { keepsParts = false } = {}): void {
     if (this.files.countOf(name) > versionsPerCommand) return this.#purgeLater(name);
     const file = this.files.get(name);
     if (file === undefined) return;
     this.#folders.replaceNewest(name, file.versions.at(-1), undefined);
-    for (const version of file.versions) this.#drop(name, version, isEmptied);
+    for (const version of file.versions) this.#dropVersion(name, version, keepsParts);
     this.files.delete(name);
-    this.#noteRemoval(name);
+    this.#updatePurgeSets(name);
   }
 
-  /** Deletes one version. A file without versions is forgotten. */
+  /** Deletes one version, or the whole file if that was its only version. */
   forgetVersion(name: string, version: number): void {
     const dropped = this.files.version(name, version);
     if (dropped === undefined) return;
     const before = this.newest(name);
     if (!this.files.removeVersion(name, version)) return this.forgetFile(name);
     this.#folders.replaceNewest(name, before, this.newest(name));
-    this.#drop(name, dropped);
-    this.#noteRemoval(name);
+    this.#dropVersion(name, dropped);
+    this.#updatePurgeSets(name);
   }
 
   /**
-   * @param from the first name: one with this prefix, or an earlier one
-   * @param withRemoved also files whose newest version is a deletion marker
+   * Yields the names that begin with `prefix`, in the order of their UTF-8 bytes.
+   * @param from names that sort before this one are skipped
+   * @param withRemoved include files whose newest version is a deletion marker
    */
   *namesWith(prefix: string, from: string, withRemoved = true): Generator<string> {
     for (const name of this.names.startingAt(compareNames(from, prefix) < 0 ? prefix : from, withRemoved)) {
-      // Names with this prefix follow each other.
+      // Names with the same prefix are adjacent, so the first mismatch ends the range.
       if (!name.startsWith(prefix)) return;
       yield name;
     }
   }
 
-  /** Returns the record as it is kept. */
+  /** Adds a blob. The returned record has the table's list of holders, which blobs can share to save memory. */
   addBlob(given: BlobRecord): BlobRecord {
     const record = { ...given, holders: this.blobs.set(given) };
-    for (const node of record.holders) this.#count(node, record.bytes);
+    for (const node of record.holders) this.#addHeldBytes(node, record.bytes);
     return record;
   }
 
   /**
-   * The blobs that a server has, all or those with ids after `after` up to `through`. It scans all blobs: an index for
-   * each server would take as much memory as the blobs.
+   * Yields the blobs that a server holds, optionally only those with `after` < id ≤ `through`. This scans all blobs,
+   * because an index for each server would take as much memory as the blobs themselves.
    */
   heldBy(node: ServerId, range?: { readonly after: BlobId; readonly through: BlobId }): Generator<BlobRecord> {
     return this.blobs.where((holders) => holders.includes(node), range);
   }
 
-  /** The server has this blob on disk. */
+  /** Records that the server has the blob on disk. For a small file from the log, it may already be a holder. */
   addHolder(record: BlobCopies, node: ServerId): void {
     this.inline.stored(record.blob, node);
     if (record.holders.includes(node)) return this.inline.settle(record);
-    this.#count(node, record.bytes);
+    this.#addHeldBytes(node, record.bytes);
     this.#replaceHolders(record, [...record.holders, node]);
   }
 
-  /** The server's replica no longer counts. */
+  /** Removes the server from the blob's holders. This does not order it to delete the replica. */
   removeHolder(record: BlobCopies, node: ServerId): void {
     if (!record.holders.includes(node)) return;
     this.inline.lost(record.blob, node);
     invariant(record.holders.length > 1, 'the last replica of a blob is never dropped');
-    this.#count(node, -record.bytes);
+    this.#addHeldBytes(node, -record.bytes);
     this.#replaceHolders(
       record,
       record.holders.filter((holder) => holder !== node),
     );
   }
 
-  /** Orders the server to delete its replica. */
+  /**
+   * Orders a server that is not a holder to delete its replica. Does nothing if the server is down: it reports its
+   * blobs when it joins again, and the master deals with the replica then.
+   */
   orderDeletion(blob: BlobId, node: ServerId): void {
     const server = this.servers.get(node);
     if (server === undefined || !server.up) return;
@@ -223,17 +269,21 @@ export class MetaState {
     if (this.blobs.has(blob)) server.dropped.set(blob, this.position);
   }
 
+  /** Completes the deletion that was ordered at position `epoch`. A newer order for the same blob stays pending. */
   deletionDone(server: ServerRecord, blob: BlobId, epoch: number): void {
     if (server.deletions.get(blob) !== epoch) return;
     server.deletions.delete(blob);
     this.deletionCount--;
   }
 
-  /** The blob has no version and will never have one. Its replicas are deleted, and a late commit is refused. */
+  /**
+   * Gives a blob a tombstone, so that a late commit is refused, and orders its holders and the servers in `alsoAt` to
+   * delete it. No version may refer to the blob afterwards.
+   */
   bury(blob: BlobId, alsoAt: readonly ServerId[]): void {
     const record = this.blobs.copiesOf(blob);
     const nodes = new Set([...(record?.holders ?? []), ...alsoAt]);
-    for (const node of record?.holders ?? []) this.#count(node, -(record?.bytes ?? 0));
+    for (const node of record?.holders ?? []) this.#addHeldBytes(node, -(record?.bytes ?? 0));
     this.blobs.delete(blob);
     this.inline.delete(blob);
     for (const server of this.servers.values()) server.dropped.delete(blob);
@@ -242,13 +292,14 @@ export class MetaState {
     while (this.tombstones.size > this.config.tombstonesMax) this.#forgetTombstone();
   }
 
+  /** Stores the result of a request, so that a retry gets the same result. */
   remember(requestId: string, outcome: Remembered, name?: string): void {
     this.requests.add(requestId, outcome, name);
   }
 
   /**
-   * The position up to which the outcomes of requests may be forgotten; undefined: none is. Each kept outcome has a
-   * position of its own, so all those of the last `size` positions are kept.
+   * The position up to which results of requests may have been evicted, or undefined if the table is not full yet. A
+   * command adds at most one result, so the table still has all results of the last `size` positions.
    */
   get forgottenTo(): number | undefined {
     const { size } = this.requests;
@@ -260,7 +311,7 @@ export class MetaState {
     this.servers.set(server.id, Object.defineProperty(server, 'held', { get: held }) as ServerRecord);
   }
 
-  /** Begins a new incarnation of a server, and returns it. */
+  /** Begins a new incarnation of a server, and returns its number. An incarnation that is still up is ended first. */
   beginLife({ node, life, address, zone }: Pick<CommandOf<'join'>, 'node' | 'life' | 'address' | 'zone'>): number {
     const old = this.servers.get(node);
     const incarnation = this.rules.fencesLives ? this.position : (old?.incarnation ?? this.position);
@@ -272,7 +323,7 @@ export class MetaState {
     return incarnation;
   }
 
-  /** Ends the incarnation of a server. Its replicas no longer count. */
+  /** Ends a server's incarnation: removes it from the holders of all blobs, and cancels its deletion orders. */
   endLife(server: ServerRecord): void {
     invariant(server.up, 'an incarnation ends once');
     server.up = false;
@@ -284,6 +335,7 @@ export class MetaState {
     this.inline.lostAll(server.id);
     this.blobs.removeServer(server.id, this.position);
     server.heldBytes = 0;
+    // The content of a small file may have been waiting only for this server.
     for (const { blob } of this.inline.entries()) this.inline.settle(this.blobs.copiesOf(blob) as BlobCopies);
   }
 
@@ -294,8 +346,8 @@ export class MetaState {
     if (this.servers.delete(node)) this.serversChangedAt = this.position;
   }
 
-  /** Counts the bytes of a replica that a server has stored, or with a negative number, lost. */
-  #count(node: ServerId, bytes: number): void {
+  /** Adjusts the server's `heldBytes`. `bytes` is negative if it has lost a replica. */
+  #addHeldBytes(node: ServerId, bytes: number): void {
     const server = this.servers.get(node);
     if (server !== undefined) server.heldBytes += bytes;
   }
@@ -310,30 +362,34 @@ export class MetaState {
     return new Set(groups.flatMap((group) => Array.from(this.blobs.blobsOf(group), ({ blob }) => blob)));
   }
 
-  #noteRemoval(name: string): void {
+  /** Updates `removed` and `overdue` after a file has changed. The file moves to the end of their order. */
+  #updatePurgeSets(name: string): void {
     this.removed.delete(name);
     this.overdue.delete(name);
     if (!this.files.isPurged(name)) return;
 
     const { blob, at } = this.newest(name) as VersionRecord;
     this.removed.add(name);
+    // A file that was not removed is here because it has too many versions. The time 0 comes from `#purgeLater`.
     if (blob !== undefined || at === 0) this.overdue.add(name);
   }
 
-  #drop(file: string, record: VersionRecord, isEmptied = false): void {
+  /** Cleans up after a version that is leaving its file: updates the totals, buries its blob and deletes its parts. */
+  #dropVersion(file: string, record: VersionRecord, keepsParts = false): void {
     const { blob, bytes, parts } = record;
     this.#folders.drop(file, record);
     this.versionCount--;
     this.bytes -= bytes;
     if (blob !== undefined) this.bury(blob, []);
-    if (parts === undefined || isEmptied) return;
+    if (parts === undefined || keepsParts) return;
+    // Collect one name more than the limit, to find out whether any parts will be left.
     const names: string[] = [];
     for (const name of this.namesWith(parts.prefix, parts.prefix)) if (names.push(name) > partsPerCommand) break;
     for (const name of names.slice(0, partsPerCommand)) this.forgetFile(name);
     if (names.length > partsPerCommand) this.#purgeLater(`${leftPrefix}${this.position}${parts.prefix}`, parts);
   }
 
-  /** Hides a file behind a deletion marker with the time 0. That makes it overdue, so the master purges it at once. */
+  /** Hides a file behind a deletion marker with the time 0, which makes it overdue. The marker owns `parts`. */
   #purgeLater(name: string, parts?: Parts): void {
     const marker = { version: this.position, blob: undefined, bytes: 0, sha256: '', replicas: 0, at: 0, parts };
     this.addVersion(name, marker, 1);

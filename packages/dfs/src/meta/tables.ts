@@ -1,38 +1,49 @@
+// Building blocks for the metadata's tables of files, blobs and requests, which can have millions of entries.
+//
+// Two concerns shape them. They use typed arrays, because the garbage collector would have to visit every object. And
+// they grow in small steps, because resizing one huge array would block the event loop. An entry is identified by its
+// "slot", an index that other tables can store as a plain number.
+//
+// - `Chunks` splits a table into copy-on-write chunks, so that a snapshot can be read while the table changes.
+// - `Texts` packs the strings of one chunk into a byte array.
+// - `NameTable` maps file names to slots and back, and lists them in order.
+// - `SlotIndex` is a hash index that finds a slot by its key.
+// - `Rings` links slots into circular lists.
 import { invariant } from '@grp/core';
 import { fnv1a, textIn, hexIn, utf8 } from '@grp/core/wire';
-
-// Tables for millions of entries. They use typed arrays, because the garbage collector would have to visit each object.
-// They grow in small steps, because the node does nothing else meanwhile.
 
 /** The index of an entry in its table. It stays the same until the entry is deleted. */
 export type Slot = number;
 
-/** Entries are kept in chunks of this many. */
+/** The number of slots in one chunk. */
 export const chunkSlots = 1_024;
 
-/** The chunks of a table, with copy-on-write: after a capture, each is copied before it changes. */
+/** The chunks of a table, with copy-on-write: after `capture`, each chunk is copied before its first change. */
 export class Chunks<Chunk> {
   readonly #copy: (chunk: Chunk | undefined) => Chunk;
   readonly #all: Chunk[] = [];
+  /** For each chunk, whether a capture may still refer to it. */
   #captured: boolean[] = [];
 
-  /** @param copy copies a chunk, or creates an empty one */
+  /** @param copy copies a chunk, or creates an empty chunk if it is given undefined */
   constructor(copy: (chunk: Chunk | undefined) => Chunk) {
     this.#copy = copy;
   }
 
-  /** The chunk of a slot, for reading. */
+  /** Returns the chunk of a slot, for reading only. */
   of(slot: Slot): Chunk {
     return this.#all[Math.floor(slot / chunkSlots)] as Chunk;
   }
 
-  /** The chunk of a slot, for changes. */
+  /** Returns the chunk of a slot for writing, after creating or copying it if necessary. */
   changeable(slot: Slot): Chunk {
     const number = Math.floor(slot / chunkSlots);
     const known = this.#all[number];
     if (known !== undefined && this.#captured[number] !== true) return known;
     this.#captured[number] = false;
-    return (this.#all[number] = this.#copy(known));
+    const copy = this.#copy(known);
+    this.#all[number] = copy;
+    return copy;
   }
 
   /** Returns a version of `of` that later changes do not affect. */
@@ -45,14 +56,18 @@ export class Chunks<Chunk> {
 
 const encoder = new TextEncoder();
 
-/** The texts of one chunk, as UTF-8 in one array. */
+/**
+ * One optional string for each slot of a chunk, stored as UTF-8 in a single array. New strings are appended. The space
+ * of replaced strings is reclaimed when the array is full.
+ */
 export class Texts {
   #bytes: Uint8Array;
-  /** 0: there is no text. */
+  /** The offset of each slot's text in `#bytes`, or 0 if the slot has none. */
   readonly #starts: Uint32Array;
   readonly #ends: Uint32Array;
-  /** Where the next text begins. */
+  /** The offset for the next text. It starts at 1, because the offset 0 means "no text". */
   #end = 1;
+  /** The number of bytes before `#end` that belong to replaced or deleted texts. */
   #unusedBytes = 0;
 
   /** @param from texts to copy */
@@ -78,7 +93,8 @@ export class Texts {
   set(slot: Slot, text: string | undefined): void {
     this.#clear(slot);
     if (text === undefined) return;
-    // A UTF-16 unit needs at most three bytes. Writing them in place is much faster than allocating an array for them.
+    // A UTF-16 code unit needs at most three bytes. Encoding in place is much faster than allocating an array. The loop
+    // copies leading ASCII characters, and the encoder handles whatever follows.
     const bytes = this.#begin(slot, 3 * text.length);
     let [at, end] = [0, this.#end];
     for (; at < text.length && text.charCodeAt(at) < 0x80; at++) bytes[end++] = text.charCodeAt(at);
@@ -86,7 +102,7 @@ export class Texts {
     this.#ends[slot % chunkSlots] = this.#end = end;
   }
 
-  /** As `set`, with the UTF-8 in `source` from this position on. */
+  /** Like `set`, but takes the text as UTF-8, from the offset `from` to the end of `source`. */
   setBytes(slot: Slot, source: Uint8Array, from: number): void {
     this.#clear(slot);
     const bytes = this.#begin(slot, source.length - from);
@@ -99,12 +115,12 @@ export class Texts {
     return (this.#ends[slot % chunkSlots] as number) - (this.#starts[slot % chunkSlots] as number);
   }
 
-  /** The bytes of a text, until the next change. */
+  /** Returns the bytes of a text without copying them. They are valid only until the next change. */
   view(slot: Slot): Uint8Array {
     return this.#bytes.subarray(this.#starts[slot % chunkSlots], this.#ends[slot % chunkSlots]);
   }
 
-  /** Below 0: the text comes before this one, in the order of the bytes. */
+  /** Compares the slot's text with `other`, byte by byte. The result is negative if the slot's text sorts first. */
   compare(slot: Slot, other: Uint8Array): number {
     const index = slot % chunkSlots;
     return compareBytes(this.#bytes, this.#starts[index] as number, this.#ends[index] as number, other);
@@ -116,17 +132,18 @@ export class Texts {
     this.#starts[index] = this.#ends[index] = 0;
   }
 
-  /** Begins a text at `#end`, and returns the array for its bytes. */
+  /** Starts the slot's text at `#end`, with room for `bytesMax` bytes. Returns the array to write them to. */
   #begin(slot: Slot, bytesMax: number): Uint8Array {
     if (this.#end + bytesMax > this.#bytes.length) this.#makeRoom(bytesMax);
     this.#starts[slot % chunkSlots] = this.#end;
     return this.#bytes;
   }
 
+  /** Moves the texts to a new array with room for `bytes` more, and closes the gaps between them. */
   #makeRoom(bytes: number): void {
     const former = this.#bytes;
     const needed = this.#end - this.#unusedBytes + bytes;
-    // Small arrays grow faster, because each new one costs more than its bytes.
+    // A small array grows by a larger factor, because the fixed cost of an allocation outweighs its size.
     this.#bytes = new Uint8Array(Math.ceil(1.25 * needed) + Math.min(2 * needed, 4_096));
     if (this.#unusedBytes === 0) return this.#bytes.set(former.subarray(0, this.#end));
     this.#end = 1;
@@ -137,12 +154,13 @@ export class Texts {
       const text = former.subarray(start, this.#ends[index]);
       this.#bytes.set(text, this.#end);
       this.#starts[index] = this.#end;
-      this.#ends[index] = this.#end += text.length;
+      this.#end += text.length;
+      this.#ends[index] = this.#end;
     }
   }
 }
 
-/** Below 0: `bytes[from … to)` come before the other bytes. */
+/** Compares `bytes[from … to)` with `other`. The result is negative if that range sorts first. */
 function compareBytes(bytes: Uint8Array, from: number, to: number, other: Uint8Array): number {
   const length = Math.min(to - from, other.length);
   for (let index = 0; index < length; index++) {
@@ -152,33 +170,40 @@ function compareBytes(bytes: Uint8Array, from: number, to: number, other: Uint8A
   return to - from - other.length;
 }
 
-/** The sorted list of names is kept in parts. A part with more names than this is split. */
+/** A part of the sorted list of names is split in two when it has more names than this. */
 const sortedMax = 512;
 
-/** Names with their slots, and in the order of their bytes. To add or remove one costs about O(√n), to find one O(1). */
+/**
+ * Assigns a slot to each name, and lists the names in the order of their UTF-8 bytes. A hash index finds a name in
+ * O(1). The order is kept in a list of slots that is split into short "parts", like the leaves of a B-tree, so adding
+ * or removing a name costs about O(√n).
+ */
 export class NameTable {
   readonly #chunks = new Chunks<Texts>((texts) => new Texts(texts));
   readonly #index = new SlotIndex();
   readonly #free: Slot[] = [];
-  /** The name that was looked up last. A command asks for the same one several times. */
+  /** Caches the latest lookup, because a command asks for the same name several times. */
   #last: string | undefined;
   #lastHash = 0;
   #lastSlot: Slot | undefined;
+  /** The parts of the sorted list. Only the first part can be empty. */
   readonly #sorted: Slot[][] = [[]];
-  /** A lower bound for the names of each part. The bounds stay in the CPU cache, unlike the names themselves. */
+  /**
+   * A lower bound for the names in each part. A search uses these because, unlike the names, they stay in CPU cache.
+   */
   readonly #bounds: Uint8Array[] = [new Uint8Array(0)];
   /**
-   * By slot, 1 if the name is hidden. The flags have their own arrays, so that a listing skips a million hidden names
-   * in a few milliseconds.
+   * For each slot, 1 if the name is hidden, as the names of removed files are. The flags have their own arrays, so that
+   * a listing can skip a million hidden names in a few milliseconds.
    */
   readonly #hidden: Uint8Array[] = [];
-  /** After `deferOrder`: the parts that end with unsorted names, and how many names are before these. */
+  /** While sorting is deferred, maps each part that ends with unsorted names to the length of its sorted beginning. */
   #unsorted: Map<Slot[], number> | undefined;
 
-  /** The length of all names. */
+  /** The total size of all names, in bytes of UTF-8. */
   textBytes = 0;
 
-  /** The name in a slot in use. */
+  /** Returns the name in a slot, which must be in use. */
   at(slot: Slot): string {
     if (slot === this.#lastSlot) return this.#last as string;
     return this.#chunks.of(slot).get(slot) as string;
@@ -210,14 +235,14 @@ export class NameTable {
   }
 
   /**
-   * Speeds up adding very many names: they are sorted later, part by part, within the CPU cache. Nothing may be deleted
-   * or listed until `resumeOrder`.
+   * Speeds up the restore of a snapshot. From now on, `add` appends a name to its part unsorted. Each part is sorted
+   * later in one go, which makes better use of the CPU cache. Do not delete or list names until `resumeOrder`.
    */
   deferOrder(): void {
     this.#unsorted ??= new Map();
   }
 
-  /** Sorts up to so many parts now, so that `resumeOrder` has less to do. */
+  /** Sorts up to `count` parts now, so that `resumeOrder` has less to do. */
   sortParts(count: number): void {
     let left = count;
     for (const part of this.#unsorted?.keys() ?? []) {
@@ -254,7 +279,7 @@ export class NameTable {
     hidden[slot % chunkSlots] = isHidden ? 1 : 0;
   }
 
-  /** Names from `from` on, including `from` if it exists. */
+  /** Yields the names in order, starting with the first name that does not sort before `from`. */
   *startingAt(from: string, withHidden = true): Generator<string> {
     const bytes = utf8(from);
     const first = this.#partOf(bytes);
@@ -296,7 +321,7 @@ export class NameTable {
     this.#bounds.splice(at + 1, 0, this.#chunks.of(first).view(first).slice());
   }
 
-  /** The last part whose bound is not after this name. */
+  /** Returns the index of the part that a name belongs in: the last part whose bound does not sort after the name. */
   #partOf(name: Uint8Array): number {
     let [low, high] = [0, this.#sorted.length - 1];
     while (low < high) {
@@ -308,7 +333,7 @@ export class NameTable {
     return low;
   }
 
-  /** Where the name is in a part, or would be. */
+  /** Returns the index of a name in a part, or the index at which it would be inserted. */
   #positionIn(part: readonly Slot[], name: Uint8Array): number {
     let [low, high] = [0, part.length];
     while (low < high) {
@@ -324,22 +349,24 @@ export class NameTable {
   }
 }
 
-// Hexadecimal ids, stored as 32-bit words, which need an eighth of the memory of strings.
+// Hexadecimal ids and hashes are stored as 32-bit words, which need far less memory than strings. The functions below
+// convert between the two forms. This is the scratch buffer of `hexAt`.
 const digitBytes = new Uint8Array(32);
 const digitWords = new DataView(digitBytes.buffer);
 
-/** The number that the eight digits from `at` on stand for. */
+/** Parses the eight hexadecimal digits that start at index `at`. */
 function wordAt(digits: string, at: number): number {
   let word = 0;
   for (let index = at; index < at + 8; index++) {
     const code = digits.charCodeAt(index);
-    // Only letters have bit 6. This avoids a branch that the CPU cannot predict.
+    // Only letters have bit 6 set, and adding 9 turns their low four bits into 10 to 15. This avoids a branch that the
+    // CPU cannot predict.
     word = (word << 4) | ((code + 9 * (code >> 6)) & 15);
   }
   return word >>> 0;
 }
 
-/** The words of an id of 32 digits. */
+/** Parses an id of 32 hexadecimal digits into four words. */
 export function wordsOf(id: string): readonly [number, number, number, number] {
   return [wordAt(id, 0), wordAt(id, 8), wordAt(id, 16), wordAt(id, 24)];
 }
@@ -348,36 +375,38 @@ export function writeHex(text: string, into: Uint32Array, { from, words }: { fro
   for (let word = 0; word < words; word++) into[from + word] = wordAt(text, 8 * word);
 }
 
-/** The four bytes from `at` on as a big-endian number. */
+/** Reads the four bytes at offset `at` as a big-endian number. */
 export function wordIn(bytes: Uint8Array, at: number): number {
   let word = 0;
   for (let index = at; index < at + 4; index++) word = (word << 8) | (bytes[index] as number);
   return word >>> 0;
 }
 
-/** The digits of at most eight words. */
+/** Formats `count` words, at most eight, as hexadecimal digits. */
 export function hexAt(words: Uint32Array, from: number, count: number): string {
   for (let word = 0; word < count; word++) digitWords.setUint32(4 * word, words[from + word] as number);
   return hexIn(digitBytes, 0, 4 * count);
 }
 
 const partCount = 256;
+/** The initial number of cells in each part of a `SlotIndex`. It must be a power of two. */
 const firstCells = 8;
 
 /**
- * Finds records in arrays by a hash of their ids: a hash table with open addressing. It has many parts, because a part
- * that grows moves all its entries at once.
+ * A hash index from keys to slots, with open addressing and linear probing. It stores only hashes, so the caller
+ * compares the actual keys. It is split into `partCount` independent tables ("parts"), because a table that grows has
+ * to move all its entries in one step.
  */
 export class SlotIndex {
   /**
-   * A cell has two numbers: 1 + a slot, or 0 if it is free, and the mixed hash. Without the hash, each step would read a
-   * record, which is rarely in the CPU cache.
+   * Each cell consists of two numbers: 1 + the slot (0 if the cell is free), and the mixed hash. Without the hash,
+   * every probe would have to read a record, which is rarely in the CPU cache.
    */
   readonly #parts = Array.from({ length: partCount }, () => new Int32Array(2 * firstCells));
   readonly #sizes = new Int32Array(partCount);
   size = 0;
 
-  /** @param isWanted is asked about the slots with this hash */
+  /** Returns the first slot with this hash for which `isWanted` returns true, or undefined. */
   find(hash: number, isWanted: (slot: Slot) => boolean): Slot | undefined {
     const mixed = mix(hash);
     const cells = this.#parts[partOf(mixed)] as Int32Array;
@@ -388,7 +417,7 @@ export class SlotIndex {
     return undefined;
   }
 
-  /** The slot must not be there yet. */
+  /** Adds a slot, which must not be in the index yet. */
   add(hash: number, slot: Slot): void {
     const mixed = mix(hash);
     const part = partOf(mixed);
@@ -396,7 +425,7 @@ export class SlotIndex {
     this.size++;
     const size = (this.#sizes[part] as number) + 1;
     this.#sizes[part] = size;
-    // At most three quarters of the cells are in use.
+    // Grow if more than three quarters of the cells would be in use. The array has two numbers per cell.
     if (8 * size > 3 * cells.length) cells = this.#grow(part);
     put(cells, slot, mixed);
   }
@@ -409,7 +438,8 @@ export class SlotIndex {
     for (; cells[gap] !== slot + 1; gap = nextOf(cells, gap)) {
       invariant(cells[gap] !== 0, 'only a slot of the index is deleted');
     }
-    // Moves later entries forward, so that no search ends at the gap.
+    // A search stops at the first free cell, so later entries must be shifted back into the gap. An entry stays where
+    // it is if its home cell lies after the gap, because a search for it never passes the gap.
     for (let next = nextOf(cells, gap); cells[next] !== 0; next = nextOf(cells, next)) {
       const home = homeOf(cells, cells[next + 1] as number);
       if (((next - home) & mask) < ((next - gap) & mask)) continue;
@@ -439,7 +469,7 @@ function put(cells: Int32Array, slot: Slot, mixed: number): void {
   cells[at + 1] = mixed;
 }
 
-/** Where the search for a hash begins. */
+/** Returns the array index of the "home" cell of a hash, where the search for it begins. */
 function homeOf(cells: Int32Array, mixed: number): number {
   return (mixed << 1) & (cells.length - 1);
 }
@@ -448,18 +478,21 @@ function nextOf(cells: Int32Array, at: number): number {
   return (at + 2) & (cells.length - 1);
 }
 
-// Spreads the bits of a hash. Real ids are random, but those of tests are consecutive.
+/** Spreads the bits of a hash. Real ids are random, but the ids in tests are consecutive. */
 function mix(hash: number): number {
   const mixed = Math.imul(hash ^ (hash >>> 15), 0x85eb_ca6b);
   return mixed ^ (mixed >>> 13);
 }
 
-/** The highest 8 bits of the hash choose the part. The lowest ones choose the cell in it. */
+/** The highest 8 bits of the hash choose the part, while the lowest bits choose the cell within it. */
 function partOf(mixed: number): number {
   return mixed >>> 24;
 }
 
-/** Circular doubly linked lists of slots. A slot is in at most one list, and can leave it in O(1). */
+/**
+ * Circular doubly linked lists ("rings") of slots. A slot is in at most one ring, and can leave it in O(1). The caller
+ * keeps the first slot of each ring, which is undefined while the ring is empty.
+ */
 export class Rings {
   readonly #next: Int32Array[] = [];
   readonly #previous: Int32Array[] = [];
@@ -468,14 +501,14 @@ export class Rings {
     return at(this.#next, slot);
   }
 
-  /** Adds a slot as the last one of the ring that begins with `first`. Returns the first one. */
+  /** Appends a slot to the ring that begins with `first`. Returns the ring's first slot. */
   add(slot: number, first: number | undefined): number {
     this.#link(first === undefined ? slot : at(this.#previous, first), slot);
     this.#link(slot, first ?? slot);
     return first ?? slot;
   }
 
-  /** Returns the first slot of the others. */
+  /** Removes a slot from the ring that begins with `first`. Returns its new first slot, or undefined if it is empty. */
   remove(slot: number, first: number | undefined): number | undefined {
     const next = this.next(slot);
     if (next === slot) return undefined;
