@@ -146,8 +146,8 @@ export function onSuspect(
 }
 
 /**
- * Probes a new suspect immediately, so that the suspicion is soon confirmed or refuted. In a large cluster, each member
- * does this only by chance, so that the suspect gets about `confirmersMax` probes in total.
+ * Probes a new suspect immediately, so that the suspicion is soon confirmed or refuted. In a large cluster, only a
+ * random sample of about `confirmersMax` members does this.
  */
 function probeSuspect(swim: SwimState, record: MemberRecord): void {
   if (isOverloaded(swim)) return;
@@ -492,7 +492,7 @@ function correctSender(swim: SwimState, record: MemberRecord, sender: Address | 
   if (sender === undefined) return;
   const { name, status } = record;
   if (status === 'down' && record.isUnconfirmed) return;
-  // The member was removed after a failure and did not leave by itself, so the sender may still be able to reach it.
+  // A member that was forced out (departure.ts) did not leave by itself, so the sender may still be able to reach it.
   if (record.isForcedOut && sender !== record.address) return;
   const from = status === 'left' && !record.isForcedOut ? name : swim.self.name;
   sendDatagram(swim, sender, [encodeDead(record, from)], { piggyback: false });
@@ -505,8 +505,8 @@ function isSameRun(record: MemberRecord, { address, meta }: MemberFacts): boolea
 }
 
 /**
- * Numbers alive messages from 1, for the cache `RedundantAlives` in members.ts. Looking them up by identity works
- * because equal messages are usually the same object.
+ * The id of each alive message, for the cache `RedundantAlives` in members.ts. Ids start at 1. A lookup by object
+ * identity is good enough, because equal messages are usually the same object.
  */
 const messageIds = new WeakMap<Message, number>();
 let lastMessageId = 0;

@@ -27,9 +27,9 @@ export function scheduleHeal({ deadlines, now, config }: SwimState): void {
 }
 
 /**
- * Applies a leave intent to a member. For a live member, the intent is at most remembered until its dead claim arrives.
- * A member that is down is forced out: the application gets `leave`, and this node stops trying to reach it. With
- * `prune`, a departed member is also pruned.
+ * Applies a leave intent to a member. A live member keeps its status, and if the cluster has Serf agents, the intent is
+ * saved until the member's dead claim arrives. A member that is down is forced out: the application gets `leave`, and
+ * this node stops trying to reach it. With `prune`, a departed member is also pruned.
  *
  * A member that was forced out is reported to peers as failed, never as left, because peers verify a failure but simply
  * believe a leave. For example, ann is cut off, lists bob as down, and forgets him. If she later reported that he had
@@ -40,8 +40,8 @@ export function noteLeaveIntent(swim: SwimState, name: string, { prune }: { prun
   const record = list.get(name);
   if (record === undefined) return;
   if (isLive(record.status)) {
-    // The intent may be about an earlier start of the member, in which case a join intent must cancel it. Join intents
-    // are only sent while the cluster has Serf agents, so without them the intent is ignored.
+    // The intent may predate a restart of the member, in which case a join intent must cancel it. Join intents are only
+    // sent while the cluster has Serf agents, so without agents the leave intent is ignored.
     if (list.hasSerfAgents) swim.claims.leaveIntents.set(name, { prune });
     return;
   }

@@ -5,8 +5,8 @@
 // restart with a wrong clock. There are three outcomes:
 // - The rival is older. This node emits `conflict`, and its host stops it.
 // - The rival is younger. This node sends it the member list, so that the rival runs the same check and stops.
-// - The rival is silent, probably because it is a crashed predecessor of this node. This node keeps asking it, and
-//   announces itself every second until the others list it under the name.
+// - The rival is silent, probably because it is a crashed predecessor of this node. Every second, this node pings the
+//   rival again and announces itself, until the others list the name at this node's address.
 import type { Address, Millis } from '@grp/core';
 import type { StreamMessage } from '@grp/memberlist-wire';
 import { exchangeLists, pushPullRound } from '../dissemination/exchange.ts';
@@ -27,7 +27,8 @@ export function onOwnName(swim: SwimState, facts: MemberFacts): void {
   if (leaving) return;
   const { startedAt } = readMeta(facts.meta);
   if (startedAt === self.startedAt && facts.address === self.address) {
-    // The claim is about this very process, so the others have accepted it. Still await the rival's first reply.
+    // The claim is about this very process, so the others have accepted it. Forget the rival, unless the first ping to
+    // it is still in flight.
     if (swim.rival?.state !== 'asked') swim.rival = undefined;
     swim.deadlines.delete('guard');
     if (facts.incarnation > self.incarnation) refute(swim, facts.incarnation);
@@ -102,7 +103,10 @@ function isRivalOlder(swim: SwimState, { isOlderByClock }: Rival, payload: Uint8
   return ageMs > ageOf(swim);
 }
 
-/** Whether the rival has the earlier start time. A Serf agent has none and is older. The lower address wins a tie. */
+/**
+ * Whether the rival has the earlier start time. A Serf agent has no start time, and is treated as older. The lower
+ * address wins a tie.
+ */
 function isOlderByClock(swim: SwimState, startedAt: number | undefined, address: Address): boolean {
   const { self } = swim;
   const own = self.startedAt ?? 0;

@@ -49,7 +49,7 @@ export function startLeave(swim: SwimState): void {
   sendLeaveIntent(swim);
   list.setStatus(self, 'left', self.incarnation, now);
   // A Serf agent that sees the dead message before the leave intent reports a failure, and agents process messages that
-  // arrive together in any order. So with agents, add a round and delay the first dead message until then.
+  // arrive together in any order. So if there are agents, delay the dead message by one gossip interval.
   if (list.hasSerfAgents) swim.leaveRounds = -1;
   else sayLeave(swim);
   sayLeaveToFailed(swim);
@@ -59,8 +59,8 @@ export function startLeave(swim: SwimState): void {
 }
 
 /**
- * Runs once per gossip interval during a leave. Repeats the leave until it has been sent `leaveRounds` times, and then
- * waits for the gossip queue to drain. Gives up waiting after four times that many rounds.
+ * Runs once per gossip interval during a leave. Repeats the leave until it has been sent `config.leaveRounds` times,
+ * and then waits for the gossip queue to drain. Gives up waiting after four times that many rounds.
  */
 export function leaveRound(swim: SwimState): void {
   const { config, deadlines, now, gossip } = swim;

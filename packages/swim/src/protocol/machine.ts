@@ -184,8 +184,7 @@ function onDatagram(swim: SwimState, { messages, from, bytes }: Extract<Input, {
   // Most messages are accepted only from members. With a keyring, successful decryption proves that the sender is one.
   // Without it, the source address must be in the list, which is looked up only once a message needs it.
   let isProven = swim.keyring !== undefined ? true : undefined;
-  // To prevent traffic amplification, an unknown address gets at most one ack per datagram, no larger than the
-  // datagram.
+  // To prevent traffic amplification, an unknown address gets at most one ack, which is no larger than its datagram.
   let responseBytesMax = bytes;
   const sender = canSweep(swim) ? swim.list.at(from) : undefined;
   if (sender !== undefined) sender.heardAt = swim.now;

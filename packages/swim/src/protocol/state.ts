@@ -3,7 +3,7 @@
 //
 // The end of this file has the helpers that emit effects, and the rules by which a node decides that it is overloaded.
 //
-// All times of type `Millis` are on the machine's monotonic clock, which `wallMs` converts to wall-clock time. A "step"
+// Timestamps of type `Millis` use the machine's monotonic clock, which `wallMs` converts to wall-clock time. A "step"
 // is one call of `SwimMachine.step`. A "ticket" is the number that matches a reply to its request (effects.ts). "Live"
 // members are those that are alive or suspect.
 import { Deadlines, type Address, type Keyring, type Millis, type Random } from '@grp/core';
@@ -82,9 +82,12 @@ export class SwimState {
   changedAt: Millis = 0;
   /** The application has asked this node to leave. This is final. */
   leaving = false;
-  /** How many gossip intervals have passed since this node first announced its leave. */
+  /** How many gossip intervals have passed since this node first sent its leave, or −1 while that is delayed. */
   leaveRounds = 0;
-  /** Whether the current input comes from this node's application. If so, its Serf messages are sent urgently. */
+  /**
+   * Whether Serf messages that are sent now are new to all members, and so are urgent. This is set while an input from
+   * this node's application is handled, and by `announceSelf`.
+   */
   isOriginating = false;
   /** Set while another node may be using this node's name. See name-guard.ts. */
   rival: Rival | undefined = undefined;
@@ -180,7 +183,7 @@ class ProbingState {
   readonly byTarget = new Map<string, Probe>();
   /** Pings that this node has sent on behalf of other members, by the sequence number that this node chose. */
   readonly relayed = new Map<number, { requester: Address; sequence: number; target: Address }>();
-  /** Members whose probe for a hint is delayed, because the previous hint came less than `hintIntervalMs` ago. */
+  /** Members with a deferred hint, because another hint about them was acted on less than `hintIntervalMs` ago. */
   readonly hinted = new Set<string>();
   /** The round-trip time over all members. It is the estimate for members that have not been measured yet. */
   roundTrip: RoundTrip | undefined = undefined;
@@ -301,8 +304,8 @@ class ReachabilityState {
   /** Whether the others respond to this node but list it as down, because they cannot reach it. */
   isUnreached = false;
   /**
-   * Members that joined through this node from a different host from the advertised one, and have not responded to a
-   * probe yet. Maps each name to the host that the join came from.
+   * Members that joined through this node from a host that they do not advertise, and have not responded to a probe
+   * yet. Maps each name to the host that the join came from.
    */
   readonly joinedFrom = new Map<string, string>();
 }
@@ -312,9 +315,15 @@ export function canSweep({ list, config }: SwimState): boolean {
   return list.liveCount <= config.sweepMembersMax;
 }
 
-/** For how many probe intervals a pause, a late timer or a false alarm is considered recent. */
+/**
+ * For how many probe intervals this node is overloaded after a pause. `noteFalseAlarm` uses the same window to decide
+ * whether a timer was late recently, and whether two false alarms form a burst.
+ */
 const overloadIntervals = 5;
-/** For how many probe intervals a false alarm can make this node strained. */
+/**
+ * For how many probe intervals this node stays strained. `noteFalseAlarm` also looks back this far for a pause, and for
+ * the previous false alarm.
+ */
 const strainIntervals = 15;
 /**
  * For how many probe intervals a burst of false alarms is remembered. This is longer than the strain lasts, because

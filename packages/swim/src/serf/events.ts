@@ -1,7 +1,7 @@
 // Serf's user events: small named messages that the application broadcasts to all members.
 //
 // An event spreads by gossip. A member that misses it can still get it in a push-pull (an exchange of whole member
-// lists), which carries the sender's recent events. So the same event usually arrives many times. To deliver it only
+// lists), which carries the peer's recent events. So the same event usually arrives many times. To deliver it only
 // once, each member remembers the events of the last 512 Lamport times (lamport.ts), and drops any that are older.
 import { equalBytes } from '@grp/core/wire';
 import { encodeSerf, type SerfMessage } from '@grp/memberlist-wire';

@@ -2,7 +2,7 @@
 // Serf agents need intents to tell a leave from a failure. Each intent has a Lamport time, and the newest one about a
 // member wins, in whatever order they arrive.
 //
-// Grp members do not need intents among themselves, so they gossip them only while the cluster has Serf agents. The
+// Among themselves, grp members do not need intents, so they gossip them only while the cluster has Serf agents. The
 // exception is a "prune": a leave intent that also removes a departed member from all lists, sent by `swim.forget()`.
 //
 // Two things complicate the rules:

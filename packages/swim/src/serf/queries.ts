@@ -3,9 +3,9 @@
 // 1. The asker gossips the query (`askQuery`). Its Lamport time and a random id identify it.
 // 2. Each member ignores duplicates, and gossips a new query on (`receiveQuery`).
 // 3. If the query's filters select the member, it sends an acknowledgement if one was requested, and passes the query
-// to its application. Internal queries, such as those that manage keys, are answered by keys.ts instead.
+//    to its application. Internal queries, such as those that manage keys, are answered by keys.ts instead.
 // 4. The response goes to the asker in a datagram (`respond`). It may be lost, so the asker can request that extra
-// copies are relayed through `relayCount` other members.
+//    copies are relayed through `relayCount` other members.
 // 5. The asker reports the result at the deadline, or as soon as all the selected members that it knows have responded.
 //
 // Beware of two similar names in the state: `queries.open` has the queries that this node has asked, and
@@ -83,7 +83,7 @@ export function cancelQuery({ queries }: SwimState, ticket: number): void {
   }
 }
 
-/** Records a response or an acknowledgement for a query of this node, and ends the query if it was the last one. */
+/** Records a response or an acknowledgement for a query of this node. Ends the query if nothing else is awaited. */
 export function takeResponse(swim: SwimState, response: ResponseMessage): void {
   const key = queryKeyOf(response);
   const asked = swim.queries.open.get(key);

@@ -75,8 +75,8 @@ export interface Asked {
   /** The selected live members that have not acknowledged yet. Empty if no acknowledgements were requested. */
   readonly unacknowledged: Set<string>;
   /**
-   * Whether the query ends as soon as both sets are empty. It waits for its deadline instead if this node could not
-   * evaluate the filters, or if they select no member that it knows.
+   * Whether the query ends as soon as `awaited` and `unacknowledged` are empty. It waits for its deadline instead if
+   * this node could not evaluate the filters, or if they select no member that this node knows.
    */
   readonly endsEarly: boolean;
   readonly responsesMax: number;
