@@ -1,8 +1,8 @@
 // The client's part in making sure that a write takes effect at most once. service/once.ts is the leader's part.
 //
-// The metadata recognizes a retried write by its request id, but remembers only the most recent ids. So each attempt
-// carries `since`, a log position from before the write's first attempt. If the leader may have forgotten ids after
-// that position, it cannot tell whether the write is new, and refuses it with `too-old`.
+// The metadata recognizes a retried write by its request id, but remembers only the most recent ids. So a write that
+// relies on its id alone (see `isUnprotected`) carries `since`, a log position from before its first attempt. If the
+// leader may have forgotten ids after that position, it cannot tell whether the write is new, and replies `too-old`.
 import type { Millis } from '@grp/core';
 import type { MetaReply, MetaRequest } from '../messages.ts';
 

@@ -177,7 +177,7 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#now < this.#graceUntil) this.#trailUntil = this.#now + this.#options.config.lateMs;
   }
 
-  /** Restarts the timeouts that were only waiting for the source, because a slow source is not the servers' fault. */
+  /** Restarts the put's and the streams' timeouts if the servers were waiting for the source, which is not a stall. */
   #onSource(): void {
     if (this.#streams.isCaughtUp(this.#source)) this.#progressAt = this.#now;
     this.#streams.resumeIdle(this.#source, this.#now);
@@ -375,7 +375,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
     if (this.#streams.liveCount >= this.#quorum) return;
     if (this.#needsRoom()) {
       if (fresh.length > 0) return;
-      // Some server has admitted this put and the leader sees enough with room, so other puts may be holding the rest.
+      // If one server has admitted this put and the leader still sees a quorum of servers with room, concurrent puts
+      // may have claimed the space on the others.
       const mayCompete = this.#streams.liveCount > 0 && targets.length >= this.#quorum;
       if (mayCompete && this.#yields < yieldsMax) return this.#yieldRoom();
       if (!this.#options.replayable) return this.#onTooFewServers(this.#streams.liveCount);
@@ -436,8 +437,8 @@ export class PutMachine implements Machine<PutInput, PutEffect> {
   #onCommitted({ version, holders, serversChangedAt }: Extract<MetaReply, { kind: 'committed' }>): void {
     this.#effects.push({ type: 'done', version, holders, serversChangedAt });
     this.#phase = 'trailing';
-    // Give the remaining replicas as much time again as the put has taken so far. With more, a series of fast puts
-    // would pile up behind one slow server.
+    // Accept partial frames as progress for as long again as the put has taken so far. With a longer grace period, a
+    // series of fast puts would pile up behind one slow server.
     this.#graceUntil = 2 * this.#now - this.#startedAt;
     this.#trailUntil = this.#now + this.#options.config.lateMs;
     for (const ack of this.#streams.acks()) {

@@ -46,7 +46,10 @@ interface Source {
   readonly ended: boolean;
 }
 
-/** A stream is stalled after this many times `stallMs` without progress. An fsync on a busy disk can take several. */
+/**
+ * A stream is stalled after `replaceStalls * stallMs` without progress. `stallMs` alone would be too short for an fsync
+ * on a busy disk.
+ */
 const replaceStalls = 5;
 
 export class PutStreams {
@@ -157,9 +160,9 @@ export class PutStreams {
   }
 
   /**
-   * Returns how many more servers the put should open streams to. It needs them if fewer than a quorum of its streams
-   * are live or making progress, but replaces stalled streams at most once per `replaceStalls * stallMs`. With a
-   * quorum, it replaces only the streams that failed before receiving any content.
+   * Returns how many more servers the put should open streams to. If failed or stalled streams leave it without a
+   * quorum, it needs enough to restore one, though it replaces stalled streams at most once per
+   * `replaceStalls * stallMs`. Otherwise, it replaces only the streams that failed before receiving any content.
    */
   missingCount(source: Source, now: Millis, replicas: number): number {
     const working = [...this.#streams.values()].filter((stream) => !this.#isStalled(stream, source, now));

@@ -57,7 +57,10 @@ interface Attempt {
 
 /** The minimum pause after a survey that has found work. */
 const surveyMs = 50;
-/** Large surveys run less often: the pause is at least 1 ms for this many groups and blobs with corruption reports. */
+/**
+ * Large surveys run less often. The pause in ms is at least the number of groups plus the number of blobs with
+ * corruption reports, divided by this.
+ */
 const surveyedPerMs = 10;
 /** The queues share `queuedMax` blobs equally, but the size of a page stays between `pageMin` and `pageMax`. */
 const [queuedMax, pageMin, pageMax] = [4_000, 32, 1_000];

@@ -73,8 +73,8 @@ export class Balancer {
   step(context: MasterContext, repair: Repair): void {
     const { now, config, proofs } = context;
     for (const [blob, move] of this.#moves) {
-      // A finished copy leaves a proof that the new replica is intact, which drops.ts keeps until the old one is
-      // dropped.
+      // A finished copy leaves a proof that the new replica is intact. drops.ts discards the proof when the old replica
+      // has been dropped, or when it gives up on dropping it.
       if (repair.isCopying(blob) || proofs.has(blob)) continue;
       this.#moves.delete(blob);
       this.#deleting.push(move);

@@ -285,7 +285,7 @@ export class MasterContext {
   }
 
   /**
-   * Marks a replica as suspected of corruption, so that drops.ts has it verified. Returns true if it is now waiting for
+   * Marks a replica as suspected of corruption, so that drops.ts will verify it. Returns true if it is now waiting for
    * verification, or needs none because it is gone or known to be corrupt. Returns false if its server is not running,
    * `unverifiedMax` reports are already waiting, or the table of reports is full.
    */

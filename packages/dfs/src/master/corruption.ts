@@ -1,5 +1,5 @@
 // The master's table of corruption reports, with at most one report for each replica. reports.ts adds most of them, and
-// drops.ts has the reported replicas verified by their servers. The table is not stored in the log. Servers repeat
+// drops.ts asks the servers to verify the reported replicas. The table is not stored in the log. Servers repeat
 // their reports in their heartbeats, which is how a new master learns of them.
 //
 // A report is in one of four states:

@@ -4,7 +4,7 @@
 // service/service.ts runs a `MasterMachine` on every node that replicates the metadata. The machine does no I/O: it
 // takes inputs and returns effects (see context.ts). While its node does not lead the metadata log, it answers every
 // request with `not-leader`. While its node leads, it handles heartbeats, declares silent servers down, and runs the
-// parts below. It resets them whenever the node gains or loses the leadership.
+// parts below. Whenever the node gains or loses the leadership, it resets all of them except the throttle in pace.ts.
 //
 // - reports.ts handles the servers' inventories and reports of corrupt replicas. corruption.ts stores the latter.
 // - backlog.ts queues the versions for which rule.ts or balance.ts wants a replica to be copied or dropped.
@@ -202,7 +202,7 @@ export class MasterMachine implements Machine<MasterInput, MasterEffect> {
     return { kind: 'corrupt-listed', replicas: blobs.flatMap(corruptOf) };
   }
 
-  /** Answers the question of which versions would have too few replicas if `node` left. */
+  /** Replies with the versions that would have too few replicas if `node` left. */
   #onDeparture(ticket: number, node: ServerId, asked = 'stop'): void {
     const context = this.#context;
     const intent = intents.find((one) => one === asked);

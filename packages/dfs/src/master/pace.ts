@@ -1,8 +1,8 @@
 // Throttles the master's repair when its copies delay the writes of clients.
 //
 // Copies and the metadata log share the same disks. The throttle therefore proposes an empty command, a "probe", whose
-// latency shows how long an fsync has to wait. The result is the "share", the fraction of its configured limits that
-// the repair may use. As in TCP's congestion control (AIMD), a slow probe halves the share and a fast one adds a
+// latency shows how long an fsync has to wait. The probes control the "share", the fraction of its configured limits
+// that the repair may use. As in TCP's congestion control (AIMD), a slow probe halves the share and a fast one adds a
 // little.
 //
 // The repair runs at full speed while no clients are writing, and it never stops completely. Even if every log entry

@@ -212,8 +212,9 @@ export class Repair {
     this.#retries.delete(blob);
     context.corruption.onRewritten(context.state, blob, ack.node);
 
-    // An epoch is the log position at which a write was ordered. An earlier one than ours means that the target was
-    // still receiving the blob from the client and fetched nothing, so this is neither a copy nor a proof for drops.ts.
+    // An epoch is the log position at which a write was ordered. If the acknowledgement's epoch is before the order's,
+    // the target was still receiving the blob from the client and fetched nothing. That is not counted as a copy, and
+    // does not prove to drops.ts that the replica is intact.
     if (ack.epoch < epoch) return;
     this.copiesDone++;
     this.copyBytesDone += bytes;

@@ -16,7 +16,7 @@ import { permanentMax } from './corruption.ts';
 
 const orphansMax = 100_000;
 const replicasPerCommand = 1_000;
-/** How long the repair waits for the next inventory page of a newly joined server before it uses it as a target. */
+/** How long the repair waits for a newly joined server's next inventory page before it copies replicas to it. */
 const nextPageMs = 5_000;
 const busy = failed('DFS_BUSY', 'the replica cannot be read again at the moment');
 
@@ -149,12 +149,12 @@ function recordMissing(context: MasterContext, report: RequestOf<'hold-report'>)
   const { node, asOf, after = '', through = 'g', blobs } = report;
   const reported = new Set(blobs.map(({ blob }) => blob));
   for (const { blob, changedAt } of state.heldBy(node, { after, through })) {
-    // A replica is not missing if the holders changed after the inventory was made. Nor is a small file that came
-    // inside a log entry and that the server has yet to write to disk.
+    // Skip a blob whose holders have changed since the inventory began, because the server may have received it since.
+    // Also skip a small file that came inside a log entry and that the server has yet to write to disk.
     if (reported.has(blob) || changedAt > asOf || !state.inline.isStoredBy(blob, node)) continue;
     const good = context.replicasOf(blob)?.good ?? [];
     // Skip the last good replica of a blob once the table has reached `permanentMax`. Room for more lost blobs never
-    // frees up, so the server would have to resend this page forever.
+    // frees up, so waiting for it would make the server resend this page forever.
     if (!good.includes(node) || (good.length === 1 && corruption.byBlob.size >= permanentMax)) continue;
     if (!corruption.record({ blob, node, asOf, isCorrupt: true })) return false;
   }

@@ -84,8 +84,7 @@ export function decide(replicas: Replicas, servers: RunningServers): Verdict {
   const copy = decideCopy(replicas, servers);
   if (copy?.kind === 'copy' && copy.need === 'replica') return copy;
 
-  // One of these replicas is verified before the drop, so it doesn't matter whether their servers have sent a
-  // heartbeat.
+  // A retained replica is verified before the drop, so its server need not have sent a heartbeat.
   const retained = good.filter((id) => servers.has(id));
   const node = corrupt.find((id) => servers.has(id));
   if (node !== undefined && retained.length > 0) return { kind: 'drop', need: 'corrupt', node, retained };
@@ -99,7 +98,7 @@ export function decide(replicas: Replicas, servers: RunningServers): Verdict {
 
 /**
  * Returns a `copy` verdict, or `blocked` if a copy is needed but impossible. Returns undefined if there are enough
- * staying replicas and their zones need not or cannot be improved.
+ * staying replicas, and either they are in enough zones or no server offers a further zone.
  */
 function decideCopy({ factor, bytes, good, corrupt }: Replicas, servers: RunningServers): Verdict | undefined {
   const staying = good.filter((id) => servers.get(id)?.isRetiring !== true);
