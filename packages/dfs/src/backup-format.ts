@@ -1,5 +1,5 @@
 // The records in a backup of a file store, and the code that reads them. A restore sends versions to a node in the same
-// format. The writer is in @grp/dfs-server, and @grp/storage does the framing and the checksums.
+// format. @grp/dfs-server and the CLI write the records, and @grp/storage does the framing and the checksums.
 //
 // A backup is a stream of "pieces": JSON records, which are also called "facts", and chunks of content. The first
 // record is a `StoreFacts`. Each file then looks like this:
@@ -9,8 +9,8 @@
 //     parts ...       only if the version was stored in parts
 //     version         the version's index in that list
 //     content ...
-//     discard         only if the store could not read the content,
-//     missing         followed by the reason
+//     discard         only if the store could not read all of the content
+//     missing         follows `discard`, and gives the reason
 //
 // A damaged backup can still be read. The decoder then yields a "gap" in place of the pieces that it had to skip.
 // Content does not name its file, so the hard part is to decide whether the pieces after a gap still belong to the file
@@ -63,7 +63,7 @@ export interface FileFacts {
   /** How many versions the file keeps. */
   readonly keep: number;
   readonly versions: readonly VersionFacts[];
-  /** True if this record continues the previous file, whose list of versions was too long for one record. */
+  /** True if this record lists further versions of the previous file, for example because it has very many. */
   readonly continues?: boolean;
   /**
    * Used in a restore: the write succeeds only if this is the file's newest version in the store. 0 means that the file

@@ -51,7 +51,7 @@ export const serviceConfig = defineConfig({
   /** How many log entries may be in flight. Requests that arrive at this limit are batched into the next entry. */
   entriesInFlightMax: setting(2, 'count', [1, 64]),
   /**
-   * Small files travel inside log entries. Once an entry has this much content, further files wait for the next one.
+   * Small files travel inside log entries. Once an entry has this much content, further writes wait for the next one.
    */
   entryBytesMax: setting(262_144, 'bytes', [1, 16_777_216]),
   /**
@@ -84,8 +84,8 @@ export const masterConfig = defineConfig(
      */
     settleMs: setting(1_000, 'ms', [0, 3_600_000]),
     /**
-     * The base timeout for copying a replica to another server. The time that its size takes at copyBytesPerSecondMin
-     * is added.
+     * The base timeout for copying a replica to another server. The full timeout adds the time that the copy would take
+     * at copyBytesPerSecondMin.
      */
     copyTimeoutMs: setting(5_000, 'ms', [10, 3_600_000]),
     /**

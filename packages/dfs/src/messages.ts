@@ -122,9 +122,7 @@ export const requestShape = union({
        * over the upload's parts, and the upload is deleted. Otherwise, the new file becomes one of those parts.
        */
       partsOf: optional(text(16)),
-      /**
-       * When taking over parts, the put fails if a part is newer than this version, which means that it has changed.
-       */
+      /** When taking over parts, the put fails if a part is newer than this version. */
       partsAt: optional(uint(17)),
       /** Set by a restore to keep the version's original time, in Unix ms. The default is the current time. */
       at: optional(uint(18)),
@@ -237,7 +235,8 @@ export const requestShape = union({
   'rot-report': [13, message({ node: text(1), incarnation: uint(2), blob: hex(3) })],
   /**
    * Registers a file server that has started or was expelled. The reply `joined` gives it the incarnation to put into
-   * its acknowledgements. `life` is a random id of the process, so that a retried join gets the same incarnation.
+   * its acknowledgements. `life` is a random id that the server repeats when it retries this join, so that the retry
+   * gets the same incarnation.
    */
   join: [14, message({ node: text(1), life: text(2), address: text(3), zone: text(4), freeBytes: uint(5) })],
   /** Tells the leader that a file server is running, and how much free space it has. It needs no log entry. */
@@ -418,7 +417,8 @@ export const replyShape = union({
   ],
   /**
    * A condition of the write did not hold. `version` was the file's newest version at that time, or 0 if the file did
-   * not exist. `deleted` is true if that version is a deletion marker.
+   * not exist. `deleted` is true if that version is a deletion marker. If the failed condition was `ifBucket` or
+   * `ifAttributes`, `version` is 0 even if the file exists.
    */
   conflict: [3, message({ version: uint(1), deleted: bool(2), position: optional(uint(3)) })],
   /**
@@ -482,7 +482,7 @@ export const replyShape = union({
   browsed: [19, message({ versions: list(1, manifestShape), prefixes: texts(2), more: bool(3) })],
   /**
    * The result of `check-copies`. While the check is running, the reply is `done` instead.
-   * - `lostFiles` counts the files that were removed from the server's disk, and that it has written again.
+   * - `lostFiles` counts the server's data files that were removed or replaced from outside, and that it wrote again.
    * - `problem` says why the server could not read everything.
    * - `unrepairable` lists the versions whose last replica is among the damaged ones.
    */

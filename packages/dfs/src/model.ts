@@ -56,7 +56,7 @@ export interface Parts {
   readonly bytes: number;
 }
 
-/** Optional information that a client attaches to a version. The store interprets only `parts`. */
+/** Optional information that a client attaches to a version. For ordinary files, the store interprets only `parts`. */
 export interface Details {
   /** Who put the version, if the client said so. */
   readonly author?: string | undefined;
@@ -87,8 +87,8 @@ export interface Manifest extends Details {
   /** The replication factor: how many holders the blob should have. */
   readonly replicas: number;
   /**
-   * When the version was written, in milliseconds since 1970, by the clock of the node that proposed it. It is only for
-   * display, and the order of versions never depends on it.
+   * When the version was written, in milliseconds since 1970, by the clock of the node that proposed it. The order of
+   * versions never depends on it.
    */
   readonly at: number;
 }
@@ -177,8 +177,8 @@ export interface Departure {
   /** If the server is to retire, how many servers must be added so that every file keeps a majority of its replicas. */
   readonly serversMissing: number;
   /**
-   * True if the server is retiring and accepts no more replicas. It can be shut down once this is true and `versions`
-   * is 0.
+   * True if the server is retiring and no new put can rely on it any more. It can be shut down once this is true and
+   * `versions` is 0.
    */
   readonly isClosed: boolean;
 }

@@ -50,8 +50,8 @@ export function placeReplicas(options: PlacementOptions): readonly FileServer[] 
 }
 
 /**
- * A server's score for one blob. The highest score wins. With a hash h that is uniform in (0, 1), the formula −weight /
- * ln(h) makes a server's chance of winning proportional to its weight.
+ * A server's score for one blob. The highest score wins. With a hash h that is uniform in (0, 1), the formula
+ * −weight / ln(h) makes a server's chance of winning proportional to its weight.
  */
 function scoreOf(seed: number, { id, freeBytes }: FileServer): number {
   const hash = (mix(seed ^ fnv1a(id)) + 0.5) / 0x1_0000_0000;

@@ -34,8 +34,8 @@ export function finalFailure(reply: MetaReply, version?: number): Failure | unde
 }
 
 /**
- * The failure of a write whose outcome is unknown, and which must not be retried. The store has forgotten the request's
- * id, so it could apply the write a second time.
+ * The failure of a write whose outcome is unknown, and which must not be retried. The store may have forgotten the
+ * request's id, so it could apply the write a second time.
  */
 export function forgotten(timeoutMs: number): Failure {
   const problem =

@@ -5,7 +5,8 @@
 //   1. A linearizable lookup returns the version and its "holders", the servers that have a replica. For a small file,
 //      the reply may contain the content, and no more is needed.
 //   2. The get reads the content, frame by frame, from the preferred holder. Meanwhile, a second holder checks its own
-//      replica, so that corruption is also found in replicas that nobody reads.
+//      replica, so that corruption is also found in replicas that nobody reads. For a large file, this check only
+//      compares the hash that the holder has stored.
 //   3. The SHA-256 of the whole content is compared with the one from the lookup.
 //
 // If a server fails or stalls, the get continues at the next holder, at the same offset. Trying all holders once is a
@@ -43,7 +44,7 @@ interface Read {
   readonly startedAt: number;
 }
 
-// The stall timeout is halved after this many times its length has passed without a stall.
+/** The stall timeout is halved once the get has gone this many stall timeouts without a stall. */
 const steadyFactor = 10;
 /** The stall timeout doubles at most this many times. */
 const stallDoublingsMax = 8;
@@ -257,9 +258,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
     this.#findAgain(reply.kind === 'failed' ? reply.message : `the response was ${reply.kind}`);
   }
 
-  /**
-   * Starts a round with the result of a lookup. If the lookup has found a new version, first announces that version.
-   */
+  /** Starts a round with the result of a lookup. A version that the get has not seen yet is announced with `found`. */
   #onFound({ manifest, holders, content }: FoundReply): void {
     const isNew = this.#manifest?.version !== manifest.version;
     if (!isNew && content === undefined && this.#isGone(manifest)) return this.#fail(this.#unreadable(goneProblem));
@@ -332,8 +331,7 @@ export class GetMachine implements Machine<GetInput, GetEffect> {
   #onTaken(isGood: boolean): void {
     if (this.#phase !== 'taking') return;
     if (isGood) return this.#finish();
-    // The content was corrupted in transit, or on the node that replied. Start again, and read it from the file
-    // servers.
+    // The content was corrupted in transit, or on the node that replied. Read it from the file servers instead.
     this.#takesContent = false;
     this.#manifest = undefined;
     this.#find();
@@ -549,7 +547,7 @@ export interface GetOptions {
   readonly keptAboveBytes?: number | undefined;
   /** The bytes to read. Without `length`, the get reads to the end. Without a range, it reads the whole file. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
-  /** Whether to verify the SHA-256 of the whole file. It must be false if only a part of the file is read. */
+  /** Whether to verify the SHA-256 of the whole file. It must be false if the get reads less than the whole file. */
   readonly isWhole: boolean;
   /** Servers in the order in which they are asked, the nearest first. */
   readonly prefer: readonly ServerId[];
