@@ -2,8 +2,8 @@
 // calls `applyCommand` on every node, so the code here must be deterministic. state.ts does the bookkeeping, and
 // commands.ts describes the commands.
 //
-// A command is proposed on the basis of a state that may be stale by the time it is applied, and it may be applied more
-// than once. So each function checks its preconditions again. These terms from PROTOCOL.md appear throughout:
+// The state may change between proposing a command and applying it, and a retry may put the same command into the log
+// twice. So each function checks its preconditions again. These terms from PROTOCOL.md appear throughout:
 // - A blob is the content of one attempt to put a file. Its holders are the servers that store it according to the log.
 // - A position is the sequence number of a command. An epoch is the position at which a put, copy or deletion was
 //   ordered.

@@ -1,10 +1,10 @@
 // The table of all blobs in the metadata. A blob is the content of one version of a file, and its "holders" are the
 // servers that store it according to the log. `MetaState` changes the table, and the master reads it to plan repairs.
 //
-// There may be millions of blobs. As objects, they would cost three times the memory and garbage collection time. So
-// each blob has a numbered "slot" in typed arrays, and a `BlobRecord` object is built only when somebody asks for it.
-// The arrays are split into copy-on-write chunks, so that a snapshot can be read while the table changes. tables.ts has
-// these building blocks.
+// There may be millions of blobs. As objects, they would take three times as much memory and garbage collection time.
+// So each blob has a numbered "slot" in typed arrays, and a `BlobRecord` object is built on demand. The arrays are
+// split into copy-on-write chunks, so that a snapshot can be read while the table changes. tables.ts has these building
+// blocks.
 //
 // A blob does not store its own list of holders. It belongs to a `BlobGroup` of blobs with the same holders and the
 // same replication factor, and stores only the order of the holders, as a number (holder-order.ts). There are few
@@ -391,7 +391,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return holdersInOrder(group, order);
   }
 
-  /** Returns the index of a group with these holders, if one is found. They must be in canonical order. */
+  /** Looks up the index of a group with these holders and this replication factor. `holders` is in canonical order. */
   #groupWith(holders: readonly ServerId[], replicas: number): number | undefined {
     const last = this.#lastGroup === undefined ? undefined : this.#groups[this.#lastGroup];
     const isLast =
@@ -416,7 +416,7 @@ export class BlobTable implements ReadonlyMap<BlobId, BlobRecord> {
     return group;
   }
 
-  /** Updates `deficientCount` and `excessCount` when `count` blobs enter a group, or leave it if it is negative. */
+  /** Updates `deficientCount` and `excessCount` when blobs enter a group. `count` is negative if they leave. */
   #adjustCounts({ holders, replicas }: BlobGroup, count: number): void {
     if (holders.length < replicas) this.deficientCount += count;
     if (holders.length > replicas) this.excessCount += count;

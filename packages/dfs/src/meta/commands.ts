@@ -122,7 +122,10 @@ const commandShape = union({
   'forget-server': [11, message({ node: text(1) })],
   /** Changes the replication factor of these blobs. Needs format level 5. */
   'set-replicas': [12, message({ replicas: uint(1), blobs: hexes(2) })],
-  /** Raises the position to at least this value, beyond the versions of a backup to restore. Needs format level 6. */
+  /**
+   * Raises the position to at least this value. Before a backup is restored, this moves the position past the backup's
+   * version numbers. Needs format level 6.
+   */
   advance: [13, message({ position: uint(1) })],
 });
 
@@ -134,7 +137,7 @@ const resultShape = union({
   committed: [1, message({ version: uint(1), holders: texts(2) })],
   /** A condition failed. `version` is the file's newest (0 if none), and `deleted` means it is a deletion marker. */
   conflict: [2, message({ version: uint(1), deleted: bool(2) })],
-  /** Too few of a put's acknowledgements are from current incarnations. `valid` lists the servers of those that are. */
+  /** Too few servers have acknowledged the put in their current incarnation. `valid` lists those that have. */
   stale: [3, message({ valid: texts(1) })],
   /** The put's blob cannot be committed, usually because it was abandoned or deleted. */
   tombstoned: [4, message({})],

@@ -128,8 +128,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
   }
 
   /**
-   * Appends a version, whose blob must already be in the `BlobTable`. Returns the old versions that this has pushed
-   * out.
+   * Appends a version, whose blob must already be in the `BlobTable`. Returns the old versions that `trim` removed.
    * @param keep the file's new limit (default: unchanged)
    */
   add(name: string, version: VersionRecord, keep?: number): readonly VersionRecord[] {
@@ -140,7 +139,7 @@ export class FileTable implements ReadonlyMap<string, FileRecord> {
 
   /**
    * Removes the oldest versions beyond the file's limit, and returns them. If there are more than `versionsPerCommand`,
-   * the rest stays for the next call.
+   * the rest are left for the next call.
    */
   trim(name: string, { keep, versions }: Omit<ManyVersions, 'count'> = this.#manyOf(name)): readonly VersionRecord[] {
     let first = Math.min(versionsPerCommand, Math.max(0, versions.length - keep));

@@ -1,10 +1,10 @@
 // Encodes the order of a blob's holders (the servers that store it) as a single number. Blobs with the same holders can
 // then share one group in blob-table.ts, whatever the order in which the servers received them. The order must be
-// preserved because the master verifies the newest holder first.
+// preserved because the master prefers the newest holder when it verifies one replica before dropping another.
 //
 // The number is a Lehmer code: its digits, lowest first, say which of the remaining servers comes next. For example,
-// with the servers [a, b, c], the order [c, b, a] has the digits 2 (of 3), 1 (of 2) and 0 (of 1), which gives 2 + 3 × 1
-// = 5.
+// with the servers [a, b, c], the order [c, b, a] has the digits 2 (of 3), 1 (of 2) and 0 (of 1), which gives the
+// number 2 + 3 × 1 = 5.
 import type { ServerId } from '../model.ts';
 
 /** The most servers whose orders a double can number exactly: 18! < 2⁵³. The replication factor is at most 16. */

@@ -9,7 +9,10 @@ import type { MetaState } from './state.ts';
 const versionBytes = 200;
 /** For a file with one version, this much of `versionBytes` is outside the heap, as are all names and attributes. */
 const outsideBytes = 160;
-/** `growthOf` does not load a file with more versions than this. It assumes that a put evicts none of them. */
+/**
+ * `growthOf` does not load a file with more versions than this. Such a file keeps all its versions, or nearly all, so a
+ * put is assumed to evict none.
+ */
 const versionsReadMax = 1_000;
 
 export function sizedMeta(state: () => MetaState): SizedState {

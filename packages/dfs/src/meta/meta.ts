@@ -19,7 +19,7 @@ import { safeRules, type MetaRules } from './records.ts';
 import { captureState, SnapshotRestorer } from './snapshot.ts';
 import { MetaState } from './state.ts';
 
-/** `isSnapshotDue` ignores fewer changes than this, because a starting node replays them in about a second. */
+/** `isSnapshotDue` waits for at least this many changes, because a starting node replays fewer in about a second. */
 const snapshotChangesMin = 250_000;
 const isWhole = is.whole();
 
@@ -192,9 +192,9 @@ function assertCounts({ files, blobs, removed, inline, versionCount, deletionCou
 const commandsMax = 1_000;
 
 /**
- * Returns log entries that declare every file server lost, for a recovery that continues the store from one surviving
- * node. The metadata then counts no replica until its server joins again and reports it. Otherwise, the survivor could
- * delete its own replica as surplus, relying on servers that no longer exist.
+ * Returns log entries that declare every file server lost, for a recovery or fork that continues the store from one
+ * node's data. The metadata then counts no replica until its server joins again and reports it. Otherwise, that node
+ * could delete its own replica as surplus, relying on servers that are gone.
  */
 export function declareAllDown({ state }: DfsMeta): readonly Uint8Array[] {
   const commands = [...state.servers.values()]

@@ -114,7 +114,7 @@ interface RemovedPage {
   readonly next?: string | undefined;
 }
 
-/** Like `listFiles`, but lists the removed files that still have content, each with its last version that has any. */
+/** Like `listFiles`, but lists removed files that still have content. Each is shown as its last version with a blob. */
 export function listRemoved(
   state: MetaState,
   { prefix, after, limit }: Omit<RequestOf<'list'>, 'kind'>,
@@ -166,7 +166,7 @@ export function browse(state: MetaState, request: Omit<RequestOf<'browse'>, 'kin
   const [versions, prefixes]: [Manifest[], string[]] = [[], []];
   let length = 0;
   const isFull = (): boolean => versions.length + prefixes.length >= limit || length > browsedMax;
-  // The inner loop stops at each common prefix, and the outer loop restarts it at the first name behind that prefix.
+  // The inner loop stops at each common prefix, and the outer loop resumes after all names with that prefix.
   for (let from: string | undefined = after ?? prefix; from !== undefined;) {
     let next: string | undefined;
     for (const name of state.namesWith(prefix, from, history)) {
@@ -217,7 +217,10 @@ export function serverOf({ id, incarnation, address, zone, up }: ServerRecord, f
 /**
  * Answers a read from this node's copy of the metadata, without needing a majority. The copy may lack the latest
  * changes, so its lists of holders may be stale. A lookup therefore names all `reached` servers, with the known holders
- * first. Writes and other requests that need the log get the error DFS_META_NO_QUORUM.
+ * first.
+ *
+ * It answers `lookup`, `list`, `browse` and `versions`, and ignores a `rot-report`. Any other request, including
+ * `stat`, gets the error DFS_META_NO_QUORUM.
  */
 export function answerLocally(state: MetaState, request: MetaRequest, reached: readonly FileServer[]): MetaReply {
   switch (request.kind) {

@@ -29,7 +29,7 @@ const completeMs = 5_000;
  */
 export function replicationOf({ blobs, inline }: MetaState, running: readonly ServerId[], wallMs: number): Replication {
   const liveOf = (holders: readonly ServerId[]): number => holders.filter((id) => running.includes(id)).length;
-  // The first blob of a group is the one that has been in it the longest.
+  // A group is treated as just put if its first blob was, because that blob has been in the group the longest.
   const isNew = (group: BlobGroup): boolean => Math.abs(wallMs - blobs.at(group.first as number).at) < completeMs;
   let [replicasMin, single, underReplicated, unreadable] = [Infinity, 0, 0, 0];
   for (const group of blobs.groups()) {

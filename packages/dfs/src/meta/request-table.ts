@@ -18,8 +18,8 @@ interface Chunk {
   readonly words: Uint32Array;
   readonly versions: Float64Array;
   /**
-   * A hash of the file's name, or 0 if it is unknown. Snapshots do not contain it, so it differs between nodes and must
-   * not influence the result of a command.
+   * A hash of the file's name, or 0 if it is unknown. Snapshots do not contain it, so it can differ between nodes and
+   * must not influence the result of a command.
    */
   readonly names: Uint32Array;
   /** For a commit, the servers that held the content. For a conflict, whether the file had been removed. */

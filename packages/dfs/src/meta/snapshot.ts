@@ -105,7 +105,7 @@ type Snapshot = ValueOf<typeof restoredShape>;
 /** The base of every piece, which then fills in only its own fields. */
 const empty = create(snapshotShape);
 
-/** The number of versions, deletions, tombstones or requests in one piece, which then has up to about 50 KB. */
+/** The number of versions, deletions, tombstones or requests in one piece. A typical piece has about 50 KB. */
 const itemsPerPiece = 256;
 /** The number of small files, of up to 16 KiB each, whose content is in one piece. */
 const inlinePerPiece = 4;
@@ -281,7 +281,7 @@ function readPlainFile(encoded: Uint8Array): PlainFile | undefined {
   const reader = new ByteReader(encoded);
   const name = takeTag(reader, encoded, 1, 2) ? reader.text() : '';
   const keep = takeTag(reader, encoded, 2, 0) ? reader.varint() : 0;
-  // The first version must extend to the end of the file, which proves that there is no second version.
+  // The first version must extend to the end of `encoded`, which proves that there is no second version.
   if (keep === 0 || !takeTag(reader, encoded, 3, 2) || reader.varint() !== reader.remaining) return undefined;
   const version = takeTag(reader, encoded, 1, 0) ? reader.varint() : 0;
   if (!takeTag(reader, encoded, 2, 2) || reader.varint() !== blobBytes) return undefined;

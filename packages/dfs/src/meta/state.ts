@@ -57,7 +57,7 @@ export class MetaState {
   readonly servers = new Map<ServerId, ServerRecord>();
   /** The position at which a server last joined, was declared lost or was forgotten. */
   serversChangedAt = 0;
-  /** Abandoned and deleted blobs, which can no longer be committed. Oldest first, with the position of each entry. */
+  /** Maps each abandoned or deleted blob to the position at which it got its tombstone, oldest first. */
   readonly tombstones = new Map<BlobId, number>();
   /**
    * The position of the newest tombstone that was evicted to stay within `tombstonesMax`. A put that began at or before
@@ -370,7 +370,8 @@ export class MetaState {
 
     const { blob, at } = this.newest(name) as VersionRecord;
     this.removed.add(name);
-    // A file that was not removed is here because it has too many versions. The time 0 comes from `#purgeLater`.
+    // If the newest version has a blob, the file needs a purge because it has too many versions. A deletion marker with
+    // the time 0 comes from `#purgeLater`. Neither case has to wait for a marker to age.
     if (blob !== undefined || at === 0) this.overdue.add(name);
   }
 

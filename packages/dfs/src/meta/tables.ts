@@ -188,9 +188,7 @@ export class NameTable {
   #lastSlot: Slot | undefined;
   /** The parts of the sorted list. Only the first part can be empty. */
   readonly #sorted: Slot[][] = [[]];
-  /**
-   * A lower bound for the names in each part. A search uses these because, unlike the names, they stay in CPU cache.
-   */
+  /** A lower bound for the names in each part. Unlike the names, the bounds stay in the CPU cache during searches. */
   readonly #bounds: Uint8Array[] = [new Uint8Array(0)];
   /**
    * For each slot, 1 if the name is hidden, as the names of removed files are. The flags have their own arrays, so that
@@ -508,7 +506,7 @@ export class Rings {
     return first ?? slot;
   }
 
-  /** Removes a slot from the ring that begins with `first`. Returns its new first slot, or undefined if it is empty. */
+  /** Removes a slot from the ring that begins with `first`. Returns the first remaining slot, if there is one. */
   remove(slot: number, first: number | undefined): number | undefined {
     const next = this.next(slot);
     if (next === slot) return undefined;
