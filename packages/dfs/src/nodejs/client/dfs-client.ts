@@ -1,3 +1,15 @@
+// `DfsClient`, the public client of the file store. Applications use it, and so do the nodes themselves, which give it
+// direct access to the server in their own process. packages/dfs/PROTOCOL.md describes the protocol.
+//
+// The store has two halves. The metadata service is a replicated log of names and versions. The file servers store the
+// content of each version as a "blob", and the servers that have a replica of a blob are its "holders". A file of up to
+// 16 KiB usually travels "inline", which means inside the requests and replies of the metadata service.
+//
+// This file checks the arguments of each call, applies its timeout, and passes the work on:
+// - `MetaClient` sends requests to the metadata service, with failover. Calls such as `list` need nothing else.
+// - `PutRun` and `GetRun` each run one transfer. `NamedReads` is a shortcut that `read` tries first.
+// - `ServerViews` caches the "view", the list of file servers, so that a put can choose servers without a round trip.
+// - `Waits` warns when calls make no progress.
 import { hash } from 'node:crypto';
 import type { Readable } from 'node:stream';
 import {
@@ -92,26 +104,29 @@ import { ServerViews } from './server-views.ts';
 import { Waits } from './waits.ts';
 import { YoungGarbage } from './young-garbage.ts';
 
-/** Replicas that were stored after their commit are reported in batches: after this time, or at this number. */
+/**
+ * A put commits once a majority of its replicas are stored. The remaining, "late" replicas are reported to the metadata
+ * service in batches. A batch is sent after `lateMs`, or as soon as it has `lateMax` entries.
+ */
 const lateMs = 20;
 const lateMax = 500;
 const defaultPort = 7_952;
 
-/** A host alone has the default port of a file server. @throws GrpError ADDRESS_INVALID */
+/** Normalizes a server's address, and adds the default port if it has none. @throws GrpError ADDRESS_INVALID */
 function withPort(server: string): string {
   const address = tryParseAddress(isBareHost(server) ? `${server}:${defaultPort}` : server);
   if (address === undefined) throw invalidAddress(server, defaultPort);
   return formatAddress(address.host, address.port);
 }
 
-/** After the leader has refused content, small files go to the file servers first for this time. */
-const refusedMs = 2_000;
-/** After the store has refused a put for a limit, larger puts ask the leader first for this time. */
+/** After the leader has refused inline content, small files go straight to the file servers for this long. */
+const inlinePauseMs = 2_000;
+/** After a put has failed with DFS_FULL, puts that are not inline ask the leader before they upload, for this long. */
 const fullMs = 60_000;
 
 /**
- * A put copies content up to this size, so that the caller can reuse it. Copying more would slow down large puts, and
- * double their memory.
+ * A put copies content of up to this size, so that the caller can reuse its buffer immediately. Copying more would slow
+ * down large puts and double their memory.
  */
 const copiedBytesMax = 65_536;
 
@@ -122,32 +137,36 @@ const movingHint =
 type Signal = AbortSignal | undefined;
 
 /**
- * Stores and reads files. Each call fails with DFS_REQUEST_INVALID if an option is wrong, with DFS_ABORTED if its `signal`
- * aborts, and with DFS_TIMEOUT after its `timeoutMs`.
+ * Stores and reads files. Unless a method says otherwise, it fails with DFS_REQUEST_INVALID if an option is invalid,
+ * with DFS_ABORTED if its `signal` aborts, and with DFS_TIMEOUT after its `timeoutMs`.
  */
 export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   readonly #ending = new Ending();
   /** Resolves when the client has ended: with the error of `destroy`, or with `undefined`. It never rejects. */
   readonly closed: Promise<Error | undefined> = this.#ending.closed;
   readonly #context: ClientContext;
-  /** Undefined: the streams are the program's. */
+  /** The transport that this client has created and must close. Undefined if the program has passed its own. */
   readonly #dialed: Streams | undefined;
   readonly #report: Report;
   readonly #events: Events<DfsClientEvent>;
   readonly #meta: MetaClient;
+  /** Wraps the transport, so that the client does not talk to the servers of a different store. */
   readonly #gated: ReturnType<typeof stayingInStore>;
   readonly #views: ServerViews;
   readonly #parts: PartTables;
   readonly #named: NamedReads;
   readonly #replicas: number | undefined;
   readonly #assertName: (name: string) => void;
-  readonly #runs = sharedAbortController();
-  #late: { readonly blob: BlobId; readonly ack: Ack }[] = [];
+  /** Aborts all running puts and gets when the client closes. */
+  readonly #closing = sharedAbortController();
+  #lateAcks: { readonly blob: BlobId; readonly ack: Ack }[] = [];
   #cancelLate: Cancel | undefined;
-  #refusedUntil = -Infinity;
+  #inlinePausedUntil = -Infinity;
   #fullUntil = -Infinity;
 
-  /** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, CONFIG_INVALID, ADDRESS_INVALID, KEY_SIZE, DFS_SERVERS_MISSING */
+  /**
+   * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN, CONFIG_INVALID, ADDRESS_INVALID, KEY_SIZE, DFS_SERVERS_MISSING
+   */
   constructor(given: DfsClientOptions) {
     const options = checkOptions('new DfsClient', given, clientChecks);
     options.signal?.throwIfAborted();
@@ -164,7 +183,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const keyring = keyringOf(options.keys);
     const logger = guardedLogger(options.logger);
     const report = reporterOf({ onError: options.onError, logger });
-    const plain = options.streams ?? (this.#dialed = dialStreams({ logger }));
+    const plain = options.streams ?? dialStreams({ logger });
+    this.#dialed = plain === options.streams ? undefined : plain;
     const streams = keyring === undefined ? plain : sealStreams({ streams: plain, keyring, clock, logger });
     this.#gated = stayingInStore(streams, servers, {
       clock,
@@ -173,7 +193,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       nameAt: (address, signal) => storeNameAt(streams, address, signal),
     });
     const peers = new Peers({ streams: this.#gated.streams, config: transfer, clock });
-    const here = { near, store, ...guardedHere(options, report) };
+    const here = { near, store, ...guardLocalCallbacks(options, report) };
     const { onFatal = (cause) => report(callbackError('A transfer', cause)) } = options;
     const memory = { buffers: new FrameBuffers(), garbage: new YoungGarbage() };
     // An idle client must not keep the process alive.
@@ -195,10 +215,13 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /**
-   * Stores bytes, or the content of a `Blob`, a Node.js stream, a web stream or an async iterable, as the newest version of a file.
-   * Resolves when the version is committed, with a majority of its replicas on disk. Before that, readers do not see it,
-   * and bytes above 64 KiB must not change. A stream that was already read is refused. If the put fails, its stream stays
-   * open and paused; only `signal` destroys it, unless it is the request of an HTTP server.
+   * Stores bytes, or the content of a `Blob`, a Node.js stream, a web stream or an async iterable, as the newest
+   * version of a file. Resolves when the version is committed, with a majority of its replicas on disk. Readers do not
+   * see the version before it is committed.
+   *
+   * Bytes of more than 64 KiB are not copied, so do not change them until the put has ended. A stream that has already
+   * been read is refused. If the put fails, its stream stays open and paused. The exception is a Node.js stream whose
+   * put is aborted through `signal`: it is destroyed, unless it is the request of an HTTP server.
    * @throws GrpError DFS_NAME_INVALID, DFS_CONFLICT, DFS_NO_SERVERS, DFS_NO_QUORUM, DFS_META_UNREACHABLE, DFS_FULL,
    * DFS_SOURCE_CHANGED, CALLBACK_FAILED
    */
@@ -210,11 +233,15 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return traced('dfs.put', options, async () => {
       this.#assertName(name);
       const checked = checkCallOptions('put', options, putChecks);
-      const put = this.#within('put', checked, (signal) => this.#put(name, from, checked, signal));
+      const put = this.#withTimeout('put', checked, (signal) => this.#put(name, from, checked, signal));
       return this.#context.waits.during(put, `The put of ${name}`, is.bytes.holds(from) ? enoughServers : undefined);
     });
   }
 
+  /**
+   * `cancel` is the program's own signal, which may destroy the source stream. `signal` also aborts on a timeout, which
+   * must leave the stream intact.
+   */
   async #put(
     name: string,
     from: Uint8Array | Blob | Readable | AsyncIterable<Uint8Array>,
@@ -229,8 +256,8 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const crcs = lent && (await computeCrcs(lent, clock));
     const source = openSource(bytes ?? from, { name, frees: freesPieces, signal: cancel, crcs });
     const onProgress = notify && guarded(this.#report, 'onProgress', notify);
-    const common = this.#common(signal);
-    // After a timeout, the stream is the program's again at once.
+    const common = this.#runOptions(signal);
+    // If the put times out or is aborted while it waits for the view, hand the stream back to the program immediately.
     const release = (): void => source.stop();
     signal?.addEventListener('abort', release);
     const view = await this.#viewFor(name, replicas, common.signal)
@@ -247,7 +274,9 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       requestId,
       replicas: replicas ?? view?.replicasDefault ?? serviceConfig.defaults.replicasDefault,
       bytesHint,
-      // A put without a view asks for its servers. A full store then refuses it early, which costs no tombstone.
+      // Without a view, the put asks the leader for servers, so a full store can refuse it before the upload. A refusal
+      // after the upload would cost a tombstone (the record of an abandoned blob), and the store keeps only a limited
+      // number of those.
       view: inline === undefined && clock.now() < this.#fullUntil ? undefined : view,
       inline,
       config,
@@ -262,22 +291,22 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       if (cause instanceof GrpError && cause.code === 'DFS_FULL') this.#fullUntil = clock.now() + fullMs;
       throw cause;
     });
-    if (inline !== undefined && hasStreamed) this.#refusedUntil = clock.now() + refusedMs;
+    if (inline !== undefined && hasStreamed) this.#inlinePausedUntil = clock.now() + inlinePauseMs;
     this.#views.heard(serversChangedAt);
     return { name, ...done, replicas: holders };
   }
 
-  /** A small file travels inside its commit, unless the leader has just refused that. */
+  /** Returns the content to send inline, or undefined if it is too large or the leader has recently refused that. */
   #inlineOf(bytes: Uint8Array | undefined): { readonly content: Uint8Array; readonly sha256: string } | undefined {
     if (bytes === undefined || bytes.length > inlineBytesMax) return undefined;
-    if (this.#context.clock.now() < this.#refusedUntil) return undefined;
+    if (this.#context.clock.now() < this.#inlinePausedUntil) return undefined;
     return { content: bytes, sha256: hash('sha256', bytes, 'hex') };
   }
 
   /**
-   * Reads a file. The stream never contains bytes with a wrong checksum. If a server fails or makes no progress, the
-   * client continues at another one. The stream fails with DFS_NOT_FOUND, DFS_UNREADABLE, DFS_CORRUPT,
-   * DFS_META_UNREACHABLE, DFS_ABORTED.
+   * Reads a file as a stream. The stream never contains bytes with a wrong checksum. If a server fails or makes no
+   * progress, the client continues at another server. The stream can fail with DFS_NOT_FOUND, DFS_UNREADABLE,
+   * DFS_CORRUPT, DFS_META_UNREACHABLE or DFS_ABORTED.
    * @throws GrpError DFS_NAME_INVALID
    */
   get(name: string, options?: GetFileOptions): FileStream {
@@ -291,21 +320,21 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     if (checked.signal !== undefined) run.abortUntilRead(checked.signal);
     if (timeoutMs !== undefined) {
       const ended = (): Promise<unknown> => new Promise((resolve) => run.stream.once('close', resolve));
-      this.#within('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
+      this.#withTimeout('get', { timeoutMs }, ended).catch((cause: unknown) => run.fail(cause));
     }
     this.#context.waits.whileOpen(run.stream, `The get of ${name}`);
     return fileStreamOf(run, this.#report);
   }
 
   /**
-   * Reads a file, or a range of it, into memory. For small files, this costs a fifth of a stream.
-   * @throws GrpError as the stream of `get`
+   * Reads a file, or a range of it, into memory. For small files, this costs a fifth as much as `get`.
+   * @throws GrpError with the same codes as `get` and its stream
    */
   read(
     name: string,
     options?: ReadFileOptions & { readonly into?: Uint8Array<ArrayBuffer> | undefined },
   ): Promise<Uint8Array<any>>; // oxlint-disable-line typescript/no-explicit-any -- `new Response` needs an ArrayBuffer, and a subclass may return any memory
-  /** The same, where `into` may be shared memory. */
+  /** Reads a file, or a range of it, into memory. With this overload, `into` may be shared memory. */
   read(name: string, options?: ReadFileOptions): Promise<Uint8Array>;
   read(name: string, options?: ReadFileOptions): Promise<Uint8Array> {
     return traced('dfs.read', options, async () => {
@@ -313,7 +342,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
       const checked = checkCallOptions('read', options, readChecks);
       const { clock } = this.#context;
       const startedAt = clock.now();
-      const read = this.#within('read', checked, (signal) => this.#read(name, checked, signal));
+      const read = this.#withTimeout('read', checked, (signal) => this.#read(name, checked, signal));
       const content = await this.#context.waits.during(
         read,
         `The read of ${name}`,
@@ -325,8 +354,9 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
   }
 
+  /** Tries the cheapest ways first: a named read, then content that comes with the lookup, and finally a full get. */
   async #read(name: string, { version, verify, range, into }: ReadFileOptions, signal: Signal): Promise<Uint8Array> {
-    if (range !== undefined) return this.#gather(name, { version, range, signal }, into);
+    if (range !== undefined) return this.#readIntoMemory(name, { version, range, signal }, into);
     this.#views.keepCurrent();
     const lookup = { kind: 'lookup', name, version, inlineMax: inlineBytesMax, readsParts: true } as const;
     const attempt = this.#named.attempt({ lookup, isWhole: verify !== 'frames', into, signal });
@@ -336,32 +366,36 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const final = reply && finalFailure(reply, version);
     if (final !== undefined) throw failureOf(final, name);
     if (into === undefined && reply?.kind === 'found' && reply.content !== undefined) {
-      if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256)
-      // A server in this process responds with the memory in which it keeps the file.
-      {
+      if (hash('sha256', reply.content, 'hex') === reply.manifest.sha256) {
+        // A server in this process returns the very memory in which it keeps the file, so the program needs a copy.
         return this.#context.local === undefined ? reply.content : Buffer.from(reply.content);
       }
     }
-    // Without holders in the response, the get does its own lookup.
+    // A reply with inline content may name no holders. The get then has to do its own lookup.
     const known = reply?.kind === 'found' && reply.holders.length > 0 ? reply : undefined;
-    return this.#gather(name, { known, version, verify, signal }, into);
+    return this.#readIntoMemory(name, { known, version, verify, signal }, into);
   }
 
-  /** Runs a get into one piece of memory. */
-  async #gather(name: string, options: GetFileOptions, into: Uint8Array | undefined): Promise<Uint8Array> {
+  /** Runs a get that writes the content to `into`, or else to one new buffer. Returns the part that was filled. */
+  async #readIntoMemory(name: string, options: GetFileOptions, into: Uint8Array | undefined): Promise<Uint8Array> {
     let memory = into;
-    // The length is sure only with the first bytes. Until then, a newer version can replace the one that was found.
-    const memoryOf = (length: number): Uint8Array =>
-      into ?? (memory = memory?.length === length ? memory : Buffer.allocUnsafe(length));
+    // The length can change until the first bytes arrive, because a newer version may replace the one that was found.
+    const memoryOf = (length: number): Uint8Array => {
+      memory = into ?? (memory?.length === length ? memory : Buffer.allocUnsafe(length));
+      return memory;
+    };
     const run = this.#get(name, options, { into: memoryOf });
     let bytes = 0;
-    // An iterator would join the pieces that wait into a copy.
+    // Avoid `for await`, which would concatenate the buffered chunks and thereby copy them.
     run.stream.on('data', (part: Uint8Array) => (bytes += part.length));
     await new Promise((resolve, reject) => run.stream.on('end', resolve).on('error', reject));
     return (memory ?? Buffer.alloc(0)).subarray(0, bytes);
   }
 
-  /** Files whose names start with `prefix`, in order. */
+  /**
+   * Lists the files whose names start with `prefix`, sorted by name. If `more` is true, pass the last name as `after`
+   * to get the next page.
+   */
   list(
     prefix = '',
     options?: ListFilesOptions,
@@ -374,7 +408,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
   }
 
-  /** The newest versions, deletion markers included. @throws GrpError DFS_NOT_FOUND */
+  /** Lists the versions of a file, newest first, including deletion markers. @throws GrpError DFS_NOT_FOUND */
   versions(name: string, options?: VersionsOptions): Promise<readonly Manifest[]>;
   /** @deprecated Pass `{ limit, signal }`. */
   versions(name: string, limit?: number, signal?: AbortSignal): Promise<readonly Manifest[]>;
@@ -426,7 +460,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
   }
 
-  /** How many replicas the store still has to make or delete. */
+  /** Reports how many replicas the store still has to create or delete. */
   repairStatus(options?: WaitOptions | AbortSignal): Promise<RepairStatus> {
     return traced('dfs.repairStatus', options, async () => {
       const wait = waitOf('repairStatus', options);
@@ -434,7 +468,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     });
   }
 
-  /** The file servers, according to the metadata. */
+  /** Lists the file servers that the metadata service knows. */
   servers(options?: WaitOptions | AbortSignal): Promise<ServerView> {
     return traced('dfs.servers', options, async () => {
       return (await this.#expect('servers-listed', { kind: 'servers' }, waitOf('servers', options))).view;
@@ -442,13 +476,13 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   /**
-   * Sends any other request of the protocol, such as a join or a report. Undefined: no node has responded before `signal`
-   * aborted, or within the setting `requestMs`.
+   * Sends any other request of the protocol, such as a join or a report. Resolves with `undefined` if no node has
+   * responded before `signal` aborted, or within the setting `requestMs`.
    */
   request(request: MetaRequest, options?: WaitOptions | AbortSignal): Promise<MetaReply | undefined> {
     return traced('dfs.request', options, async () => {
       const wait = waitOf('request', options);
-      return refusalOf(request) ?? this.#within('request', wait, (signal) => this.#meta.ask(request, signal));
+      return refusalOf(request) ?? this.#withTimeout('request', wait, (signal) => this.#meta.ask(request, signal));
     });
   }
 
@@ -465,14 +499,14 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return cancel;
   }
 
-  /** The events from now on. The iteration ends when the client does. */
+  /** Iterates over the events from now on. The iteration ends when the client closes. */
   events(options?: IterateOptions): AsyncIterableIterator<DfsClientEvent> {
     const events = this.#events.iterate(options);
     this.#views.keepCurrent();
     return events;
   }
 
-  /** Calls in progress fail with DFS_ABORTED. Idempotent. */
+  /** Closes the client. Calls in progress fail with DFS_ABORTED. Closing it again has no effect. */
   close(): Closing {
     return this.#ending.end(() => this.#release()) as Closing;
   }
@@ -488,7 +522,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   }
 
   async #release(): Promise<void> {
-    this.#runs.abort();
+    this.#closing.abort();
     this.#cancelLate?.();
     this.#views.close();
     this.#meta.close();
@@ -499,8 +533,11 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     await this.#dialed?.close();
   }
 
-  /** `work` gets the signal, so that it fails with DFS_ABORTED, and not with the signal's reason. */
-  #within<Result>(
+  /**
+   * Runs `work`, and fails with DFS_TIMEOUT after `timeoutMs`. The caller's signal goes to `work` and not to `within`,
+   * so that an abort is reported as DFS_ABORTED and not as the signal's reason.
+   */
+  #withTimeout<Result>(
     call: string,
     { signal, timeoutMs }: WaitOptions,
     work: (signal: Signal) => Promise<Result>,
@@ -523,12 +560,16 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     const { config } = this.#context;
     const get = { name, version, known, kept, range, isWhole, prefer: this.#views.preferred(), config };
     const servers = (): Promise<readonly FileServer[]> => this.#views.running();
-    const run = new GetRun(this.#context, { get, servers, parts: this.#parts, ...own, ...this.#common(signal) });
+    const run = new GetRun(this.#context, { get, servers, parts: this.#parts, ...own, ...this.#runOptions(signal) });
     this.#views.keepCurrent();
     return run;
   }
 
-  /** A put without a replication factor waits for the view, which has one. @throws GrpError DFS_META_UNREACHABLE */
+  /**
+   * Returns the view for a put, or undefined if none is available. If `replicas` is undefined, it retries for up to
+   * `putTimeoutMs`, because the put then needs the store's default replication factor, which is part of the view.
+   * @throws GrpError DFS_META_UNREACHABLE
+   */
   async #viewFor(name: string, replicas: number | undefined, signal: AbortSignal) {
     const { clock, config } = this.#context;
     const { putTimeoutMs: timeoutMs, retryMs: backoffMs } = config;
@@ -536,21 +577,23 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
 
     try {
       return await retryUntil({ clock, timeoutMs, backoffMs, signal, retriesAfter }, async () => {
-        // With its last view, a fenced node would still write a replica to its own disk.
+        // A fenced node must not serve, because it is in conflict with another group. If it used its cached view, it
+        // would still write a replica to its own disk.
         const view = isFenced(this.#gated.streams) ? undefined : await this.#views.current();
         if (view !== undefined || replicas !== undefined) return view;
         throw failureOf({ code: 'DFS_META_UNREACHABLE', context: { timeoutMs, problem: 'no response' } }, name);
       });
     } catch (cause) {
-      if (signal.aborted) return undefined; // the put reports that
+      if (signal.aborted) return undefined; // `PutRun` reports the abort
       throw cause;
     }
   }
 
-  #common(signal: AbortSignal | undefined) {
+  /** Returns the options that `PutRun` and `GetRun` have in common. */
+  #runOptions(signal: AbortSignal | undefined) {
     return {
       meta: this.#meta,
-      signal: signal === undefined ? this.#runs.signal : anySignal([signal, this.#runs.signal]),
+      signal: signal === undefined ? this.#closing.signal : anySignal([signal, this.#closing.signal]),
       onFailed: (server: ServerId): void => {
         this.#context.waits.noteProblem(server);
         this.#views.failed(server);
@@ -568,14 +611,13 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     wait: WaitOptions,
   ): Promise<Extract<MetaReply, { kind: Kind }>> {
     this.#views.keepCurrent();
-    const response = this.#within(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
+    const response = this.#withTimeout(request.kind, wait, (signal) => this.#meta.expect(kind, request, signal));
     return this.#context.waits.during(response, `A request (${request.kind})`, 'the leader of the file store');
   }
 
-  /** Reports replicas that were stored after the commit, several at a time. */
   #reportLate(blob: BlobId, ack: Ack): void {
-    this.#late.push({ blob, ack });
-    if (this.#late.length >= lateMax) this.#flushLate();
+    this.#lateAcks.push({ blob, ack });
+    if (this.#lateAcks.length >= lateMax) this.#flushLate();
     else {
       const { clock } = this.#context;
       this.#cancelLate ??= clock.wakeAt(clock.now() + lateMs, () => this.#flushLate());
@@ -585,9 +627,9 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
   #flushLate(): void {
     this.#cancelLate?.();
     this.#cancelLate = undefined;
-    const items = this.#late;
-    this.#late = [];
-    if (items.length > 0) void this.#meta.ask({ kind: 'add-holders', items }, this.#runs.signal);
+    const items = this.#lateAcks;
+    this.#lateAcks = [];
+    if (items.length > 0) void this.#meta.ask({ kind: 'add-holders', items }, this.#closing.signal);
   }
 }
 
@@ -597,9 +639,12 @@ function waitOf(call: string, given: WaitOptions | AbortSignal | undefined): Wai
   return checkCallOptions<WaitOptions>(call, given, waitChecks);
 }
 
-/** Guards the callbacks for the file server in this process against errors and wrong results. */
-function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
-  // After this reply, the client asks the other nodes.
+/**
+ * Wraps the callbacks that lead to the server in this process, so that an error or an invalid result is reported and
+ * replaced by a fallback.
+ */
+function guardLocalCallbacks({ local, incarnation }: DfsClientOptions, report: Report) {
+  // This fallback makes the client try the other nodes.
   const otherwise = { kind: 'not-leader' } as const;
   return {
     local: local && resolving({ what: 'local', gives: isReply, otherwise, report }, local),
@@ -608,25 +653,31 @@ function guardedHere({ local, incarnation }: DfsClientOptions, report: Report) {
   };
 }
 
-/** Copies the holders. A server in this process returns its own list, which the program must not be able to change. */
+/** Copies `holders`, because a server in this process returns its own list, which the program must not modify. */
 function withOwnHolders<Version extends Pick<Manifest, 'holders'>>(version: Version): Version {
   return { ...version, holders: [...version.holders] };
 }
 
-/** Settles when the stream has closed. It adds no listener for errors, which would count as the program's. */
+/**
+ * Settles when the stream has closed. It must not add an `error` listener, which `fileStreamOf` would mistake for one
+ * of the program's.
+ */
 function outcomeOf(stream: Readable): Promise<void> {
   return new Promise((resolve, reject) =>
     stream.once('close', () => (stream.errored ? reject(stream.errored) : resolve())),
   );
 }
 
-/** An error that the program does not listen for is reported, because Node.js would end the process. */
+/**
+ * Builds the result of `get`. Node.js would end the process on an unhandled stream error, so this adds a listener. The
+ * error goes to `report`, unless the program has its own listener or learns of the error from `found`.
+ */
 function fileStreamOf(run: GetRun, report: Report): FileStream {
   const { stream } = run;
   let found: Promise<GetFound> | undefined;
   stream.on('error', (cause) => {
-    const isReported = stream.listenerCount('error') > 1 || (found !== undefined && !run.isFound);
-    if (!isReported) report(cause instanceof GrpError ? cause : callbackError('The stream of a get', cause));
+    const isSeenByProgram = stream.listenerCount('error') > 1 || (found !== undefined && !run.isFound);
+    if (!isSeenByProgram) report(cause instanceof GrpError ? cause : callbackError('The stream of a get', cause));
   });
   return {
     stream,
@@ -640,14 +691,15 @@ function fileStreamOf(run: GetRun, report: Report): FileStream {
   };
 }
 
-/** What a put knows of its content at once. Of a stream, it knows nothing. */
+/** What a put knows about its content before reading it. For a stream, all fields are missing. */
 interface KnownContent {
   readonly bytes?: Uint8Array;
-  /** The same bytes, if the program can still change them. */
+  /** Set to `bytes` if they were not copied and the program might change them. The put then watches for changes. */
   readonly lent?: Uint8Array;
   readonly bytesHint?: number;
 }
 
+/** Finds out what is known about the content, and copies it if it is small. */
 function takeContent(from: unknown, freesPieces: boolean): KnownContent {
   if (from instanceof Blob) return { bytesHint: from.size };
   if (!is.bytes.holds(from)) return {};

@@ -1,3 +1,12 @@
+// Does the I/O of one get. `GetMachine` (client/get-machine.ts) decides what to look up, which server to read from and
+// when to give up. `GetRun` performs these effects, feeds the results back, and pushes the content into a stream for
+// the "consumer". `DfsClient` creates a run for each `get`, and for each `read` that finds no shortcut.
+//
+// The run itself is responsible for three things:
+// - Backpressure. A server sends one window of content in frames of 1 MiB, and then only as much as it is given
+//   "credit" for. The run withholds credit while the stream's buffer is full.
+// - Deletions during the get. It asks the servers to keep the content of a long or slow get (see keep-blobs.ts).
+// - Files that are stored in parts. It reads each part with a nested `GetRun` (see parts.ts).
 import { createHash, hash, type Hash } from 'node:crypto';
 import { drive, GrpError, type Driver } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
@@ -24,7 +33,7 @@ import {
 } from '../net/incoming-get.ts';
 import { frameBytes } from '../store/config.ts';
 
-/** What will be read. */
+/** The version that a get reads, and the range of it in bytes. */
 export interface GetFound {
   readonly manifest: Manifest;
   readonly offset: number;
@@ -32,47 +41,56 @@ export interface GetFound {
 }
 
 export interface GetRunOptions extends PartsOptions {
-  /** Has the stack of the program's call. No function awaits a stream, so its errors name that call instead. */
+  /**
+   * Holds the stack of the program's call to `get`. An error of the stream has no caller of its own in its stack, so
+   * this stack is appended to it.
+   */
   readonly origin?: { readonly stack?: string } | undefined;
-  /** Returns the memory for content of this length. The stream then has views of it. */
+  /** Returns the buffer to write content of this length to. The stream's chunks are then views of that buffer. */
   readonly into?: ((length: number) => Uint8Array) | undefined;
   readonly onFailed: (server: ServerId) => void;
   readonly onStalled: (server: ServerId) => void;
 }
 
 /**
- * Up to this size, the second server reads its whole replica for the check. For larger files it only compares the
- * stored digest.
+ * While a get reads one replica, a second server checks its own. For a file of up to this size, that server reads the
+ * whole replica. For a larger file, it only returns the digest that it has stored.
  */
 const deepCheckBytesMax = 1_048_576;
 
-/** Runs the machine of a get. `stream` has the content. It fails if the content is not complete. */
+/** One running get, which starts in the constructor. `stream` fails unless it can deliver all of the content. */
 export class GetRun {
   readonly stream: ContentStream;
-  readonly #begun = withResolvers<GetFound>();
+  readonly #foundResult = withResolvers<GetFound>();
   /** Resolves with the version and the length when its first bytes have arrived. */
-  readonly found = this.#begun.promise;
-  /** `found` has resolved. */
+  readonly found = this.#foundResult.promise;
+  /** Whether `found` has resolved. */
   isFound = false;
   readonly #context: ClientContext;
   readonly #options: GetRunOptions;
   readonly #driver: Driver<GetInput>;
   readonly #onAbort = (): void => void this.#driver.push({ type: 'abort' });
-  /** The version that is read. Until its first bytes have arrived, a newer one can replace it. */
+  /** The version that is being read. Until its first bytes have arrived, a newer version can replace it. */
   #found: GetFound | undefined;
   /** The digest of everything that the consumer has received, if it must be checked. */
   #digest: Hash | undefined;
+  /** The current read from one server. `number` comes from the machine, and `bytes` counts what has arrived. */
   #read: { readonly number: number; readonly from: ServerId; readonly get: ActiveGet; bytes: number } | undefined;
-  /** Content in the stream's buffer. The server may send more when the consumer reads on. */
-  #uncredited = 0;
-  /** Bytes in the memory of `into` that were pushed to the stream. */
+  /** Bytes that the server has sent but has not been given credit for, because the stream's buffer was full. */
+  #uncreditedBytes = 0;
+  /** How much of the `into` buffer has been filled and pushed to the stream. */
   #pushedBytes = 0;
+  /** Whether the machine has been told that the consumer applies backpressure. */
   #isFull = false;
   #isOver = false;
-  /** Ends the reading of parts, and lets the servers free what they keep for this get. Most gets need neither. */
+  /**
+   * Aborting it stops the reading of parts, and lets the servers free the content that they keep for this get. It is
+   * created on demand, because most gets need neither.
+   */
   #over: AbortController | undefined;
-  /** The last response to a lookup. */
+  /** The reply to the latest successful lookup. It names the servers to ask to keep the content. */
   #lookedUp: FoundReply | undefined;
+  /** Wakes `#supplyParts` when the stream has room again or is destroyed. */
   #onRoom: () => void = () => {};
 
   constructor(context: ClientContext, options: GetRunOptions) {
@@ -81,7 +99,7 @@ export class GetRun {
     this.found.catch(() => {});
     this.stream = new ContentStream({
       highWaterMark: frameBytes,
-      read: () => void Promise.resolve().then(() => this.#wanted()),
+      read: () => void Promise.resolve().then(() => this.#onConsumerReady()),
       destroy: (cause, done) => {
         if (!this.#isOver) this.#onAbort();
         this.#over?.abort();
@@ -118,17 +136,19 @@ export class GetRun {
         return void this.#ask(effect);
       case 'found':
         this.#found = { manifest: effect.manifest, offset: effect.offset, length: effect.length };
-        return effect.manifest.parts === undefined ? this.#keepLong(effect.length) : void this.#supply(this.#found);
+        return effect.manifest.parts === undefined
+          ? this.#keepIfLong(effect.length)
+          : void this.#supplyParts(this.#found);
       case 'take': {
         const { content, sha256 } = effect;
         const { offset = 0, length = 0 } = this.#found ?? {};
         const isGood = hash('sha256', content, 'hex') === sha256;
-        // A copy: the store in this process keeps the content, and the consumer may free its memory.
+        // Push a copy, because a store in this process still uses `content`, and the stream may free what it is given.
         if (isGood) this.#push(Buffer.from(content.subarray(offset, offset + length)));
         return void this.#driver.push({ type: 'taken', isGood });
       }
       case 'read':
-        return this.#begin(effect);
+        return this.#startRead(effect);
       case 'cancel':
         return this.#cancel(effect);
       case 'check':
@@ -147,26 +167,28 @@ export class GetRun {
   }
 
   async #ask({ call, request }: Extract<GetEffect, { type: 'request' }>): Promise<void> {
-    const reply = await this.#options.meta.askWhileMoving(request, () => this.#advanced(call));
+    const reply = await this.#options.meta.askWhileMoving(request, () => this.#noteProgress(call));
     if (reply?.kind === 'found') this.#lookedUp = reply;
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
 
   /**
-   * Has the servers keep the content of a long get, even if its version is deleted meanwhile. A get of up to one window
-   * does not need that, because a server sends a window without waiting for the consumer.
+   * Asks the servers to keep the content of a long get, even if its version is deleted meanwhile, and releases any
+   * version that was found earlier. A get of up to one window does not need this, because a server sends the first
+   * window without waiting for the consumer.
    */
-  #keepLong(length: number): void {
+  #keepIfLong(length: number): void {
     this.#over?.abort();
     this.#over = undefined;
     if (this.#options.get.kept === undefined && length > this.#context.transfer.windowBytes) this.#keep();
   }
 
   /**
-   * A slow get may move to another server, and then loses the rest of its window. So it needs the same, unless it has
-   * only one frame: before that has arrived, it can still take a newer version.
+   * Called when a frame arrives slowly. The get may then switch servers and lose the rest of its window, so even a
+   * short get needs the content to be kept. A get of a single frame does not: it has delivered nothing yet, so it can
+   * still switch to a newer version.
    */
-  #keepSlow(): void {
+  #keepIfSlow(): void {
     const { offset = 0, length = 0 } = this.#found ?? {};
     if (this.#over === undefined && (offset % frameBytes) + length > frameBytes) this.#keep();
   }
@@ -178,8 +200,8 @@ export class GetRun {
     void keepBlobs(this.#context, [found], this.#over.signal);
   }
 
-  /** Gives the consumer the bytes of a multipart object. The end of the stream stops it, whatever the reason. */
-  async #supply(found: GetFound): Promise<void> {
+  /** Passes the content of a file in parts to the consumer. Stops if the stream ends or is destroyed. */
+  async #supplyParts(found: GetFound): Promise<void> {
     this.#over?.abort();
     this.#over = new AbortController();
     const options = { ...this.#options, into: undefined, origin: undefined, signal: this.#over.signal };
@@ -205,15 +227,15 @@ export class GetRun {
     this.stream.push(null);
   }
 
-  #begin({ read: number, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void {
+  #startRead({ read: number, from, blob, offset, length }: Extract<GetEffect, { type: 'read' }>): void {
     const { peers, transfer, near, store } = this.#context;
     const { onFailed } = this.#options;
-    this.#uncredited = 0;
+    this.#uncreditedBytes = 0;
     if (this.#options.get.isWhole) this.#digest ??= createHash('sha256');
     const order = { blob, offset, length, windowBytes: transfer.windowBytes };
     const events: IncomingGetEvents = {
       onContent: ({ bytes }) => {
-        // The length differs from the one in the log, so this is not the right blob.
+        // If the length differs from the one in the metadata, the server does not have the right content.
         if (bytes !== this.#found?.manifest.bytes) {
           this.#driver.push({ type: 'read-failed', read: number, problem: 'bad' });
         }
@@ -221,8 +243,8 @@ export class GetRun {
       memoryOf: (bytes) => (this.#read?.number === number ? this.#allocate(bytes) : undefined),
       onFrame: (frame) => this.#onFrame(number, frame),
       onProgress: () => {
-        this.#keepSlow();
-        this.#advanced(number);
+        this.#keepIfSlow();
+        this.#noteProgress(number);
       },
       onEnd: () => {},
       onFailed: (_problem, { isDamaged, error }) => {
@@ -238,7 +260,7 @@ export class GetRun {
     this.#read = { number, from: from.id, get, bytes: 0 };
   }
 
-  #advanced(read: number): void {
+  #noteProgress(read: number): void {
     this.#context.waits.noteContent();
     this.#driver.push({ type: 'advanced', read });
   }
@@ -253,7 +275,7 @@ export class GetRun {
       this.#digest?.update(part);
       wantsMore = this.#push(part);
     }
-    this.#uncredited += frame.bytes;
+    this.#uncreditedBytes += frame.bytes;
     this.#driver.push({ type: 'data', read: number, bytes: read.bytes });
     if (wantsMore) this.#credit();
     else if (!this.#isFull) {
@@ -262,6 +284,7 @@ export class GetRun {
     }
   }
 
+  /** Passes content to the consumer. Returns false if the stream's buffer is full, or if the get has failed. */
   #push(part: Uint8Array): boolean {
     this.#context.waits.noteContent();
     if (this.#options.into === undefined) {
@@ -270,12 +293,16 @@ export class GetRun {
     }
     const memory = this.#allocate(part.length);
     if (memory === undefined) return false;
+    // Skip the copy if the frame was received directly into this place (see `memoryOf` in `#startRead`).
     if (memory.buffer !== part.buffer || memory.byteOffset !== part.byteOffset) memory.set(part);
     this.#pushedBytes += part.length;
     return this.stream.push(memory);
   }
 
-  /** The place of the next bytes in the memory of `into`. If they do not fit, the get fails. */
+  /**
+   * Returns the place for the next `bytes` in the `into` buffer, or undefined if there is no such buffer or the get is
+   * over. If the bytes do not fit, it fails the get.
+   */
   #allocate(bytes: number): Uint8Array | undefined {
     if (this.#isOver) return undefined;
     try {
@@ -285,7 +312,7 @@ export class GetRun {
       const problem = `the file has more than the ${into.length} bytes of the given memory`;
       this.fail(failureOf({ code: 'DFS_REQUEST_INVALID', context: { problem } }, this.#options.get.name));
     } catch (cause) {
-      this.fail(cause); // the file is larger than any memory
+      this.fail(cause); // the file is too large to allocate a buffer for it
     }
     return undefined;
   }
@@ -294,11 +321,14 @@ export class GetRun {
   #notifyFound(): void {
     if (this.#found === undefined || this.stream.destroyed) return;
     this.isFound = true;
-    this.#begun.resolve(this.#found);
+    this.#foundResult.resolve(this.#found);
   }
 
-  /** The consumer wants more. This counts even if `unshift` has filled the buffer, because Node.js asks only once for each `push`. */
-  #wanted(): void {
+  /**
+   * Called when the stream asks for more content. It resumes even if `unshift` has refilled the buffer meanwhile,
+   * because Node.js does not ask again until the next `push`.
+   */
+  #onConsumerReady(): void {
     this.#onRoom();
     this.#credit();
     if (!this.#isFull) return;
@@ -307,9 +337,9 @@ export class GetRun {
   }
 
   #credit(): void {
-    if (this.#uncredited === 0) return;
-    this.#read?.get.credit(this.#uncredited);
-    this.#uncredited = 0;
+    if (this.#uncreditedBytes === 0) return;
+    this.#read?.get.credit(this.#uncreditedBytes);
+    this.#uncreditedBytes = 0;
   }
 
   #cancel({ read: number, hasStalled, moved }: Extract<GetEffect, { type: 'cancel' }>): void {
@@ -334,13 +364,16 @@ export class GetRun {
     }
   }
 
-  /** The program's signal also ends a stream whose whole content waits in its buffer. The client's `close` does not. */
+  /**
+   * Makes the program's signal also fail a stream whose content has arrived completely but has not been consumed. The
+   * machine has finished by then, and ignores an abort. Closing the client leaves such a stream readable.
+   */
   abortUntilRead(signal: AbortSignal): void {
     const abort = (): void => {
       if (this.stream.destroyed || this.stream.readableLength === 0) return;
       this.fail(failureOf({ code: 'DFS_ABORTED', context: {} }, this.#options.get.name, signal));
     };
-    // A signal of its own, because Node.js warns if many gets listen to the same one.
+    // Listen to a derived signal, because Node.js warns if many gets add listeners to the same signal.
     const own = anySignal([signal]);
     own.addEventListener('abort', abort, { once: true });
     this.stream.once('close', () => own.removeEventListener('abort', abort));
@@ -352,7 +385,7 @@ export class GetRun {
     if (callers !== undefined && cause instanceof GrpError && !this.#isOver) cause.stack += callers;
 
     this.#isOver = true;
-    this.#begun.reject(cause);
+    this.#foundResult.reject(cause);
     this.stream.destroy(cause as Error);
     this.#onAbort();
   }

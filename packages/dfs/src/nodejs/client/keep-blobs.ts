@@ -1,3 +1,5 @@
+// Lets a get finish even if its version is deleted meanwhile. The get takes a lease on the content (the "blobs") at
+// each server that has a replica, and renews the lease until it ends. net/readers.ts is the server's side.
 import { sleep } from '@grp/core';
 import { encodeRequest } from '../../codec.ts';
 import { blobIdFrom, type BlobId } from '../../model.ts';
@@ -5,12 +7,13 @@ import type { FoundReply } from '../../messages.ts';
 import { keptMs } from '../net/readers.ts';
 import type { ClientContext } from './meta-client.ts';
 
-/** A server that is slower does not delay the get. It probably keeps the blobs, too. */
+/** How long `keepBlobs` waits for the replies. A slower server probably keeps the blobs too, so the get goes ahead. */
 const keepTimeoutMs = 500;
 
 /**
- * Asks the holders of these versions to keep their content readable until `over` is aborted, also if the versions are deleted.
- * Resolves when they have responded. Servers of older releases refuse, and a get then fails as soon as its content is gone.
+ * Asks the holders of these versions to keep their content readable until `over` is aborted, even if the versions are
+ * deleted. Resolves when all have responded, or after `keepTimeoutMs`. Failures are ignored. For example, servers of
+ * older releases refuse the request, and a get then fails as soon as its content is gone.
  */
 export async function keepBlobs(
   { peers, clock, random }: ClientContext,
@@ -26,19 +29,24 @@ export async function keepBlobs(
     }
   }
   const reader = blobIdFrom(random);
-  const notify = (isReading: boolean): Promise<unknown> =>
+  // Each request replaces this reader's previous one, so an empty list releases the blobs.
+  const notify = (action: 'keep' | 'release'): Promise<unknown> =>
     Promise.allSettled(
       Array.from(byAddress, ([address, blobs]) =>
-        peers.at(address).meta(encodeRequest({ kind: 'keep-blobs', reader, blobs: isReading ? blobs : [] })),
+        peers.at(address).meta(encodeRequest({ kind: 'keep-blobs', reader, blobs: action === 'keep' ? blobs : [] })),
       ),
     );
   const renew = async (): Promise<void> => {
-    for (await sleep(clock, keptMs / 4, over); !over.aborted; await sleep(clock, keptMs / 4, over)) void notify(true);
-    // A closed client opens no more connections. The servers then forget it after `keptMs`.
-    if (!peers.isClosed) await notify(false);
+    for (;;) {
+      await sleep(clock, keptMs / 4, over);
+      if (over.aborted) break;
+      void notify('keep');
+    }
+    // A closed client opens no more connections. Its lease then expires on the servers after `keptMs`.
+    if (!peers.isClosed) await notify('release');
   };
   const settled = new AbortController();
-  void notify(true).then(() => settled.abort());
+  void notify('keep').then(() => settled.abort());
   void renew();
   await sleep(clock, keepTimeoutMs, settled.signal);
 }

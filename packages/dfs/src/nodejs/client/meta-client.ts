@@ -1,3 +1,15 @@
+// Sends a client's requests to the metadata service, the replicated log that holds names and versions. `DfsClient` and
+// its puts and gets share one `MetaClient`.
+//
+// A request goes to the presumed leader first. If that node refuses, fails or is slow, `callServers` from @grp/core
+// tries the other nodes, possibly while the first attempt is still in flight. An attempt that gets no usable reply ends
+// in a `Setback`. There are three ways to send a request:
+// - `ask` returns the first reply, or undefined after `requestMs`.
+// - `askWhileMoving` waits longer if bytes are still moving on a slow link. Puts and gets use it.
+// - `expect` also retries after transient failures, and turns final failures into errors.
+//
+// Repeating a write is safe, because the store recognizes its request id. The store remembers only recent ids, so a
+// removal or small put also carries a log position from before its first attempt. See client/positions.ts.
 import {
   callServers,
   FailoverBackoff,
@@ -38,11 +50,11 @@ export interface ClientContext {
   readonly buffers: FrameBuffers;
   readonly garbage: YoungGarbage;
   readonly waits: Waits;
-  /** The first nodes to ask. */
+  /** The addresses that the program has given. The client learns of further nodes from them. */
   readonly servers: readonly string[];
   /** The metadata service in this process, asked before all others. */
   readonly local: ((request: MetaRequest) => Promise<MetaReply>) | undefined;
-  /** The nearest file server, and its content if it is in this process. */
+  /** The nearest file server. `store` and `incarnation` belong to this server if it runs in this process. */
   readonly near: ServerId | undefined;
   readonly store: BlobStore | undefined;
   readonly incarnation: (() => number) | undefined;
@@ -50,42 +62,43 @@ export interface ClientContext {
   readonly random: Random;
   readonly config: ClientConfig;
   readonly transfer: TransferConfig;
-  /** Gets the retries and failovers. */
+  /** Logs retries and failovers. */
   readonly logger?: OpenOptions['logger'];
-  /** Called after a bug in grp. */
+  /** Called with an error that indicates a bug in grp. */
   readonly onFatal: (cause: unknown) => void;
 }
 
-interface Attempting {
+interface AttemptOptions {
   readonly write: WriteAttempts | undefined;
   /** Aborts when the call has ended. */
   readonly over: AbortSignal;
   readonly onProgress: (() => void) | undefined;
 }
 
+/** Stands for `ClientContext.local` in the list of servers. */
 const localAddress = '';
-/** Metadata comes from memory, and elections are short, so a client does not wait long for one node. */
+/**
+ * `hedgeMs` is how long a request waits for one node before it is also sent to the next. The times are short, because
+ * nodes serve metadata from memory and elections are quick.
+ */
 const timings = { hedgeMs: 100, backoffMinMs: failoverDefaults.backoffMinMs, backoffMaxMs: 250 };
-/** The end of a connection that has never opened, so no request on it has arrived. */
+/** How a connection ends if it never opened. Only then is it certain that the request was not delivered. */
 const closedPort: StreamEnd = 'refused';
 const noResponse = new Error('no node responded');
 
-/**
- * Sends requests to the metadata service, like all clients of grp with failover. Requests can be repeated safely,
- * because every change has a request id, and a write also names a position.
- */
+/** Sends requests to the metadata service, and keeps track of which node to ask first. */
 export class MetaClient {
   readonly #context: ClientContext;
   readonly #servers: FailoverServers;
   readonly #failovers: FailoverLog;
-  /** A leader that responds slowly. */
-  #slow = { address: '', until: -Infinity };
+  /** A leader that has recently been slow. Until the time `until`, `learn` does not make it the first node to ask. */
+  #slowLeader = { address: '', until: -Infinity };
   readonly #closed = sharedAbortController();
-  /** The leader, according to another node. Forgotten when it does not respond. */
+  /** The leader as last reported to `learn`. It is forgotten if it fails, is slow, or another node responds first. */
   #leader: string | undefined;
   readonly #position = new KnownPosition();
-  /** The requests for a position, by address. Writes that start together share one. */
-  readonly #fetching = new Map<string, Promise<MetaReply | Setback>>();
+  /** The requests for a log position that are in flight, by address. Concurrent writes share one request. */
+  readonly #positionRequests = new Map<string, Promise<MetaReply | Setback>>();
 
   constructor(context: ClientContext) {
     const { servers, local, random, clock, logger } = context;
@@ -97,8 +110,8 @@ export class MetaClient {
   }
 
   /**
-   * Returns any reply except `not-leader`. Undefined: no node has responded in time, `signal` was aborted, or the
-   * client is closed.
+   * Sends a request, and returns the first reply other than `not-leader`. Returns undefined if no node has responded in
+   * time, `signal` was aborted, or the client is closed.
    */
   ask(request: MetaRequest, signal?: AbortSignal, write?: WriteAttempts): Promise<MetaReply | undefined> {
     const attempt: FailoverAttempt<MetaReply> = (address, over, onProgress) =>
@@ -106,15 +119,15 @@ export class MetaClient {
     return this.#call(request, attempt, signal);
   }
 
-  /** Pass the result with each request of one put. */
+  /** Starts to track the attempts of one write. Pass the result with each request of that write. */
   beginWrite(): WriteAttempts {
     return new WriteAttempts(this.#position);
   }
 
   /**
-   * Like `ask`, for a caller that would repeat the request. If the time is over while an attempt advances, this waits for it,
-   * because a second copy would only queue up behind the first.
-   * @param onProgress is called from then on
+   * Like `ask`, for a caller that would retry after a timeout. If an attempt is still transferring bytes when the time
+   * is up, this waits for that attempt, because a retry would only queue up behind it.
+   * @param onProgress is called whenever that attempt makes progress after the timeout
    */
   async askWhileMoving(
     request: MetaRequest,
@@ -122,6 +135,7 @@ export class MetaClient {
     write?: WriteAttempts,
   ): Promise<MetaReply | undefined> {
     const { clock, transfer } = this.#context;
+    // The attempt that made progress most recently, and when.
     let moving: { readonly attempt: Promise<MetaReply | Setback>; readonly at: number } | undefined;
     let isOverdue = false;
     const reply = await this.#call(request, (address, over, advanced) => {
@@ -157,17 +171,20 @@ export class MetaClient {
         signal: over,
         isRepeatable: true,
         errorOf: () => noResponse,
-        // A lookup brings a small file, and each server can respond to it.
+        // The reply to a lookup can contain a small file, and any node can serve it, so it pays to avoid a slow node.
         onSlow: kind === 'lookup' && local === undefined ? this.#noteSlow : undefined,
       });
     } catch (cause) {
-      if (this.#servers.leader === undefined) this.#leader = undefined; // it was silent for too long
+      if (this.#servers.leader === undefined) this.#leader = undefined; // the leader was silent for too long
       if (cause === noResponse || over.aborted) return undefined;
       throw cause;
     }
   }
 
-  /** Repeats the request until the response has the expected kind or is final. @throws GrpError */
+  /**
+   * Retries the request until its reply has the expected kind, and returns that reply.
+   * @throws GrpError if the reply is a final failure, the call is aborted, or `requestMs` has passed
+   */
   async expect<Kind extends MetaReply['kind']>(
     kind: Kind,
     request: MetaRequest,
@@ -193,32 +210,41 @@ export class MetaClient {
     }
   }
 
-  /** The given and the learnt addresses. */
+  /** The addresses that the program has given, and those that the client has learned since. */
   get addresses(): readonly string[] {
     return this.#servers.all.filter((address) => address !== localAddress);
   }
 
-  /** The node that gets the next request first. Undefined: none is known to be better than the others. */
+  /** The node that gets the next request first, or undefined if no node is preferred. */
   get firstAddress(): string | undefined {
     return this.#leader ?? this.#servers.leader;
   }
 
-  /** The current addresses of the nodes, and which of them leads. A client inside a node keeps asking this node first. */
+  /**
+   * Records the current addresses of the nodes, and which of them is the leader. A client that runs inside a node
+   * ignores `leader`, so that it keeps asking its own node first.
+   */
   learn(servers: readonly string[], leader: string | undefined): void {
     this.#servers.learn(servers);
-    const isSlow = leader === this.#slow.address && this.#context.clock.now() < this.#slow.until;
+    const isSlow = leader === this.#slowLeader.address && this.#context.clock.now() < this.#slowLeader.until;
     if (this.#context.local === undefined && !isSlow) this.#leader = leader;
   }
 
-  /** A lookup or a get has left this server. For a while, it is asked first only if another one names it for a write. */
+  /**
+   * Called when a lookup or a get has found this server too slow. If it is the leader, the client stops preferring it
+   * for `rememberedMs`. Another node can still redirect a write to it.
+   */
   readonly #noteSlow = (address: string, waitedMs: Millis): void => {
     this.#failovers.slow(address, waitedMs);
     if (address !== this.#leader) return;
-    this.#slow = { address, until: this.#context.clock.now() + rememberedMs };
+    this.#slowLeader = { address, until: this.#context.clock.now() + rememberedMs };
     this.#leader = undefined;
   };
 
-  /** A get has moved from one server to another. Lookups follow it, because they would wait behind the rest of its frame. */
+  /**
+   * Called when a get has switched from a slow server to another server. Lookups switch too, because at the slow server
+   * they would wait behind the rest of the abandoned frame.
+   */
   follow(from: string, to: string, waitedMs: Millis): void {
     if (this.firstAddress === from) this.#servers.worked(to);
     this.#noteSlow(from, waitedMs);
@@ -229,18 +255,22 @@ export class MetaClient {
     this.#closed.abort();
   }
 
-  #attempt(address: string, request: MetaRequest, how: Attempting): Promise<MetaReply | Setback> {
+  #attempt(address: string, request: MetaRequest, how: AttemptOptions): Promise<MetaReply | Setback> {
     const { write, onProgress } = how;
     const isWrite = request.kind === 'commit-put' || request.kind === 'remove';
     if (write === undefined || !isWrite) return this.#askAt(address, request, onProgress);
     return this.#writeAt(address, request, { ...how, write });
   }
 
-  /** The position comes from the same server, so a write is not sent to one that has just gone. */
+  /**
+   * Sends a write to one node, and resends it if the node refuses its position as too old and a retry is safe. If the
+   * write needs a fresh position, it is fetched from the same node first. That also avoids sending the write to a node
+   * that has just failed, which would leave its outcome unknown.
+   */
   async #writeAt(
     address: string,
     request: MetaRequest,
-    { write, over, onProgress }: Attempting & { readonly write: WriteAttempts },
+    { write, over, onProgress }: AttemptOptions & { readonly write: WriteAttempts },
   ): Promise<MetaReply | Setback> {
     if (write.needsPosition(request, this.#context.clock.now())) {
       const listed = await this.#fetchPosition(address);
@@ -254,15 +284,17 @@ export class MetaClient {
     return { type: 'setback', outcome: 'unreached', problem: 'the call has ended' };
   }
 
+  /** Asks for the list of servers, only because that reply contains a log position, which `#askAt` records. */
   #fetchPosition(address: string): Promise<MetaReply | Setback> {
-    let listed = this.#fetching.get(address);
+    let listed = this.#positionRequests.get(address);
     if (listed === undefined) {
-      listed = this.#askAt(address, { kind: 'servers' }).finally(() => this.#fetching.delete(address));
-      this.#fetching.set(address, listed);
+      listed = this.#askAt(address, { kind: 'servers' }).finally(() => this.#positionRequests.delete(address));
+      this.#positionRequests.set(address, listed);
     }
     return listed;
   }
 
+  /** Sends one request to one node. Returns a `Setback` if the node does not respond or is not the leader. */
   async #askAt(address: string, request: MetaRequest, onProgress?: () => void): Promise<MetaReply | Setback> {
     const { local, peers, waits } = this.#context;
     const server = address || 'this node';
@@ -278,9 +310,11 @@ export class MetaClient {
     const isOtherStore = failure === `${address}: ${otherStore}`;
     this.#position.note(reply, this.#context.clock.now());
     if (reply !== undefined || isOtherStore) waits.noteReached();
-    // The leader was asked first. If another node responds earlier, or the leader refuses, it is not the one to ask.
+    // The presumed leader was asked first. Forget it if it has refused, or if another node has served the request. But
+    // keep a different leader that was learned while this request was in flight.
     const isRefused = reply === undefined || reply.kind === 'not-leader';
-    if (this.#leader === leader && isRefused === (address === leader)) this.#leader = undefined;
+    const isLeaderDoubtful = address === leader ? isRefused : !isRefused;
+    if (this.#leader === leader && isLeaderDoubtful) this.#leader = undefined;
     if (reply !== undefined && reply.kind !== 'not-leader') {
       waits.noteResponse();
       this.#failovers.succeeded(server);
@@ -298,15 +332,18 @@ export class MetaClient {
   }
 }
 
-/** Undefined: the server may have executed the request, and has not responded. */
+/**
+ * Converts the result of an attempt for `WriteAttempts.end`. A request that certainly was not executed is treated like
+ * `not-leader`. Returns undefined if the server may have executed it.
+ */
 function replyIn(result: MetaReply | Setback): MetaReply | undefined {
   if ('kind' in result) return result;
   return result.outcome === 'unknown' ? undefined : { kind: 'not-leader' };
 }
 
 /**
- * Creates the error of a put, a get or another request. It contains the name of the file, and the reason of an aborted
- * signal.
+ * Creates the error of a put, a get or another request. It adds the file's name to the context. For DFS_ABORTED, the
+ * signal's reason becomes the cause.
  */
 export function failureOf(
   { code, context, hint, cause: given }: Failure & { readonly cause?: unknown },

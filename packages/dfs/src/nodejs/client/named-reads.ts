@@ -1,3 +1,11 @@
+// A shortcut for `DfsClient.read` that gets a file of up to one frame (1 MiB) with a single request. A normal get looks
+// the name up, and then fetches the content from a "holder", a server that has a replica. A "named get" sends the
+// lookup to a server, usually the leader, which responds in one of two ways:
+// - with a `found` frame that has the result of the lookup, followed by a `data` frame with its own replica, or
+// - with only the result of the lookup, for example because it has no replica or is busy serving another client.
+//
+// The shortcut makes one attempt and caches nothing about files. After any problem, the caller falls back to a normal
+// get, which does the retries and the failover. See docs/adr/0030-the-lookup-brings-the-file.md.
 import { hash } from 'node:crypto';
 import type { Millis } from '@grp/core';
 import { decodeReply, encodeRequest } from '../../codec.ts';
@@ -12,65 +20,69 @@ import { frameBytes } from '../store/config.ts';
 import { frameSeed } from '../store/frame-buffers.ts';
 import type { ClientContext, MetaClient } from './meta-client.ts';
 
-/** Each needs a connection to the leader. Further reads go to all holders. */
+/** The limit on concurrent named reads, each of which needs its own connection. Further reads use a normal get. */
 const runningMax = 8;
-/** After a server has failed or has sent no file, reads take the usual way for this time. */
+/** After a server has failed, or has not sent a file of a suitable size, the shortcut is skipped for this long. */
 const pauseMs = 1_000;
-/** The other holders take turns with the check of their replica, each for this time. */
+/** The other holders take turns checking their replicas (see `#checkAnother`). Each turn lasts this long. */
 const checkTurnMs = 10_000;
 
 /** A read that asks for the lookup and the file at once. */
 interface NamedRead {
   readonly lookup: RequestOf<'lookup'>;
-  /** Also compares the SHA-256. */
+  /** Whether to verify the SHA-256 in addition to the frame's CRC. */
   readonly isWhole: boolean;
   readonly into: Uint8Array | undefined;
   readonly signal: AbortSignal | undefined;
 }
 
-/** What has arrived. Without `content`, the caller reads the file the usual way. */
+/** The result of a named read. If `content` is missing, the caller falls back to a normal get. */
 interface Outcome {
   /** The response to the lookup. */
   readonly reply?: MetaReply | undefined;
-  /** The whole file, with the right checksums. */
+  /** The whole file, after its checksums have been verified. */
   readonly content?: Uint8Array | undefined;
 }
 
-/** The response of a server that sends the file. */
-interface Coming {
+/** A file that the server has announced and is about to send. `memory` is the buffer that receives it. */
+interface IncomingFile {
   readonly reply: FoundReply;
   readonly blob: BlobId;
   readonly from: FileServer;
   readonly memory: Uint8Array;
 }
 
-/**
- * Reads files of one frame with one request: the server does the lookup, and sends its own replica. This is only a shortcut. It
- * has one attempt, remembers nothing about files, and leaves every problem to `GetMachine`.
- */
+/** Runs the named reads of one client, and decides when they are worth trying. */
 export class NamedReads {
   readonly #context: ClientContext;
   readonly #meta: MetaClient;
-  /** A client cannot know the size of a file, so it expects one like the last. */
-  #isPromising = false;
+  /**
+   * Whether the last read was fast and its file had a suitable size. The client cannot know a file's size before the
+   * lookup, so it assumes that the next file is like the last.
+   */
+  #expectsFit = false;
   #pausedUntil: Millis = -Infinity;
   #runningCount = 0;
-  #id: number | undefined;
+  /** A random id by which the server tells clients apart. It sends files this way to only one client at a time. */
+  #clientId: number | undefined;
 
   constructor(context: ClientContext, meta: MetaClient) {
     this.#context = context;
     this.#meta = meta;
   }
 
-  /** A read has ended, whichever way it took. */
+  /** Records the size and duration of a successful read, whether or not it used the shortcut. */
   note(bytes: number, tookMs: Millis): void {
-    this.#isPromising = fits(bytes) && tookMs < this.#context.config.stallMs;
+    this.#expectsFit = fits(bytes) && tookMs < this.#context.config.stallMs;
   }
 
-  /** Undefined: the shortcut is of no use now. After the promise has resolved, nothing more is written to `into`. */
+  /**
+   * Starts a named read, or returns undefined if the shortcut is unlikely to help or the server is too old for it. Once
+   * the promise has resolved, nothing more is written to `into`, so the fallback can safely use that buffer.
+   */
   attempt(read: NamedRead): Promise<Outcome> | undefined {
     const { peers, clock, local, near } = this.#context;
-    if (!this.#isPromising || local !== undefined || near !== undefined || this.#runningCount >= runningMax) {
+    if (!this.#expectsFit || local !== undefined || near !== undefined || this.#runningCount >= runningMax) {
       return undefined;
     }
     const address = this.#meta.firstAddress;
@@ -87,7 +99,7 @@ export class NamedReads {
     const { session } = connection;
     return new Promise((resolve) => {
       const switchAt = clock.now() + switchAfterStalls * config.stallMs;
-      let coming: Coming | undefined;
+      let incoming: IncomingFile | undefined;
       let isOver = false;
       const end = (outcome: Outcome): void => {
         if (isOver) return;
@@ -97,48 +109,53 @@ export class NamedReads {
         read.signal?.removeEventListener('abort', giveUp);
         connection.end(request);
         const { reply, content } = outcome;
-        const isOther = reply?.kind === 'not-found' || (reply?.kind === 'found' && !fits(reply.manifest.bytes));
-        if (content === undefined && !isOther) this.#pausedUntil = clock.now() + pauseMs;
+        const isUnsuitableFile =
+          reply?.kind === 'not-found' || (reply?.kind === 'found' && !fits(reply.manifest.bytes));
+        if (content === undefined && !isUnsuitableFile) this.#pausedUntil = clock.now() + pauseMs;
         resolve(outcome);
       };
       const giveUp = (): void => {
         if (isOver) return;
         connection.discard(); // otherwise, the rest of the frame would arrive in the caller's memory
-        end({ reply: coming?.reply });
+        end({ reply: incoming?.reply });
       };
       const onFrame = (frame: WireFrame): void => {
-        if (coming !== undefined) {
-          if (frame.kind !== kinds.data || frame.bytes !== dataHeadBytes + coming.memory.length) return giveUp();
-          return end({ reply: coming.reply, content: this.#checked(coming, frame, read.isWhole) });
+        if (incoming !== undefined) {
+          if (frame.kind !== kinds.data || frame.bytes !== dataHeadBytes + incoming.memory.length) return giveUp();
+          return end({ reply: incoming.reply, content: this.#verify(incoming, frame, read.isWhole) });
         }
         const isReply = frame.kind === kinds.found || frame.kind === kinds.metaReply;
         const reply = isReply ? decodeReply(joined(frame)) : undefined;
         if (frame.kind === kinds.metaReply) return end({ reply: isFinal(reply) ? reply : undefined });
-        coming = comingOf(reply, session.peer?.node, read.into);
-        return coming === undefined ? giveUp() : undefined;
+        incoming = incomingFileOf(reply, session.peer?.node, read.into);
+        return incoming === undefined ? giveUp() : undefined;
       };
       this.#runningCount++;
       const { moved, cancel } = watchSilence(clock, () => config.stallMs + peer.patienceMs, giveUp);
       read.signal?.addEventListener('abort', giveUp);
       const request = connection.begin({
         onFrame,
-        seedOf: (index) => (coming !== undefined && index === 0 ? frameSeed(coming.blob, 0) : undefined),
-        memoryOf: (bytes) => (bytes === coming?.memory.length ? coming.memory : undefined),
+        seedOf: (index) => (incoming !== undefined && index === 0 ? frameSeed(incoming.blob, 0) : undefined),
+        memoryOf: (bytes) => (bytes === incoming?.memory.length ? incoming.memory : undefined),
         onProgress() {
-          if (clock.now() >= switchAt) return giveUp(); // the last read was fast, so another server may be
+          // The frame is arriving, but slowly. The last read was fast, so another server is likely to be faster.
+          if (clock.now() >= switchAt) return giveUp();
           moved();
           waits.noteContent();
         },
         onGone: giveUp,
       });
-      this.#id ??= random.nextU32();
-      session.send(kinds.namedGet, request, [bodies.client.encode(this.#id), encodeRequest(read.lookup)]);
+      this.#clientId ??= random.nextU32();
+      session.send(kinds.namedGet, request, [bodies.client.encode(this.#clientId), encodeRequest(read.lookup)]);
     });
   }
 
-  /** Undefined: the replica is bad. */
-  #checked(coming: Coming, frame: WireFrame, isWhole: boolean): Uint8Array | undefined {
-    const { reply, blob, from, memory } = coming;
+  /**
+   * Puts the frame's content into `memory`, verifies it and returns it. If it is corrupt, reports the replica and
+   * returns undefined.
+   */
+  #verify(incoming: IncomingFile, frame: WireFrame, isWhole: boolean): Uint8Array | undefined {
+    const { reply, blob, from, memory } = incoming;
     const { head, rest = [] } = split(frame, dataHeadBytes) ?? {};
     let at = 0;
     for (const part of rest) {
@@ -147,35 +164,39 @@ export class NamedReads {
     }
     const hasCrc = frame.contentCrc !== undefined && frame.contentCrc === head?.readUInt32LE(0);
     if (!hasCrc || (isWhole && hash('sha256', memory, 'hex') !== reply.manifest.sha256)) {
-      this.#report(from, blob);
+      this.#reportBadReplica(from, blob);
       return undefined;
     }
-    this.#checkAnother(coming);
+    this.#checkAnother(incoming);
     return memory;
   }
 
-  /** As each get does, in the background. */
-  #checkAnother({ reply, blob, from }: Coming): void {
+  /**
+   * Has a second holder verify its replica in the background, as a normal get does. This finds corruption in replicas
+   * that nobody reads.
+   */
+  #checkAnother({ reply, blob, from }: IncomingFile): void {
     const { peers, clock } = this.#context;
     const others = reply.holders.filter((holder) => holder !== from);
     const at = others[Math.floor(clock.now() / checkTurnMs) % others.length];
     if (at === undefined) return;
+    const readsWholeReplica = true;
     peers
       .at(at.address)
-      .digestSoon(blob, true)
+      .digestSoon(blob, readsWholeReplica)
       .then(
-        ({ sha256 }) => sha256 === reply.manifest.sha256 || this.#report(at, blob),
+        ({ sha256 }) => sha256 === reply.manifest.sha256 || this.#reportBadReplica(at, blob),
         ({ code }: { readonly code?: string }) =>
-          (code === 'DFS_BLOB_NOT_FOUND' || code === 'DFS_BLOB_DAMAGED') && this.#report(at, blob),
+          (code === 'DFS_BLOB_NOT_FOUND' || code === 'DFS_BLOB_DAMAGED') && this.#reportBadReplica(at, blob),
       );
   }
 
-  #report({ id: node, incarnation }: FileServer, blob: BlobId): void {
+  #reportBadReplica({ id: node, incarnation }: FileServer, blob: BlobId): void {
     void this.#meta.ask({ kind: 'rot-report', node, incarnation, blob });
   }
 }
 
-/** Smaller files are part of the response to every lookup. */
+/** Whether a file of this size suits a named read. A smaller file can come with the reply to an ordinary lookup. */
 function fits(bytes: number): boolean {
   return bytes > inlineBytesMax && bytes <= frameBytes;
 }
@@ -184,12 +205,14 @@ function isFinal(reply: MetaReply | undefined): boolean {
   return reply?.kind === 'found' || reply?.kind === 'not-found';
 }
 
-/** Undefined: the response is invalid, or the file does not fit into the caller's memory. */
-function comingOf(
+/**
+ * Prepares to receive the announced file. Returns undefined if the reply is invalid or the file does not fit `into`.
+ */
+function incomingFileOf(
   reply: MetaReply | undefined,
   node: string | undefined,
   into: Uint8Array | undefined,
-): Coming | undefined {
+): IncomingFile | undefined {
   if (reply?.kind !== 'found') return undefined;
   const { blob, bytes } = reply.manifest;
   const from = reply.holders.find(({ id }) => id === node);

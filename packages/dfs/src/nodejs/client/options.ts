@@ -1,4 +1,5 @@
-// What a program gives to a client and gets from it, and the checks of what it gives.
+// The options, results and events of `DfsClient`, followed by the run-time checks of those options. Each table of
+// checks has one entry per option. `checkCallOptions` applies a table to the options of a call.
 import type { Readable } from 'node:stream';
 import { GrpError, type Clock, type OpenOptions, type Random, type Streams, type WaitOptions } from '@grp/core';
 import { checkOptions, is, openChecks, required, waitChecks, type Check, type OptionChecks } from '@grp/core/edge';
@@ -18,33 +19,37 @@ import type { GetFound } from './get-run.ts';
 
 /** Options of `DfsClient`. */
 export interface DfsClientOptions extends OpenOptions {
-  /** The dfs addresses of some nodes: `host:port`, or a host for port 7952. One of them must run. */
+  /** The dfs addresses of some nodes, as `host:port`, or just a host for port 7952. At least one must be running. */
   readonly servers: readonly string[];
   /** The cluster's keys, as base64 or bytes. The first one encrypts. Default: no encryption. */
   readonly keys?: readonly (string | Uint8Array)[] | undefined;
-  /** Default: TCP connections, which `close` ends. */
+  /** The transport. By default, the client opens its own TCP connections, which `close` ends. */
   readonly streams?: Streams;
   /** The metadata service in this process, if there is one. It is asked first. */
   readonly local?: (request: MetaRequest) => Promise<MetaReply>;
   /** The nearest file server, for example the one in this process. The client prefers to read from it. */
   readonly near?: ServerId;
-  /** The content of `near`, if that is in this process. It is then read without a connection. */
+  /** The blob store of `near`, if that server runs in this process. The client then reads from it directly. */
   readonly store?: BlobStore;
-  /** As `FileServerOptions.incarnation` of `near`. With it, `store` is also written without a connection. */
+  /**
+   * The same function as `FileServerOptions.incarnation` of the server `near`. If it is given, the client also writes
+   * to `store` directly.
+   */
   readonly incarnation?: () => number;
   /**
-   * Accepts all names that objects of buckets can have, such as `photos/../x`. Never use such a name as a path (default
-   * false).
+   * Accepts every name that an object in a bucket can have, such as `photos/../x` (default false). Never use such a
+   * name as a path.
    */
   readonly anyNames?: boolean;
-  /** Replication factor of files that are put without one (default: that of the nodes, `--dfs-replicas`, or 3). */
+  /** The replication factor for puts that specify none (default: the nodes' `--dfs-replicas`, or 3). */
   readonly replicas?: number | undefined;
+  /** Settings of puts and gets, such as their timeouts. See `clientConfig`. */
   readonly config?: Partial<ClientConfig>;
-  /** Settings of the connections: `transferConfig`. */
+  /** Settings of the connections. See `transferConfig`. */
   readonly transfer?: Partial<TransferConfig>;
   readonly clock?: Clock;
   readonly random?: Random;
-  /** Called after a bug in grp, which also fails the call. Default: `onError` gets it. */
+  /** Called with an error that indicates a bug in grp. The affected call also fails. By default, `onError` gets it. */
   readonly onFatal?: (cause: unknown) => void;
 }
 
@@ -57,18 +62,25 @@ export interface PutFileOptions
     Pick<PutOptions, 'author' | 'attributes' | 'parts' | 'partsOf' | 'partsAt' | 'sha256' | 'at' | 'restoredVersion'> {
   /** Replication factor (default: that of the client). */
   readonly replicas?: number | undefined;
-  /** How many versions to keep from now on, including this one. In a bucket with versioning, only until the next write. */
+  /**
+   * How many versions to keep from now on, including this one. In a bucket with versioning, this applies only until the
+   * next write.
+   */
   readonly keep?: number | undefined;
-  /** A repeated put with the same id gives the first one's version. Each change needs its own id (default: a new one). */
+  /**
+   * Makes a retry safe: a repeated put with the same id returns the version that the first put created. Each change
+   * needs its own id (default: a random id).
+   */
   readonly requestId?: string | undefined;
   /**
-   * The length of a stream, if it is known; not an upper limit. Small files then need fewer round trips. The put can
-   * fail at once if the quota or the disks have no room for this length. The servers hold that room until the put ends.
+   * The length of a stream, if it is known. It is not enforced as a limit. With it, small files need fewer round trips,
+   * and the put can fail early if the quota or the disks have no room for this length. The servers reserve that room
+   * until the put ends.
    */
   readonly bytesHint?: number | undefined;
   /**
-   * Frees the memory of each piece of a stream after its use, which saves a third of the CPU time. Nobody else may use
-   * the pieces (default false).
+   * Frees the memory of each chunk of a stream after use, which saves a third of the CPU time (default false). A freed
+   * chunk is empty, so set this only if nothing else uses the chunks.
    */
   readonly freesPieces?: boolean | undefined;
   /** Called with the number of bytes that a majority of the servers has received. Its errors go to `onError`. */
@@ -81,24 +93,27 @@ export interface PutFileResult {
   readonly version: number;
   readonly bytes: number;
   readonly sha256: string;
-  /** The servers that have it. Further ones may follow. */
+  /** The servers that the commit has recorded as holders of the content. More may be added afterwards. */
   readonly replicas: readonly ServerId[];
 }
 
-/** Options of `get`. `signal` and `timeoutMs` count until the end of the stream. */
+/** Options of `get`. `signal` and `timeoutMs` apply until the stream has ended. */
 export interface GetFileOptions extends WaitOptions {
-  /** Default: the newest. */
+  /** The version to read (default: the newest). */
   readonly version?: number | undefined;
   /** The result of `stat`. The get then reads exactly this version, and needs no lookup of its own. */
   readonly known?: FoundReply | undefined;
-  /** For a backup: the holders in `known` keep the content, so the get continues if the version is deleted (default false). */
+  /**
+   * For a backup: declares that the servers in `known` have been asked to keep the content. The get then continues even
+   * if the version is deleted (default false).
+   */
   readonly isKept?: boolean | undefined;
   /** Reads `length` bytes from `offset` on, by default to the end. */
   readonly range?: { readonly offset: number; readonly length?: number | undefined } | undefined;
   /**
-   * Each MiB is compared with the CRC-32 from its writer. `whole` (default) also compares a whole file with its
-   * SHA-256, which needs about 0.6 ms of CPU time for each MiB. `frames` does not. A range is never compared with
-   * the SHA-256.
+   * How the content is verified. With `frames`, each MiB is checked against the CRC-32 that its writer computed.
+   * `whole` (default) also checks the file's SHA-256, which takes about 0.6 ms of CPU time per MiB. A range is checked
+   * as with `frames`.
    */
   readonly verify?: 'whole' | 'frames' | undefined;
 }
@@ -106,9 +121,9 @@ export interface GetFileOptions extends WaitOptions {
 /** Options of `read`. */
 export interface ReadFileOptions extends WaitOptions, Pick<GetFileOptions, 'version' | 'verify' | 'range'> {
   /**
-   * Memory for the content, which the result is then a part of. It must be long enough. New memory often takes more time
-   * than the transfer, so programs that read many large files should use the same memory again. After an error, it may have
-   * bytes that were not checked.
+   * A buffer to read into, which must be large enough. The result is then a view of it. Allocating memory often takes
+   * longer than the transfer, so a program that reads many large files should reuse one buffer. After an error, the
+   * buffer may contain unverified bytes.
    */
   readonly into?: Uint8Array | undefined;
 }
@@ -117,13 +132,13 @@ export interface ReadFileOptions extends WaitOptions, Pick<GetFileOptions, 'vers
 export interface ListFilesOptions extends WaitOptions {
   /** Lists the names after this one. */
   readonly after?: string | undefined;
-  /** Default: 1,000. */
+  /** The maximum number of files to return (default 1,000). */
   readonly limit?: number | undefined;
 }
 
 /** Options of `versions`. */
 export interface VersionsOptions extends WaitOptions {
-  /** Default: 100. */
+  /** The maximum number of versions to return (default 100). */
   readonly limit?: number | undefined;
 }
 
@@ -131,37 +146,38 @@ export interface VersionsOptions extends WaitOptions {
 export interface RemoveFileOptions extends WaitOptions {
   /** Removes the file only if this is its newest version. */
   readonly ifVersion?: number;
-  /** If you repeat a call with the same id, it is executed once (default: a new one). */
+  /** Makes a retry safe: calls with the same id take effect only once (default: a random id). */
   readonly requestId?: string;
-  /** Of the deletion marker. With them, also a file that does not exist gets one. */
+  /** Text to store with the deletion marker. If it is given, a marker is added even if the file does not exist. */
   readonly attributes?: string;
   /** How many versions to keep from now on, including the deletion marker. */
   readonly keep?: number;
-  /** Adds no deletion marker, but deletes this version at once; 0: all versions. */
+  /** Deletes this version immediately, instead of adding a deletion marker. 0 deletes all versions. */
   readonly erase?: number;
   /** The time of the deletion marker in Unix ms, for a restore (default: now). */
   readonly at?: number;
-  /** For a restore: the number that the deletion marker had. */
+  /** For a restore: the version number that the deletion marker had in the backup. */
   readonly restoredVersion?: number;
-  /** For an S3 server: the bucket as it must be. */
+  /** For an S3 server: the state that the bucket must be in for the removal to succeed. */
   readonly ifBucket?: BucketCondition;
 }
 
 /**
- * A file that is being read. The stream ends only if all content was correct. Otherwise, it fails. If the program
- * learns of this neither from the stream nor from `found`, `onError` gets the error.
+ * A file that is being read. The stream ends normally only if all content was correct, and fails otherwise. If the
+ * program learns of a failure neither from the stream nor from `found`, the error goes to `onError`.
  */
 export interface FileStream {
   readonly stream: Readable;
-  /**
-   * Resolves with the version and the length when its first bytes have arrived. Rejects if the stream fails before.
-   */
+  /** Resolves with the version and the length when the first bytes have arrived. Rejects if the stream fails first. */
   readonly found: Promise<GetFound>;
 }
 
 /** What a client reports. */
 export type DfsClientEvent = {
-  /** The client has learnt of the file servers, or that one has joined, restarted or failed. It asks every 10 s. */
+  /**
+   * Emitted when the client first gets the list of file servers, and when it notices that a server has joined,
+   * restarted or failed. The client polls for changes every 10 s.
+   */
   readonly type: 'servers';
   readonly servers: readonly FileServer[];
 };
@@ -176,7 +192,7 @@ export const clientChecks: OptionChecks<DfsClientOptions> = {
   store: isStore,
   incarnation: is.function,
   anyNames: is.flag,
-  replicas: is.anything, // as that of a put
+  replicas: is.anything, // the constructor checks it with `putChecks`
   config: isSettings,
   transfer: isSettings,
   clock: isClock,
@@ -205,7 +221,8 @@ const changeChecks = {
 
 export const putChecks: OptionChecks<PutFileOptions> = {
   ...changeChecks,
-  ifAbsent: { ...is.flag, holds: (value) => [true, false, 0, 1].includes(value as boolean) }, // a condition is not guessed
+  // This is stricter than other flags, because misreading a condition could overwrite a file.
+  ifAbsent: { ...is.flag, holds: (value) => [true, false, 0, 1].includes(value as boolean) },
   author: textOf(0, authorMax),
   attributes: is.either(attributesCheck, is.function),
   parts: is.options({ prefix: required(is.name), bytes: required(is.whole()) }),
@@ -246,11 +263,11 @@ export const versionsChecks: OptionChecks<VersionsOptions> = {
 
 export const listChecks: OptionChecks<ListFilesOptions> = { ...versionsChecks, after: is.string };
 
-/** Options that released programs take from a URL or a header, as digits. */
+/** Numeric options that may also be strings of digits, because existing programs pass them from a URL or a header. */
 const numbers = new Set(['version', 'ifVersion', 'erase', 'replicas', 'keep', 'bytesHint', 'limit', 'at', 'partsAt']);
 
-/** The value that an option has always stood for, if it was given in another form. */
-function meant(name: string, value: unknown): unknown {
+/** Converts the alternative forms of an option that are accepted for compatibility. Other values pass unchanged. */
+function normalizeOption(name: string, value: unknown): unknown {
   if (name === 'ifVersion' && value === null) return 0;
   if (name === 'bytesHint' && Number.isNaN(value)) return undefined;
   if (name === 'at' && value instanceof Date) return value.getTime();
@@ -258,8 +275,8 @@ function meant(name: string, value: unknown): unknown {
 }
 
 /**
- * The options of a call, after their check. A signal alone stands for `{ signal }`.
- * @throws GrpError DFS_REQUEST_INVALID, as a server would respond
+ * Normalizes and checks the options of a call, and returns them. A bare signal is short for `{ signal }`.
+ * @throws GrpError DFS_REQUEST_INVALID for an invalid value, which is the code that a server would respond with
  */
 export function checkCallOptions<Options extends WaitOptions>(
   call: string,
@@ -269,7 +286,7 @@ export function checkCallOptions<Options extends WaitOptions>(
   let options = (is.signal.holds(given) ? { signal: given } : given) as Record<string, unknown> | undefined;
   if (typeof options === 'object') {
     for (const name in options) {
-      const value = meant(name, options[name]);
+      const value = normalizeOption(name, options[name]);
       if (value !== options[name]) options = { ...options, [name]: value };
     }
   }

@@ -1,4 +1,9 @@
-// The bytes of a multipart object. The machine of its get decides when they begin and end.
+// Reads a file that is stored in parts, such as the result of an S3 multipart upload. Each part is a file of its own.
+// The parts' names share a prefix, and the content is their concatenation in the order of their names.
+//
+// `GetRun` calls `readParts` when a lookup has found such a version. It lists the parts that overlap the requested
+// range, asks the servers to keep them in case the version is deleted meanwhile, and then reads them one after another,
+// each with its own get.
 import type { Readable } from 'node:stream';
 import type { GetOptions } from '../../client/get-machine.ts';
 import type { FoundReply } from '../../messages.ts';
@@ -7,7 +12,7 @@ import type { FileServer, Manifest, Parts } from '../../model.ts';
 import { keepBlobs } from './keep-blobs.ts';
 import { failureOf, type ClientContext, type MetaClient } from './meta-client.ts';
 
-/** The most files whose lists of parts are cached. Each has at most 10,000 parts, and each part needs about 0.2 KB. */
+/** How many files' lists of parts are cached. A file has at most 10,000 parts, and each part needs about 0.2 KB. */
 const tablesMax = 32;
 const partsPerRequest = 1_000;
 
@@ -16,35 +21,39 @@ interface Range {
   readonly length: number;
 }
 
-/** A part of a file, and which of its bytes are read. Undefined: all. */
+/** A part of a file, and the range to read within that part. If `range` is undefined, the whole part is read. */
 interface Piece {
   readonly manifest: Manifest;
   readonly range: Range | undefined;
 }
 
-/** The parts of files. They never change, so a client that reads many ranges asks for them once. */
+/**
+ * An LRU cache of the lists of parts, by prefix. The parts of a version never change, so a client that reads many
+ * ranges of it needs to list them only once.
+ */
 export class PartTables {
   readonly #meta: MetaClient;
-  readonly #known = new Map<string, Promise<readonly Manifest[]>>();
+  readonly #tables = new Map<string, Promise<readonly Manifest[]>>();
 
   constructor(meta: MetaClient) {
     this.#meta = meta;
   }
 
   /**
-   * The parts that overlap this range. Undefined: the file was deleted.
-   * @param isFresh bypasses the cache, so that the holders are current
+   * Returns the parts that overlap this range, or undefined if parts are missing because the version was deleted.
+   * @param isFresh bypasses the cache, so that the parts' lists of holders are current
    */
   async within(
     { prefix, bytes: all }: Parts,
     { offset, length }: Range,
     isFresh: boolean,
   ): Promise<readonly Piece[] | undefined> {
-    const known = (isFresh ? undefined : this.#known.get(prefix)) ?? this.#ask(prefix);
-    this.#known.delete(prefix);
-    this.#known.set(prefix, known);
-    if (this.#known.size > tablesMax) this.#known.delete(this.#known.keys().next().value as string);
-    known.catch(() => this.#known.delete(prefix));
+    const known = (isFresh ? undefined : this.#tables.get(prefix)) ?? this.#ask(prefix);
+    // Reinserting the entry moves it to the end of the map, so the first key is the least recently used.
+    this.#tables.delete(prefix);
+    this.#tables.set(prefix, known);
+    if (this.#tables.size > tablesMax) this.#tables.delete(this.#tables.keys().next().value as string);
+    known.catch(() => this.#tables.delete(prefix));
     const pieces: Piece[] = [];
     let at = 0;
     for (const manifest of await known) {
@@ -55,7 +64,7 @@ export class PartTables {
       at += bytes;
     }
     if (at === all) return pieces;
-    this.#known.delete(prefix);
+    this.#tables.delete(prefix);
     return undefined;
   }
 
@@ -75,15 +84,16 @@ export interface PartsOptions {
   readonly get: GetOptions;
   readonly meta: MetaClient;
   readonly parts: PartTables;
-  /** The file servers that run, as far as the client knows. */
+  /** Returns the file servers that are up, as far as the client knows. */
   readonly servers: () => Promise<readonly FileServer[]>;
   readonly signal: AbortSignal;
 }
 
 /**
- * Makes sure that all parts of a range stay readable until `signal` aborts, and reads one after the other.
- * @param open begins the get of one part
- * @throws GrpError
+ * Yields the content of a range of a file in parts. If the range is long or spans several parts, it first asks the
+ * servers to keep those parts readable until `signal` aborts.
+ * @param open starts the get of one part
+ * @throws GrpError DFS_NOT_FOUND if the version was deleted, and the errors of the parts' gets
  */
 export async function* readParts(
   context: ClientContext,
@@ -109,10 +119,10 @@ export async function* readParts(
   if (isKept) {
     const versions = gets.map(({ kept }) => kept);
     await keepBlobs(context, versions, signal);
-    // A short last part is read at once. It may be only in the log so far, where no server can keep it.
+    // Read a short last part right now. So far it may exist only in the metadata log, where no file server can keep it.
     const short = (pieces.at(-1)?.manifest.bytes ?? Infinity) <= inlineBytesMax ? gets.pop() : undefined;
     if (short !== undefined) tail = await open(short).toArray();
-    // If the version still exists now, no server was told to delete a part before it began to keep it.
+    // The version may have been deleted before the servers began to keep its parts. If it still exists now, it was not.
     await meta.expect('found', { kind: 'lookup', name, version, readsParts: true }, signal);
   }
 

@@ -1,3 +1,13 @@
+// Does the I/O of one put. `PutMachine` (client/put-machine.ts) chooses the servers, decides how far the source may be
+// read, and commits the version. `PutRun` performs these effects and feeds the results back. `DfsClient.put` creates
+// one run per call.
+//
+// The content comes from a `PutSource` in frames of 1 MiB, and is stored as a "blob" with a random id. The run copies
+// each frame once, computes its CRC, and writes it to one "stream" per server. For a large file, `PutChain` has the
+// servers relay the frames to each other, so that the client sends them only once.
+//
+// `done` resolves when the version is committed, which needs only a majority of the replicas. The run lives on until
+// the machine's effect `closed`, so that the remaining replicas can finish.
 import { drive, GrpError, type Driver } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import { callbackError, callNow, checkValue } from '@grp/core/edge';
@@ -23,8 +33,9 @@ export interface PutDone {
   readonly sha256: string;
   /** The holders in the committed version. More may follow. */
   readonly holders: readonly ServerId[];
+  /** The log position at which the file servers last changed. It tells the client whether its list of them is stale. */
   readonly serversChangedAt: number;
-  /** The file servers got the content from this client. */
+  /** Whether the source was read for the file servers. False if a small file was only sent inside the commit. */
   readonly hasStreamed: boolean;
 }
 
@@ -35,6 +46,7 @@ export interface PutRunOptions {
   readonly signal: AbortSignal;
   /** Called with the number of bytes that enough servers for a commit have received. */
   readonly onProgress?: ((bytes: number) => void) | undefined;
+  /** Called for each replica that was stored but was not part of the commit. */
   readonly onLate: (blob: BlobId, ack: Ack) => void;
   readonly onFailed: (server: ServerId) => void;
   readonly onStalled: (server: ServerId) => void;
@@ -46,21 +58,23 @@ interface Stream {
   readonly to: ServerId;
 }
 
-/** Runs the machine of a put. The promise `done` has its result. */
+/** One running put, which starts in the constructor. The promise `done` has its result. */
 export class PutRun {
   readonly #result = withResolvers<PutDone>();
   readonly done = this.#result.promise;
   readonly #context: ClientContext;
   readonly #options: PutRunOptions;
   readonly #driver: Driver<PutInput>;
-  /** Undefined: the file is too short for a chain. */
+  /** Undefined if the file is too short for a chain, or has only one replica. */
   readonly #chain: PutChain | undefined;
   readonly #streams = new Map<number, Stream>();
-  readonly #taken = new Map<number, number>();
+  /** How many bytes each stream's server has received. It is maintained only for `onProgress`. */
+  readonly #takenBytes = new Map<number, number>();
   readonly #onAbort = (): void => void this.#driver.push({ type: 'abort' });
   /**
-   * Copies of the frames of a stream's first window, for servers that replace full ones. Undefined once the put has
-   * read on, and for a source that keeps its own frames.
+   * Copies of the frames in the first `windowBytes` of a source that cannot be replayed. If a server turns out to be
+   * full, its replacement gets these frames. Undefined once the put reads beyond that window, and for a replayable
+   * source.
    */
   #firstFrames: Omit<Frame, 'crc'>[] | undefined;
   #sourceCause: unknown;
@@ -68,10 +82,14 @@ export class PutRun {
   #frameCount = 0;
   #sourceBytes = 0;
   #isFailed = false;
-  /** A frame is not what it was at the call. No server gets it, or the end of the content. */
+  /**
+   * Whether the program has changed its bytes since it called `put`. No server gets the changed frame or the end of the
+   * content.
+   */
   #isChanged = false;
   /** What the function `attributes` has returned. */
   #attributes: string | undefined;
+  /** The length and digest of the content, once the source has ended. */
   #whole: { readonly bytes: number; readonly sha256: string } | undefined;
 
   constructor(context: ClientContext, options: PutRunOptions) {
@@ -84,12 +102,12 @@ export class PutRun {
       context.onFatal(cause);
     };
     const { bytesHint = Infinity, replicas, attributes, inline } = options.put;
-    const made = (): string => this.#attributes as string;
+    const computedAttributes = (): string => this.#attributes as string;
     this.#chain = bytesHint >= chainBytesMin && replicas > 1 ? new PutChain(context, onFatal) : undefined;
     this.#driver = drive({
       machine: new PutMachine({
         ...options.put,
-        attributes: typeof attributes === 'function' ? made : attributes,
+        attributes: typeof attributes === 'function' ? computedAttributes : attributes,
         patienceMs: ({ address }) => context.peers.at(address).patienceMs,
       }),
       clock: context.clock,
@@ -107,12 +125,15 @@ export class PutRun {
     });
     if (signal.aborted) this.#onAbort();
     signal.addEventListener('abort', this.#onAbort, { once: true });
-    if (inline !== undefined) this.#describe();
+    if (inline !== undefined) this.#computeAttributes();
     this.#driver.push({ type: 'start' });
   }
 
-  /** Calls the program's function `attributes` outside of the machine. If it fails, so does the put. */
-  #describe(): void {
+  /**
+   * Calls the program's function `attributes`, if there is one, and saves the result for the machine. The call happens
+   * outside the machine, so that an exception fails the put and is not taken for a bug in grp.
+   */
+  #computeAttributes(): void {
     const { attributes } = this.#options.put;
     if (typeof attributes !== 'function' || this.#attributes !== undefined) return;
     const what = 'The function attributes';
@@ -155,14 +176,14 @@ export class PutRun {
         return this.#result.reject(failureOf({ ...effect.failure, cause: this.#sourceCause }, put.name, signal));
       }
       case 'closed':
-        return this.#closed();
+        return this.#cleanUp();
     }
   }
 
   async #ask({ call, request }: Extract<PutEffect, { type: 'request' }>): Promise<void> {
     const { meta } = this.#options;
     this.#attempts ??= meta.beginWrite();
-    const onProgress = (): void => this.#advanced({ type: 'request-advanced', call });
+    const onProgress = (): void => this.#noteProgress({ type: 'request-advanced', call });
     const reply = await meta.askWhileMoving(request, onProgress, this.#attempts);
     this.#driver.push(reply === undefined ? { type: 'unanswered', call } : { type: 'reply', call, reply });
   }
@@ -179,13 +200,13 @@ export class PutRun {
     const order = { blob, epoch, bytesHint };
     const events: OutgoingPutEvents = {
       onTaken: (bytes) => {
-        this.#progress(stream, bytes);
+        this.#reportProgress(stream, bytes);
         this.#chain?.taken(stream, bytes);
         this.#driver.push({ type: 'moved', stream, bytes });
       },
-      onProgress: () => this.#advanced({ type: 'advanced', stream }),
+      onProgress: () => this.#noteProgress({ type: 'advanced', stream }),
       onStored: (ack) => {
-        this.#progress(stream, this.#whole?.bytes ?? 0);
+        this.#reportProgress(stream, this.#whole?.bytes ?? 0);
         this.#chain?.ended(stream, 'stored');
         this.#driver.push({ type: 'stored', stream, ack });
       },
@@ -202,12 +223,13 @@ export class PutRun {
     if (outgoing instanceof OutgoingPut) this.#chain?.opened(stream, outgoing);
     const opened = { put: outgoing, blob, to: to.id };
     this.#streams.set(stream, opened);
+    // A stream that is opened late first has to catch up with the frames that were already read.
     for (const [index, frame] of frames.entries()) this.#send([opened], index, frame);
     if (this.#isChanged) this.#failChanged();
     else if (this.#whole !== undefined) outgoing.finish(this.#whole.bytes, this.#whole.sha256);
   }
 
-  #advanced(input: PutInput): void {
+  #noteProgress(input: PutInput): void {
     this.#context.waits.noteContent();
     this.#driver.push(input);
   }
@@ -232,20 +254,24 @@ export class PutRun {
   }
 
   #onEnd(bytes: number, sha256: string): void {
-    this.#describe();
+    this.#computeAttributes();
     this.#whole = { bytes, sha256 };
     this.#chain?.read(bytes, true);
     for (const { put } of this.#streams.values()) put.finish(bytes, sha256);
     this.#driver.push({ type: 'source-ended', bytes, sha256 });
   }
 
+  /**
+   * Copies a frame and writes it to these streams. Sets `#isChanged` if its CRC differs from that at the put's start.
+   */
   #send(streams: readonly Stream[], index: number, frame: SourceFrame): void {
     const keepsFrame = this.#firstFrames?.length === index;
     const users = streams.length + (keepsFrame ? 1 : 0);
     if (users === 0 || this.#isChanged) return;
     const copy = copyFor(users, frame, index, this.#context.buffers);
     if (keepsFrame) this.#firstFrames?.push(copy);
-    // Only streams that are left from before a restart of the put have another blob.
+    // A frame's CRC includes the blob id, so compute it once per blob. The streams share one blob, except for those
+    // that are left over from before the put started over with a new id.
     let last = { blob: '', crc: 0 };
     for (const { put, blob } of streams) {
       if (last.blob !== blob) last = { blob, crc: frameCrc(blob, index, copy.parts) };
@@ -267,16 +293,17 @@ export class PutRun {
     this.#driver.push({ type: 'source-failed', problem: 'the program changed its bytes during the put' });
   }
 
-  #progress(stream: number, bytes: number): void {
+  /** Tells `onProgress` how many bytes a majority has received. With 3 replicas, that is the second highest count. */
+  #reportProgress(stream: number, bytes: number): void {
     const { onProgress, put } = this.#options;
     this.#context.waits.noteContent();
     if (onProgress === undefined) return;
-    this.#taken.set(stream, bytes);
-    const sorted = [...this.#taken.values()].toSorted((a, b) => b - a);
+    this.#takenBytes.set(stream, bytes);
+    const sorted = [...this.#takenBytes.values()].toSorted((a, b) => b - a);
     onProgress(sorted[Math.floor(put.replicas / 2)] ?? 0);
   }
 
-  #closed(): void {
+  #cleanUp(): void {
     const { signal, source } = this.#options;
     signal.removeEventListener('abort', this.#onAbort);
     this.#driver.stop();
@@ -288,12 +315,13 @@ export class PutRun {
   }
 }
 
-/** A client takes at most so many buffers for its puts. Further frames get new memory, which is slower. */
+/** The most pooled buffers that a client's puts use at a time. Further frames get new memory, which is slower. */
 const buffersMax = 64;
 
 /**
- * A copy of a frame, because the last server may still need it after the put has ended. In one piece, it needs one call of
- * the system for each server. Each user calls `onFree` once.
+ * Copies a frame, because the slowest server may still need it after the put has resolved and the program has reused
+ * its memory. The copy is contiguous, so sending it takes one system call per server. If it is in a pooled buffer, each
+ * of its `users` must call `onFree` once, and the last call returns the buffer to the pool.
  */
 function copyFor(
   users: number,
@@ -311,7 +339,7 @@ function copyFor(
   return { parts: [buffer.content.subarray(0, bytes)], bytes, buffer, onFree };
 }
 
-/** The length and hash of a small file that was sent inside the commit, because its source was never read. */
+/** Returns the length and hash of a small file that was sent inside the commit. Its source was never read. */
 function inlineOf({ inline }: PutOptions): { readonly bytes: number; readonly sha256: string } {
   return { bytes: inline?.content.length ?? 0, sha256: inline?.sha256 ?? '' };
 }

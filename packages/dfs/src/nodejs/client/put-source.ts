@@ -1,3 +1,14 @@
+// Turns whatever a program passes to `put` into a `PutSource`, which delivers the content in frames of 1 MiB, as far as
+// `PutRun` demands it, and computes its SHA-256.
+//
+// Bytes in memory go through `bytesSource`, and can be replayed for a server that is added later. Everything else is
+// read once by `streamSource`. A `Blob`, a web stream or an async iterable is first wrapped in a Node.js stream.
+//
+// Most of the code prevents a put from silently storing the wrong content:
+// - A stream that has already ended, or that a failed put has partly read, is refused.
+// - A stream may emit chunks or end while the put is still looking for servers. These events are saved for later.
+// - Memory is "lent" if the program may overwrite it. Lent chunks are copied before they have to wait, and changes to
+//   lent bytes are detected with CRCs.
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { crc32 } from 'node:zlib';
@@ -7,7 +18,7 @@ import { dfsError } from '../../errors.ts';
 import { frameBytes } from '../store/config.ts';
 import { WebChunks } from './web-chunks.ts';
 
-/** A frame of a source, before the blob has an id. */
+/** A frame of content. It does not have its final CRC yet, because that depends on the id of the blob. */
 export interface SourceFrame {
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
@@ -16,7 +27,7 @@ export interface SourceFrame {
 }
 
 export interface SourceEvents {
-  /** The next frame, in order. Its parts are valid until the call returns. */
+  /** Delivers the next frame. Its parts are valid only until this call returns. */
   onFrame(frame: SourceFrame): void;
   onEnd(bytes: number, sha256: string): void;
   onFailed(problem: string, cause?: unknown): void;
@@ -26,11 +37,11 @@ export interface SourceEvents {
 export interface PutSource {
   /** All frames that were read so far, if the source can be read again from the start. */
   readonly frames: readonly SourceFrame[] | undefined;
-  /** Starts. Frames come after `demand`. */
+  /** Registers the listeners. No frame is delivered before the first `demand`. */
   start(events: SourceEvents): void;
   /** Allows reading up to this offset. */
   demand(bytes: number): void;
-  /** Stops, because the rest is not needed. */
+  /** Stops reading, because the rest is not needed. */
   stop(): void;
   /** Called when the put has succeeded. */
   release?(): void;
@@ -39,23 +50,28 @@ export interface PutSource {
 const readHint =
   'A stream can be read only once. If a body parser has read it, put the bytes that the parser returned.';
 
-/** Streams of which a failed put has taken a part. Another put would store the rest as if it were all. */
-const begun = new WeakSet<object>();
+/** Streams that a failed put has partly read. Another put would store the remainder as if it were the whole file. */
+const partlyReadStreams = new WeakSet<object>();
 
 interface SourceOptions {
   readonly name: string;
-  /** The memory of each piece of a stream is freed after its use. */
+  /** Whether to free the memory of each chunk of a stream after use (the option `freesPieces`). */
   readonly frees: boolean;
-  /** The program's signal. */
+  /** The program's signal. If it has aborted the put, a Node.js stream is destroyed. */
   readonly signal: AbortSignal | undefined;
   /** For bytes: the result of `computeCrcs`. */
   readonly crcs?: readonly number[] | undefined;
 }
 
-/** So many take about 10 ms. More would delay the heartbeats of a server in this process. */
+/**
+ * `computeCrcs` yields to the event loop after this many frames, which take about 10 ms. Blocking for longer would
+ * delay the heartbeats of a server in this process.
+ */
 const framesPerTurn = 64;
 
-/** The CRC-32 of each frame, by which a put notices that the program changes its bytes. */
+/**
+ * Computes the CRC-32 of each frame at the start of a put, so that the put notices if the program changes the bytes.
+ */
 export async function computeCrcs(content: Uint8Array, clock: Clock): Promise<readonly number[]> {
   const crcs: number[] = [];
   for (let at = 0; at < content.length; at += frameBytes) {
@@ -66,9 +82,9 @@ export async function computeCrcs(content: Uint8Array, clock: Clock): Promise<re
 }
 
 /**
- * The source for the content of a put: bytes, a `Blob`, a Node.js or web stream, or an async iterable. It has all that a
- * stream yields from now on, so call it before any `await`.
- * @throws GrpError DFS_REQUEST_INVALID if it is something else; DFS_SOURCE_CHANGED if the stream can no longer be read
+ * Creates the source for bytes, a `Blob`, a Node.js or web stream, or an async iterable. For a stream, call this before
+ * any `await`, because the source captures only what the stream emits from now on.
+ * @throws GrpError DFS_REQUEST_INVALID for any other value, and DFS_SOURCE_CHANGED if the stream can no longer be read
  */
 export function openSource(from: unknown, { name, frees, signal, crcs }: SourceOptions): PutSource {
   if (is.bytes.holds(from)) return bytesSource(from as Uint8Array, crcs);
@@ -76,13 +92,14 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
 
   const changed = (problem: string, cause?: unknown): Error =>
     dfsError('DFS_SOURCE_CHANGED', { context: { name, problem }, hint: readHint, cause });
-  if (begun.has(from as object)) throw changed('a put that failed has already read from it');
+  if (partlyReadStreams.has(from as object)) throw changed('a put that failed has already read from it');
   if (isStream(from)) {
     const problem = problemOf(from);
     if (problem !== undefined) throw changed(problem, from.errored ?? undefined);
     const onLeft = (readBytes: number): void => {
-      if (readBytes > 0) begun.add(from);
-      // As in `stream.pipeline`: a signal destroys streams, but the request of a server still needs its response.
+      if (readBytes > 0) partlyReadStreams.add(from);
+      // An abort destroys the stream, as in `stream.pipeline`. An HTTP request is spared, because the server still has
+      // to respond to it.
       if (signal?.aborted === true && !isServerRequest(from)) from.destroy();
     };
     return streamSource(from, { frees, isLent: !frees, wasRead: false, onLeft, readsEarly: from.readableObjectMode });
@@ -98,7 +115,7 @@ export function openSource(from: unknown, { name, frees, signal, crcs }: SourceO
   }
 }
 
-/** Throws if somebody else is reading a web stream. */
+/** Creates the source for an async iterable or a web stream. Throws if the web stream is locked by another reader. */
 function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOwner): PutSource {
   const web = 'getReader' in from ? (from as ReadableStream<unknown>) : undefined;
   const wasRead = web !== undefined && Readable.isDisturbed(web as never);
@@ -108,7 +125,7 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
     [Symbol.asyncIterator]: () => pieces,
     async next() {
       const next = await iterator.next();
-      // Copied here, because the stream below reads ahead.
+      // Copy a lent chunk now, because `Readable.from` reads ahead, and the iterable may then overwrite the chunk.
       const { value } = next as { readonly value: unknown };
       return isLent && is.bytes.holds(value) ? { ...next, value: Buffer.from(value as Uint8Array) } : next;
     },
@@ -116,33 +133,40 @@ function iterableSource(from: AsyncIterable<unknown>, { frees, isLent }: ChunkOw
   };
   const stream = Readable.from(pieces, { highWaterMark: 1 });
   const onLeft = (): void => {
-    // Other iterables begin again for each reader.
-    if (chunks?.hasTaken ?? (iterator as object) === from) begun.add(from);
+    // An iterable that is its own iterator, such as a generator, cannot be read again. Neither can a web stream that
+    // has lost a chunk. Other iterables are assumed to start over for each reader.
+    if (chunks?.hasTaken ?? (iterator as object) === from) partlyReadStreams.add(from);
     stream.destroy();
   };
   const source = streamSource(stream, { frees, isLent: false, wasRead, onLeft, readsEarly: web === undefined });
   return { ...source, release: () => chunks?.release() };
 }
 
-/** Of `node:http` or `node:http2`. The response that a client gets has no method. */
+/**
+ * Whether this is a request that a `node:http` or `node:http2` server has received. The response that an HTTP client
+ * receives looks similar, but has no method.
+ */
 function isServerRequest(stream: Readable): boolean {
   return 'httpVersion' in stream && typeof (stream as { readonly method?: unknown }).method === 'string';
 }
 
-/** Also for streams of other implementations, such as the package readable-stream. */
+/** Uses duck typing, to also recognize other implementations such as the package readable-stream. */
 function isStream(from: unknown): from is Readable {
   const { pipe, on } = (from ?? {}) as Partial<Readable>;
   return typeof pipe === 'function' && typeof on === 'function';
 }
 
-/** Why nothing more comes from a stream. Its events have already happened, so nobody would learn it from them. */
+/**
+ * Returns why a stream can no longer be read, or undefined if it can. Such a stream has already emitted its final
+ * event, so a put that only listened would wait forever.
+ */
 function problemOf(stream: Readable): string | undefined {
   if (stream.errored) return causeText(stream.errored);
   if (stream.readableEnded) return 'the stream was already read';
   return stream.destroyed ? 'the stream was closed before its end' : undefined;
 }
 
-/** Bytes in memory. */
+/** Creates the source for bytes in memory. Its frames are views of `content`, and not copies. */
 function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): PutSource {
   const frames: SourceFrame[] = [];
   let events: SourceEvents | undefined;
@@ -164,6 +188,7 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
       }
       if (isEnded || at < content.length) return;
       isEnded = true;
+      // Transferring an ArrayBuffer, for example to a worker, makes its length 0. That must not pass for the end.
       if (frames.length < (crcs?.length ?? 0) || at > content.length) {
         return events?.onFailed('its memory was transferred during the put');
       }
@@ -173,18 +198,25 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
   };
 }
 
+/** What a put may assume about the memory of a stream's chunks. */
 interface ChunkOwner {
   readonly frees: boolean;
-  /** The program may fill the memory of a chunk again. */
+  /** Whether the program may overwrite a chunk after delivering it. */
   readonly isLent: boolean;
 }
 
 interface StreamOptions extends ChunkOwner {
-  /** Somebody has read from the web stream before. If nothing is left, this was not an empty file. */
+  /**
+   * Whether the web stream was read before this put. If it then yields nothing, it was used up, and the put fails
+   * instead of storing an empty file.
+   */
   readonly wasRead: boolean;
-  /** A generator takes hold of its own source only when it is asked for a chunk. */
+  /**
+   * Whether to make the stream read ahead immediately. A generator attaches to its own source only when it is first
+   * asked for a chunk, and could miss data until then.
+   */
   readonly readsEarly: boolean;
-  /** Called if the put no longer reads the stream, although it has not ended. */
+  /** Called if the put stops reading the stream before it has delivered the end. */
   readonly onLeft: (readBytes: number) => void;
 }
 
@@ -193,13 +225,13 @@ function bytesOfChunk({ readableEncoding }: Readable, chunk: unknown): Uint8Arra
   return is.bytes.holds(chunk) ? (chunk as Uint8Array) : undefined;
 }
 
-/** Listens to a stream, and leaves it paused. */
-function takeHold(
+/** Adds the listeners to a stream, and leaves it paused. */
+function attachPaused(
   stream: Readable,
   listeners: Readonly<Record<string, (chunk: unknown) => void>>,
   fail: SourceEvents['onFailed'],
 ): void {
-  // It stays after the put, because nobody else may listen, and Node.js would end the process.
+  // This listener stays after the put has ended. There may be no other, and an unhandled error would end the process.
   stream.on('error', (cause) => fail(causeText(cause), cause));
   stream.pause();
   for (const [event, listener] of Object.entries(listeners)) stream.on(event, listener);
@@ -207,10 +239,11 @@ function takeHold(
 }
 
 /**
- * A stream, read once.
+ * Creates the source for a Node.js stream, which can be read only once.
  *
- * Invariant: no chunk and no end is missed, and no frame is reported before the first `demand`, when no server could take it.
- * For example, Node.js resumes the output of a child that exits while the put still looks for servers.
+ * It must not miss a chunk or the end, but must not deliver a frame before the first `demand`, when no server could
+ * take it. Pausing the stream is not enough for that. For example, Node.js resumes the output of a child process that
+ * exits while the put is still looking for servers.
  */
 function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner }: StreamOptions): PutSource {
   const digest = createHash('sha256');
@@ -219,6 +252,8 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner 
   const early: Uint8Array[] = [];
   let events: SourceEvents | undefined;
   let failure: Parameters<SourceEvents['onFailed']> | undefined;
+  // `ended` means that the stream ended before the first `demand`, so the end has yet to be delivered. `over` means
+  // that the end was delivered, or that the source has failed or was stopped.
   let state: 'reading' | 'ended' | 'over' = 'reading';
   let readBytes = 0;
   let demanded = 0;
@@ -226,17 +261,17 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner 
   const stop = (): void => {
     if (state === 'over') return;
     state = 'over';
-    // In this order, another put of the stream resumes it.
+    // Pause first, so that another put of the same stream can resume it in its `onListenerRemoved`.
     stream.pause();
     for (const [event, listener] of Object.entries(listeners)) stream.off(event, listener);
     onLeft(readBytes);
   };
-  const readOn = (): void => {
+  const resumeIfDemanded = (): void => {
     if (state === 'reading' && readBytes < demanded) stream.resume();
   };
-  /** Node.js pauses a stream that loses its last pipe, such as one into a detector of file types. */
+  /** Node.js pauses a stream when its last pipe is removed, for example a pipe into a file type detector. Undo that. */
   const onListenerRemoved = (event: unknown): void => {
-    if (event === 'data') readOn();
+    if (event === 'data') resumeIfDemanded();
   };
   const fail = (problem: string, cause?: unknown): void => {
     if (state !== 'reading') return;
@@ -245,7 +280,7 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner 
     events?.onFailed(problem, cause);
   };
   const onClose = (): void => fail('the stream was closed before its end');
-  /** Also if somebody else resumes the stream, such as a pipe into a faster destination. */
+  /** Applies backpressure, even if other code resumes the stream, such as a pipe into a faster destination. */
   const holdBack = (): void => {
     if (state === 'reading' && readBytes >= demanded) stream.pause();
   };
@@ -270,7 +305,7 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner 
   };
 
   const listeners = { end: onEnd, close: onClose, resume: holdBack, removeListener: onListenerRemoved, data: onChunk };
-  takeHold(stream, listeners, fail);
+  attachPaused(stream, listeners, fail);
   if (readsEarly) stream.read(0);
   return {
     frames: undefined,
@@ -282,18 +317,21 @@ function streamSource(stream: Readable, { wasRead, readsEarly, onLeft, ...owner 
       demanded = Math.max(demanded, bytes);
       for (const chunk of early.splice(0)) frames.add(chunk);
       if (state === 'ended') onEnd();
-      else readOn();
+      else resumeIfDemanded();
     },
     stop,
   };
 }
 
-/** Cuts chunks into frames. Of a lent chunk, it copies the rest that has to wait for the next one. */
+/**
+ * Regroups chunks of any size into frames. `add` delivers each full frame, and `flush` delivers the rest. If the tail
+ * of a lent chunk has to wait for the next chunk, it is copied.
+ */
 function frameCutter({ frees, isLent }: ChunkOwner, onFrame: SourceEvents['onFrame']) {
   let parts: Uint8Array[] = [];
   let bytes = 0;
   let isFirst = true;
-  /** For the copies of all frames but the first, because most streams are short. */
+  /** A reusable buffer for those copies. The first frame does not use it, because most streams are much shorter. */
   let memory: Uint8Array | undefined;
 
   const copyOf = (part: Uint8Array): Uint8Array => {

@@ -1,24 +1,36 @@
+// A client's cached "view": the list of file servers, with their state and free space. A put chooses its servers from
+// the view without asking the leader, and a get uses it to decide which server to read from.
+//
+// The view is refreshed in the background when a call finds it too old, when a commit shows that the servers have
+// changed, and periodically while the client is idle. Each refresh also tells `MetaClient` the nodes' current
+// addresses.
+//
+// A transfer notices a failed server before the metadata service does. So this class also remembers which servers have
+// recently failed or stalled for this client, and avoids them for a few seconds.
 import { sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import type { FileServer, ServerId, ServerView } from '../../model.ts';
 import type { MetaClient } from './meta-client.ts';
 
-/** The view of the servers is renewed after this time, because their free space changes. */
+/** A view that is older than this is refreshed on its next use, because the servers' free space changes. */
 const ageMsMax = 5_000;
-/** For this time, a server that failed is asked last. */
+/** For this long after a server has failed, gets try it last and puts avoid it. */
 const avoidMs = 5_000;
-/** A server that stalls this often, each time within twice `avoidMs`, has failed. Once may be a garbage collection. */
+/**
+ * A server is treated as failed after this many stalls, each within `2 * avoidMs` of the previous stall. A single stall
+ * may be just a garbage collection.
+ */
 const stallsMax = 3;
-/** The view only makes a put faster, so a put waits no longer for it. */
+/** How long `current` waits for a refresh. The wait is short, because a put can ask the leader for servers instead. */
 const viewTimeoutMs = 200;
 
-/** An idle client also renews its view, so that it still finds the servers after all of them have moved. */
+/** An idle client refreshes its view at this interval, so that it still finds the servers after all have moved. */
 const idleMs = 10_000;
 
 interface ServerViewsOptions {
   readonly clock: Clock;
   readonly near: ServerId | undefined;
   readonly stallMs: Millis;
-  /** Gets the first view, and each in which a server has come, gone, moved or restarted. */
+  /** Called for the first view, and for each view in which a server has joined, left, failed or restarted. */
   readonly onChange: (servers: readonly FileServer[]) => void;
 }
 
@@ -32,10 +44,13 @@ export class ServerViews {
   readonly #avoidedUntil = new Map<ServerId, Millis>();
   readonly #stalls = new Map<ServerId, { readonly count: number; readonly at: Millis }>();
   #view: ServerView | undefined;
-  #isOld = true;
+  /** Whether the view is missing, or the servers are known to have changed since it was fetched. */
+  #isOutdated = true;
   #isClosed = false;
-  #at: Millis = -Infinity;
+  #fetchedAt: Millis = -Infinity;
+  /** The refresh that is in flight, if any. */
   #asking: Promise<void> | undefined;
+  /** Rotates the order of `preferred`, to spread reads over the servers. */
   #turn = 0;
   #cancelIdle: Cancel | undefined;
 
@@ -47,10 +62,13 @@ export class ServerViews {
     this.#stallMs = stallMs;
   }
 
-  /** Undefined: no server responded, so the put has to ask for a placement. */
+  /**
+   * Returns the view for a put, in which avoided servers may be marked as down. If the view is missing or known to be
+   * outdated, it first waits briefly for a refresh. Returns undefined if no view has arrived yet.
+   */
   async current(): Promise<ServerView | undefined> {
     this.keepCurrent();
-    if (this.#isOld) {
+    if (this.#isOutdated) {
       const renewed = new AbortController();
       void this.#asking?.then(() => renewed.abort());
       await sleep(this.#clock, viewTimeoutMs, renewed.signal);
@@ -58,16 +76,16 @@ export class ServerViews {
     return this.#withoutAvoided();
   }
 
-  /** The servers that are up, also those that have just failed for this client. */
+  /** Returns the servers that are up, including those that this client currently avoids. */
   async running(): Promise<readonly FileServer[]> {
     await this.current();
     return this.#view?.servers.filter(({ up }) => up) ?? [];
   }
 
-  /** Requests the servers in the background if the view is old, and from now on at intervals. */
+  /** Starts a background refresh if the view is old, and makes sure that the periodic refresh is running. */
   keepCurrent(): void {
     if (this.#isClosed) return;
-    if (this.#isOld || this.#clock.now() - this.#at > ageMsMax) this.#asking ??= this.#renew();
+    if (this.#isOutdated || this.#clock.now() - this.#fetchedAt > ageMsMax) this.#asking ??= this.#renew();
     this.#cancelIdle ??= this.#clock.wakeAt(this.#clock.now() + idleMs, () => {
       this.#cancelIdle = undefined;
       this.keepCurrent();
@@ -79,9 +97,9 @@ export class ServerViews {
     this.#cancelIdle?.();
   }
 
-  /** The servers have changed at this log index, so older views are out of date. */
+  /** Records that the servers last changed at this log position. A view from before that position is outdated. */
   heard(changedAt: number): void {
-    if (this.#view !== undefined && changedAt > this.#view.epoch) this.#isOld = true;
+    if (this.#view !== undefined && changedAt > this.#view.epoch) this.#isOutdated = true;
   }
 
   failed(server: ServerId): void {
@@ -91,13 +109,16 @@ export class ServerViews {
   stalled(server: ServerId): void {
     const now = this.#clock.now();
     const { count, at } = this.#stalls.get(server) ?? { count: 0, at: -Infinity };
-    if (now - at < this.#stallMs) return; // one pause stalls many transfers at about the same time
+    if (now - at < this.#stallMs) return; // one pause stalls many concurrent transfers, so count it only once
     const stalls = now - at < 2 * avoidMs ? count + 1 : 1;
     this.#stalls.set(server, { count: stalls, at: now });
     if (stalls >= stallsMax) this.failed(server);
   }
 
-  /** The best servers to read from, in order. */
+  /**
+   * Returns the servers to read from, best first: the nearest, and then the others in rotating order. Servers that are
+   * down or avoided are left out.
+   */
   preferred(): readonly ServerId[] {
     const near = this.#near;
     const all = this.#view?.servers.filter(({ id, up }) => up && !this.#isAvoided(id)).map(({ id }) => id) ?? [];
@@ -110,7 +131,7 @@ export class ServerViews {
     return (this.#avoidedUntil.get(server) ?? 0) > this.#clock.now();
   }
 
-  /** The view without servers that have just failed, if enough others are left. */
+  /** Returns the view with the avoided servers marked as down, unless fewer than three servers would remain up. */
   #withoutAvoided(): ServerView | undefined {
     const view = this.#view;
     if (view === undefined || this.#avoidedUntil.size === 0) return view;
@@ -125,11 +146,11 @@ export class ServerViews {
     if (reply?.kind === 'servers-listed') {
       const before = this.#view;
       this.#view = reply.view;
-      this.#at = this.#clock.now();
-      this.#isOld = false;
+      this.#fetchedAt = this.#clock.now();
+      this.#isOutdated = false;
       const running = reply.view.servers.filter(({ up }) => up).map(({ address }) => address);
       this.#meta.learn(running, reply.leader);
-      if (before === undefined || livesIn(before) !== livesIn(reply.view)) {
+      if (before === undefined || membershipKeyOf(before) !== membershipKeyOf(reply.view)) {
         this.#onChange(structuredClone(reply.view.servers));
       }
     }
@@ -137,6 +158,9 @@ export class ServerViews {
   }
 }
 
-function livesIn({ servers }: ServerView): string {
+/**
+ * Returns a string that changes when a server joins, leaves, fails or restarts, but not when its free space changes.
+ */
+function membershipKeyOf({ servers }: ServerView): string {
   return JSON.stringify(servers.map(({ id, incarnation, up }) => [id, incarnation, up]));
 }

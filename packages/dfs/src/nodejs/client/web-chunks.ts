@@ -1,34 +1,38 @@
-// Reads a web stream for a put. Unlike a Node.js stream, it cannot take a chunk back.
+// Reads a web stream for a put (see put-source.ts). Unlike a Node.js stream, a web stream cannot take a chunk back,
+// which makes two goals hard to combine:
+// - The stream must start its underlying source right away. For example, `ReadableStream.from(child.stdout)` listens to
+//   the child only from its first read on, and Node.js drops the output of a child that exits before then.
+// - If the put reaches no server, the program should still be able to read the whole stream.
+//
+// So `WebChunks` starts a read and immediately withdraws it. That starts the source, but leaves the chunk in the
+// stream's queue. The exception is a stream that supplies a chunk synchronously, as that of an uploaded file does. That
+// chunk is taken, and is saved for the first `next`.
 
 type Next = IteratorResult<unknown>;
 
 /**
- * The chunks of a web stream. A put that fails never cancels it. If the put has taken a chunk, the stream stays locked, so that
- * nobody takes the rest for the whole.
- *
- * Invariant: the stream takes hold of its own source at once, but keeps its chunks until `next`. For example,
- * `ReadableStream.from(child.stdout)` listens to the child only from its first read on, and Node.js drops the output of a child
- * that exits before. But if the put reaches no server, the program can still read all of it, unless the stream gave a
- * chunk at once, as that of an uploaded file does.
+ * Iterates over the chunks of a web stream. A failed put never cancels the stream. But if the put has taken a chunk,
+ * the stream stays locked, so that nobody mistakes the remainder for the whole content.
  */
 export class WebChunks implements AsyncIterator<unknown> {
-  /** The stream no longer has its beginning. */
+  /** Whether a chunk has been taken, so that the stream has lost its beginning. */
   hasTaken = false;
   readonly #stream: ReadableStream<unknown>;
   #reader: ReadableStreamDefaultReader<unknown>;
+  /** The result of `#primeSource`, until `next` has used it. */
   #early: Promise<Next | undefined> | undefined;
-  #isAsked = false;
+  #wasNextCalled = false;
   #isOver = false;
 
   /** Throws if somebody else is reading the stream. */
   constructor(stream: ReadableStream<unknown>) {
     this.#stream = stream;
     this.#reader = stream.getReader();
-    this.#early = this.#wake();
+    this.#early = this.#primeSource();
   }
 
   async next(): Promise<Next> {
-    this.#isAsked = true;
+    this.#wasNextCalled = true;
     const early = await this.#early;
     this.#early = undefined;
     return early ?? this.#read();
@@ -36,12 +40,12 @@ export class WebChunks implements AsyncIterator<unknown> {
 
   async return(): Promise<Next> {
     this.#isOver = true;
-    this.#reader.releaseLock(); // withdraws a read that waits
+    this.#reader.releaseLock(); // withdraws a pending read
     if (this.hasTaken) this.#lock();
     return { done: true, value: undefined };
   }
 
-  /** Gives the stream back after the put has stored all of it. */
+  /** Unlocks the stream after the put has stored all of it. */
   release(): void {
     this.hasTaken = false;
     this.#reader.releaseLock();
@@ -57,7 +61,10 @@ export class WebChunks implements AsyncIterator<unknown> {
     return next;
   }
 
-  /** The program still owns the stream, and a locked one would refuse its `cancel`. */
+  /**
+   * Locks the stream for good. The program still owns it, but a locked stream rejects `cancel`, so this overrides that
+   * method with one that goes through the reader.
+   */
   #lock(): void {
     if (this.#stream.locked) return;
     const reader = this.#stream.getReader();
@@ -66,21 +73,26 @@ export class WebChunks implements AsyncIterator<unknown> {
     Reflect.defineProperty(this.#stream, 'cancel', { value, configurable: true, writable: true });
   }
 
-  /** Begins a read and withdraws it, so its chunk goes into the stream's queue. Returns a chunk that came too fast for that. */
-  async #wake(): Promise<Next | undefined> {
-    // A new stream pulls only after some microtasks. This waits for all of them, but for no I/O.
+  /**
+   * Starts a read and withdraws it (see the overview). Returns the read's result if it came too fast to be withdrawn.
+   */
+  async #primeSource(): Promise<Next | undefined> {
+    // A new stream pulls from its source only after some microtasks. Wait for all microtasks, but not for any I/O.
     await new Promise((resolve) => queueMicrotask(() => process.nextTick(resolve)));
-    if (this.#isOver || this.#isAsked || hasQueuedChunk(this.#stream)) return undefined;
+    if (this.#isOver || this.#wasNextCalled || hasQueuedChunk(this.#stream)) return undefined;
 
     const read = this.#read();
     this.#reader.releaseLock();
     this.#reader = this.#stream.getReader();
-    // An error of the stream itself comes again with the next read.
+    // A withdrawn read rejects. Ignoring that hides no error of the stream, because the next read reports it again.
     return read.catch(() => undefined);
   }
 }
 
-/** No public API tells this. If the private state of Node.js changes, a put takes its first chunk early, and still stores it. */
+/**
+ * Whether the stream has a chunk in its queue. No public API reveals this, so it reads private state of Node.js. If
+ * that state changes its shape, this returns false. A put then takes its first chunk early, but still stores it.
+ */
 function hasQueuedChunk(stream: ReadableStream<unknown>): boolean {
   const key = Object.getOwnPropertySymbols(stream).find(({ description }) => description === 'kState');
   const stateOf = (owner: unknown): { readonly controller?: unknown; readonly queueTotalSize?: number } | undefined =>

@@ -1,25 +1,32 @@
+// Triggers cheap garbage collections while a program reads a lot of content.
+//
+// Buffers live outside the JavaScript heap, so they do not fill V8's young generation. V8 would free the buffers that
+// the program has dropped only by collecting the whole heap, which takes longer than reading them. A young collection
+// is much cheaper, but Node.js can request one only with a process-wide flag, which a library must not set. So this
+// class provokes one, by filling the rest of the young generation with arrays that it throws away. See
+// docs/adr/0030-the-lookup-brings-the-file.md.
 /** Other runtimes do not report their heap as Node.js does. */
 const isNode = !('bun' in process.versions || 'deno' in process.versions);
 const checkEveryBytes = 4_194_304;
-/** V8 begins to collect the whole heap when buffers have grown by 25 to 64 MiB. */
+/** Provoke a collection when buffers have grown by this much. At 25 to 64 MiB, V8 would collect the whole heap. */
 const grownBytesMax = 12_582_912;
-/** Limits the time of one filling to about 5 ms. */
+/** A young generation with more free space than this is left alone, because filling it would take over 5 ms. */
 const filledBytesMax = 67_108_864;
-/** Arrays of 64 KiB fill the fastest, but make V8 enlarge the generation. Up to this size, those of 2 KiB are fast enough. */
+/**
+ * Up to this much free space is filled with arrays of 2 KiB. More is filled with arrays of 64 KiB, which are faster but
+ * make V8 enlarge the young generation.
+ */
 const smallBytesMax = 4_194_304;
 
-/**
- * Has V8 free the content that a program has dropped while that is cheap. Buffers lie outside of the heap, so they do not fill
- * its young generation, and V8 would free them only by collecting the whole heap, which takes longer than reading them. Node.js
- * has no call for a young collection without a flag for the whole process. So this fills the rest of the young generation.
- */
 export class YoungGarbage {
+  /** The bytes noted since the last check. */
   #bytes = 0;
+  /** The lowest size of external memory seen since the last attempt at a collection. Growth is measured from here. */
   #lowestBytes = Infinity;
-  /** Keeps the compiler from leaving the allocation out. */
+  /** The arrays are assigned to this field so that the compiler cannot optimize their allocation away. */
   filler: unknown;
 
-  /** The program has received this much new memory. */
+  /** Records that the program has received this many bytes in new buffers, and provokes a collection if one is due. */
   note(bytes: number): void {
     this.#bytes += bytes;
     if (this.#bytes < checkEveryBytes || !isNode) return;
