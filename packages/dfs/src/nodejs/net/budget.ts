@@ -1,14 +1,19 @@
-// The memory that a file server uses for content on its way.
+// Accounts for the memory that a file server uses for content in transit, so that many concurrent transfers cannot
+// exhaust it.
 import { invariant } from '@grp/core';
 import type { Frame, FrameBuffers } from '../store/frame-buffers.ts';
 import type { WireFrame } from './frames.ts';
 
 /**
- * Limits the memory for all transfers of a node. Received content is only counted. Content for sending waits for room.
+ * The memory limit that all transfers of a node share (the setting `budgetBytes`).
+ *
+ * The limit is soft. Received content is in memory already, so `take` always succeeds, and the caller applies
+ * backpressure if the budget `isSpent`. A sender waits for `room` before it reads content from the disk.
  */
 export class TransferBudget {
   readonly #bytesMax: number;
   usedBytes = 0;
+  /** The part of `usedBytes` that is waiting to be forwarded to another server (see relay.ts). */
   #relayedBytes = 0;
   #waiting: (() => void)[] = [];
 
@@ -31,14 +36,14 @@ export class TransferBudget {
   }
 
   /**
-   * Content that waits for another server may use half of the memory. With all of it, two servers could stop reading
-   * from each other for ever.
+   * Whether this many more bytes may be queued for another server. Such content may use only half of the budget. If it
+   * could use all of it, two servers that forward to each other could both stop reading, and deadlock.
    */
   mayRelay(bytes: number): boolean {
     return this.#relayedBytes + bytes <= this.#bytesMax / 2;
   }
 
-  /** Returns the function that releases the memory. */
+  /** Like `take`, for content that is queued for another server. Returns a function that releases the memory. */
   takeRelayed(bytes: number): () => void {
     this.#relayedBytes += bytes;
     this.take(bytes);
@@ -48,15 +53,17 @@ export class TransferBudget {
     };
   }
 
-  /** Resolves when there is room. Reserves nothing. */
+  /** Resolves when the budget is no longer spent. It reserves nothing, so the caller must still call `take`. */
   async room(): Promise<void> {
     while (this.isSpent) await new Promise<void>((resolve) => this.#waiting.push(resolve));
   }
 }
 
 /**
- * Content in the form that the store needs. It is in a buffer if it arrived in one, or if the earlier frames of the
- * blob did.
+ * Converts received content to a `Frame` that the store can hold on to. `index` is the frame's number in its blob.
+ *
+ * Content that arrived in a pooled buffer takes over that buffer. The short last frame of a longer blob is copied into
+ * one, so that the store can write it directly, like the frames before it. The frame's `onFree` returns the buffer.
  */
 export function storable(
   { crc, parts, bytes, keep }: Pick<Frame, 'crc' | 'parts' | 'bytes'> & Pick<WireFrame, 'keep'>,
@@ -68,7 +75,7 @@ export function storable(
   return { crc, parts: [buffer.content.subarray(0, bytes)], bytes, buffer, onFree: () => buffers.giveBack(buffer) };
 }
 
-/** The memory of a frame. A short frame in a buffer needs the whole buffer. */
+/** The number of bytes that a frame occupies. Even a short frame occupies the whole of a pooled buffer. */
 export function memoryOf({ bytes, buffer }: Frame): number {
   return buffer?.all.length ?? bytes;
 }

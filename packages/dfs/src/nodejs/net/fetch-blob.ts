@@ -1,4 +1,8 @@
-// A file server copies a blob from another one, on the order of the master.
+// Executes a copy order on the file server that is to receive the new replica. The master, which repairs and balances
+// replicas from the leader of the metadata, sends these orders.
+//
+// `ServerConnection` first calls `awaitPut`, in case a client is writing the same blob here anyway. If not, `fetchBlob`
+// reads the blob from the source server with an ordinary get, and writes it to the local store.
 import { defineErrors, sleep } from '@grp/core';
 import { withResolvers } from '@grp/core/compat';
 import type { BlobWriter } from '../store/blob-writer.ts';
@@ -16,10 +20,11 @@ export const copyError = defineErrors({
 });
 
 /**
- * Waits up to `stallMs` for a put that is writing this blob here, so that it is not fetched as well. If this server is
- * slower than the others, the master can order a copy before the client has finished or reported its put.
- * @returns the epoch of the put once the blob is on disk; undefined if there is no such put, or it fails or takes
- * longer
+ * Waits up to `stallMs` for a put that is writing this blob to this server, to avoid transferring the blob twice. If
+ * this server is slower than the others, the master can order a copy before the client has finished or reported its
+ * put.
+ * @returns the epoch of the put, once the blob is on disk. Undefined if there is no such put, or if it fails, takes too
+ * long or has stored different content.
  */
 export async function awaitPut(
   { store, clock, config }: ServerParts,
@@ -30,14 +35,15 @@ export async function awaitPut(
   const over = new AbortController();
   void writing.then(() => over.abort());
   await sleep(clock, config.stallMs, over.signal);
-  const reader = over.signal.aborted && (await writing) ? await store.open(blob).catch(() => undefined) : undefined;
+  const isStored = over.signal.aborted && (await writing);
+  const reader = isStored ? await store.open(blob).catch(() => undefined) : undefined;
   reader?.close();
   return reader?.sha256 === sha256 && reader.bytes === bytes ? reader.epoch : undefined;
 }
 
 /**
- * Fetches a blob from another server into this store. Each frame keeps the CRC from its writer. Resolves with the epoch of
- * the order when the blob is on disk.
+ * Fetches a blob from another server into the local store. Each frame keeps the CRC that the original client computed.
+ * Resolves with the order's epoch (the log position at which it was issued) when the blob is on disk.
  * @throws GrpError DFS_COPY_SOURCE_BAD, DFS_COPY_SOURCE_UNREACHABLE, DFS_DISK_FULL, DFS_STORE_FAILED
  */
 export async function fetchBlob(parts: ServerParts, order: WireCopy): Promise<number> {
@@ -54,6 +60,7 @@ export async function fetchBlob(parts: ServerParts, order: WireCopy): Promise<nu
   return order.epoch;
 }
 
+/** Passes all frames of the blob from the source to `writer`. Fails if the source is silent for `stallMs`. */
 async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter): Promise<void> {
   const { config, budget, buffers, clock } = parts;
   const { blob, bytes, sha256 } = order;
@@ -80,6 +87,7 @@ async function receive(parts: ServerParts, order: WireCopy, writer: BlobWriter):
         budget.take(memoryOf(content));
         const written = writer.write(content).finally(() => budget.release(memoryOf(content)));
         writes.push(written);
+        // Grant credit only once the store has accepted the frame, so that a slow disk slows the source down.
         written.then(() => get.credit(frame.bytes), fail);
       },
       onProgress: () => silence.moved(),

@@ -1,3 +1,11 @@
+// The network side of a file server, which serves the blobs of one `BlobStore` to clients and to other file servers. A
+// blob is the content of one version of a file. The protocol is described in packages/dfs/PROTOCOL.md.
+//
+// `createFileServer` builds the state that all connections share (`TransferParts`), accepts connections, and
+// periodically disconnects peers that have stalled. Each connection is handled by a `ServerConnection`.
+//
+// Clients send their metadata requests over the same connections. The server passes most of them to the function
+// `answer` from its options. `handleLocally` covers those that involve its own store.
 import { hash } from 'node:crypto';
 import {
   Events,
@@ -40,16 +48,19 @@ import type { TransferParts } from './transfers.ts';
 
 /** Options of `createFileServer`. */
 export interface FileServerOptions extends OpenOptions {
-  /** This server's id, as the metadata knows it. */
+  /** The id under which this server is registered in the metadata. */
   readonly node: string;
   readonly store: BlobStore;
-  /** Accepts connections of clients and other servers, and opens those to other servers. Not closed by `close`. */
+  /** Used to accept connections and to connect to other servers. Closing the server does not close them. */
   readonly streams: Streams;
-  /** The incarnation from the server's last join. 0 before the first join. Acknowledgements do not count then. */
+  /**
+   * Returns the server's incarnation, which is the log position of its latest join. It returns 0 before the first join,
+   * and the metadata ignores what the server acknowledges until then.
+   */
   readonly incarnation: () => number;
-  /** Responds to requests for the metadata. Never rejects. */
+  /** Handles the metadata requests that clients send to this server. It must not reject. */
   readonly answer: (request: MetaRequest) => Promise<MetaReply>;
-  /** A listener for the event `damaged`, which gets only the blob. */
+  /** Called with the blob's id whenever the event `damaged` is emitted. */
   readonly onDamaged?: (blob: string) => void;
   readonly config?: Partial<TransferConfig>;
   readonly clock?: Clock;
@@ -69,7 +80,7 @@ const serverChecks: OptionChecks<FileServerOptions> = {
 
 /** What a file server reports. */
 export interface FileServerEvent {
-  /** A reader has found a corrupt blob. The program should send a `rot-report`. */
+  /** A read has found a corrupt blob. The application should send a `rot-report` request, so that it is repaired. */
   readonly type: 'damaged';
   readonly blob: string;
 }
@@ -78,9 +89,9 @@ export interface FileServerEvent {
 export interface FileServerStatus {
   readonly connections: number;
   readonly transfers: number;
-  /** Content in memory. */
+  /** The memory that the content of transfers occupies now. The setting `budgetBytes` limits it. */
   readonly budgetUsedBytes: number;
-  /** How many transfers were done and refused, by name (`put-stored`, `put-wrong-crc`, `get-stalled`, …). */
+  /** Counts of outcomes and of bytes, by name, such as `put-stored`, `put-wrong-crc` or `get-stalled`. */
   readonly counters: Readonly<Record<string, number>>;
 }
 
@@ -88,7 +99,10 @@ export interface FileServerStatus {
 export interface FileServer extends Closable, Listenable<FileServerEvent> {
   /** Its address, `host:port`. */
   readonly address: string;
-  /** Responds to a metadata request as for a client, with the content of a small file. Never rejects. */
+  /**
+   * Handles a metadata request as if a client had sent it, so the reply to a lookup can include the content of a small
+   * file. Never rejects.
+   */
   answer(request: MetaRequest): Promise<MetaReply>;
   status(): FileServerStatus;
   /** Ends all transfers. The store stays open. Idempotent. */
@@ -96,7 +110,10 @@ export interface FileServer extends Closable, Listenable<FileServerEvent> {
   [Symbol.asyncDispose](): Promise<void>;
 }
 
-/** Serves the blobs of a store, and passes on requests for the metadata. @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID */
+/**
+ * Starts a server that serves the blobs of a store, and passes metadata requests on to `answer`.
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
+ */
 export function createFileServer(given: FileServerOptions): FileServer {
   const options = checkOptions('createFileServer', given, serverChecks);
   options.signal?.throwIfAborted();
@@ -168,7 +185,9 @@ export function createFileServer(given: FileServerOptions): FileServer {
   };
 }
 
-/** The functions of the program, and its listeners. */
+/**
+ * Wraps the application's callbacks and listeners, so that their errors are reported instead of breaking the server.
+ */
 function guardedParts(options: FileServerOptions) {
   const logger = guardedLogger(options.logger);
   const report = reporterOf({ onError: options.onError, logger });
@@ -179,7 +198,7 @@ function guardedParts(options: FileServerOptions) {
   return { logger, incarnation, ask, reportDamaged, events };
 }
 
-/** Adds new connections, until it is cancelled. */
+/** Accepts up to `connectionsMax` connections, and keeps `connections` up to date. Returns a function that stops it. */
 function acceptPeers(
   streams: Streams,
   parts: TransferParts,
@@ -204,7 +223,7 @@ function acceptPeers(
   });
 }
 
-/** Ends transfers that make no progress, until it is cancelled. */
+/** Periodically disconnects peers that have made no progress for `stallMs`. Returns a function that stops it. */
 function watchStalls(connections: ReadonlySet<ServerConnection>, clock: Clock, stallMs: number): Cancel {
   const watch = (): Cancel =>
     clock.wakeAt(clock.now() + Math.max(10, stallMs / 4), () => {
@@ -220,8 +239,10 @@ const serviceFailed = failed('DFS_META_UNREACHABLE', 'the metadata service of th
 const altered = failed('DFS_CORRUPT', 'the content does not fit its SHA-256');
 
 /**
- * Handles metadata requests. Also refuses small files that were changed on their way, and adds the content of a small
- * file to the response to a lookup if this server has a replica.
+ * Passes a metadata request to `handle`, and does the parts of it that concern this server:
+ * - `keep-blobs` and `keep-all` are answered here, without the metadata.
+ * - A `commit-put` that carries a small file is refused if the content does not match its SHA-256.
+ * - The reply to a `lookup` gets the content of a small file if this server has a replica, which saves a round trip.
  */
 async function handleLocally(
   { store, onDamaged, readers }: Pick<TransferParts, 'store' | 'onDamaged'> & { readonly readers: Readers },
@@ -239,7 +260,7 @@ async function handleLocally(
   const reply = await handle(request);
   if (request.kind !== 'lookup' || reply.kind !== 'found' || reply.content !== undefined) return reply;
   const { blob, bytes, parts } = reply.manifest;
-  // The blob of a file in parts is not its content.
+  // A file that was stored in parts cannot be inlined, because its blob does not hold its content.
   if (
     blob === undefined ||
     parts !== undefined ||
@@ -252,7 +273,7 @@ async function handleLocally(
   try {
     return { ...reply, holders: [], content: await store.readSmall(blob) };
   } catch (cause) {
-    // The client asks the other holders.
+    // Reply without the content. The client then reads it from one of the servers that the reply lists as holders.
     if (cause instanceof GrpError && cause.code === 'DFS_BLOB_DAMAGED') onDamaged(blob);
     return reply;
   }

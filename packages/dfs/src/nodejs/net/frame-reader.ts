@@ -1,4 +1,14 @@
-// Receives the frames of a connection, with as few copies of their content as possible.
+// Parses the incoming bytes of a connection into frames (see frames.ts). Each `Session` has one `FrameReader`.
+//
+// Most of the code is there to avoid copying file content. The content of a long data frame is collected in one piece
+// of memory, which `#prepare` chooses as soon as the frame's header has arrived. The bytes get there in one of two
+// ways:
+//
+// - An outgoing TCP stream calls `nextMemory` before each read, so the kernel writes the content straight to its place.
+// - Other streams allocate their own chunks. The reader copies the content out of a chunk, and then frees the chunk.
+//
+// Any other frame is delivered as a list of the pieces in which it arrived. So is a long data frame, if the stream
+// allocates its own chunks and the options supply no memory.
 import { crc32 } from 'node:zlib';
 import { freeMemory } from '@grp/core';
 import { frameBytes } from '../store/config.ts';
@@ -16,11 +26,17 @@ import {
 
 export interface FrameReaderOptions {
   readonly onFrame: (frame: WireFrame) => void;
-  /** Content is copied into these buffers, so that the memory in which it arrived can be freed at once. */
+  /** A pool of buffers for long content. With it, the chunks in which the content arrived can be freed immediately. */
   readonly buffers?: FrameBuffers | undefined;
-  /** The start value for the CRC of content, by request and frame number. Undefined: nobody waits for this content. */
+  /**
+   * Returns the initial value for the CRC of a data frame, given its request and its number in the blob. Returns
+   * undefined if nobody is waiting for this content, and no CRC is computed then.
+   */
   readonly seedOf?: ((request: number, index: number) => number | undefined) | undefined;
-  /** The memory in which the receiver wants the next content of a request. The content arrives there before its CRC is known. */
+  /**
+   * Lets the receiver supply the memory for the content of a request's next long data frame. The content is written
+   * there before its CRC has been checked.
+   */
   readonly memoryOf?: ((request: number, bytes: number) => Uint8Array | undefined) | undefined;
 }
 
@@ -30,37 +46,44 @@ const scratchBytes = 65_536;
 /** Cuts a byte stream into frames. */
 export class FrameReader {
   readonly #options: FrameReaderOptions;
+  /** The pooled buffer that the current frame uses, if any. */
   #buffer: FrameBuffer | undefined;
-  /**
-   * Where the current frame's content goes if it is long: into `#buffer`, into memory from `memoryOf`, or into new
-   * memory.
-   */
+  /** The destination for the current frame's content. Undefined if the body is collected in `#parts` instead. */
   #content: Uint8Array | undefined;
-  /** The memory for all other bytes. Undefined: the stream does not ask for memory. */
+  /** The memory that `nextMemory` reuses for everything except long content. Undefined if the stream never calls it. */
   #scratch: Uint8Array | undefined;
+  /** The start of a data frame's body, which holds the sender's CRC and the frame's number. */
   readonly #dataHead = Buffer.alloc(dataHeadBytes);
+  /** The CRC of the content that has arrived so far. */
   #contentCrc: number | undefined;
   readonly #head = Buffer.alloc(headerBytes);
   #headFilled = 0;
   #parts: Uint8Array[] = [];
-  #wanted = 0;
-  #got = 0;
+  /** The length of the current frame's body, and how much of it has arrived. */
+  #bodyBytes = 0;
+  #bodyFilled = 0;
 
   constructor(options: FrameReaderOptions) {
     this.#options = options;
   }
 
-  /** The memory for the next chunk. Long content then arrives where it is needed, and is not copied. */
+  /** Returns the memory into which the stream should read its next chunk. */
   nextMemory(): Uint8Array {
     this.#scratch ??= new Uint8Array(scratchBytes);
-    const hasHead = this.#got >= dataHeadBytes;
-    return this.#content !== undefined && hasHead ? this.#content.subarray(this.#got - dataHeadBytes) : this.#scratch;
+    const hasHead = this.#bodyFilled >= dataHeadBytes;
+    return this.#content !== undefined && hasHead
+      ? this.#content.subarray(this.#bodyFilled - dataHeadBytes)
+      : this.#scratch;
   }
 
-  /** False: the bytes are invalid, so the connection must end. */
+  /**
+   * Consumes a chunk, and calls `onFrame` for each frame that it completes. May free the chunk's memory. Returns false
+   * if a frame header is invalid, in which case the caller must close the connection.
+   */
   push(chunk: Uint8Array): boolean {
     let at = 0;
-    let isCopied = this.#scratch === undefined;
+    // The chunk can be freed if it is not memory from `nextMemory`, and no frame keeps a reference to it.
+    let canFreeChunk = this.#scratch === undefined;
     while (at < chunk.length) {
       if (this.#headFilled < headerBytes) {
         const part = chunk.subarray(at, at + headerBytes - this.#headFilled);
@@ -68,32 +91,33 @@ export class FrameReader {
         this.#headFilled += part.length;
         at += part.length;
         if (this.#headFilled < headerBytes) return true;
-        this.#wanted = this.#head.readUInt32LE(0);
-        if (this.#wanted > bodyBytesMax || this.#kind < 1 || this.#kind > kindMax) return false;
-        const contentBytes = this.#kind === kinds.data ? this.#wanted - dataHeadBytes : 0;
+        this.#bodyBytes = this.#head.readUInt32LE(0);
+        if (this.#bodyBytes > bodyBytesMax || this.#kind < 1 || this.#kind > kindMax) return false;
+        const contentBytes = this.#kind === kinds.data ? this.#bodyBytes - dataHeadBytes : 0;
         if (contentBytes >= bufferedBytesMin && contentBytes <= frameBytes) this.#prepare(contentBytes);
       }
-      const part = chunk.subarray(at, at + this.#wanted - this.#got);
-      if (this.#kind === kinds.data) this.#sum(part);
+      const part = chunk.subarray(at, at + this.#bodyBytes - this.#bodyFilled);
+      if (this.#kind === kinds.data) this.#updateCrc(part);
       if (this.#content !== undefined) this.#fill(this.#content, part);
       else if (part.length > 0) {
+        // The next read overwrites the scratch memory, so bytes that arrived there must be copied.
         this.#parts.push(this.#scratch === undefined ? part : Buffer.from(part));
-        isCopied = false;
+        canFreeChunk = false;
       }
-      this.#got += part.length;
+      this.#bodyFilled += part.length;
       at += part.length;
-      if (this.#got === this.#wanted) this.#emit();
+      if (this.#bodyFilled === this.#bodyBytes) this.#emit();
     }
-    if (isCopied) freeMemory(chunk);
+    if (canFreeChunk) freeMemory(chunk);
     return true;
   }
 
-  /** The request of the frame of which only a part has arrived. */
+  /** Identifies the frame whose body has partly arrived, if there is one. */
   get partial(): { readonly request: number } | undefined {
-    return this.#got === 0 ? undefined : { request: this.#request };
+    return this.#bodyFilled === 0 ? undefined : { request: this.#request };
   }
 
-  /** The stream has ended. */
+  /** Returns the buffer of an incomplete frame to the pool. Call it when the stream has ended. */
   end(): void {
     if (this.#buffer !== undefined) this.#options.buffers?.giveBack(this.#buffer);
     this.#buffer = undefined;
@@ -108,6 +132,7 @@ export class FrameReader {
     return this.#head.readUInt32LE(8);
   }
 
+  /** Chooses the destination for long content: the receiver's memory, or else a pooled buffer, or else new memory. */
   #prepare(contentBytes: number): void {
     this.#content = this.#options.memoryOf?.(this.#request, contentBytes);
     if (this.#content !== undefined) return;
@@ -116,20 +141,24 @@ export class FrameReader {
     else if (this.#scratch !== undefined) this.#content = Buffer.allocUnsafeSlow(contentBytes);
   }
 
+  /** Copies a piece of the body to its place in `content`, leaving out any bytes of the data head. */
   #fill(content: Uint8Array, part: Uint8Array): void {
-    if (part.buffer === content.buffer) return; // it has arrived there
-    const headBytes = Math.max(0, dataHeadBytes - this.#got);
-    if (part.length > headBytes) content.set(part.subarray(headBytes), this.#got + headBytes - dataHeadBytes);
+    if (part.buffer === content.buffer) return; // the stream has read it straight into place
+    const headBytes = Math.max(0, dataHeadBytes - this.#bodyFilled);
+    if (part.length > headBytes) content.set(part.subarray(headBytes), this.#bodyFilled + headBytes - dataHeadBytes);
   }
 
-  /** Computes the checksum now, while the bytes are still in the CPU cache. */
-  #sum(part: Uint8Array): void {
+  /**
+   * Adds a piece of a data frame's body to `#dataHead` and to the CRC. Computing the CRC piece by piece is faster than
+   * at the end, because the bytes are still in the CPU cache.
+   */
+  #updateCrc(part: Uint8Array): void {
     let content = part;
-    if (this.#got < dataHeadBytes) {
-      const head = part.subarray(0, dataHeadBytes - this.#got);
-      this.#dataHead.set(head, this.#got);
+    if (this.#bodyFilled < dataHeadBytes) {
+      const head = part.subarray(0, dataHeadBytes - this.#bodyFilled);
+      this.#dataHead.set(head, this.#bodyFilled);
       content = part.subarray(head.length);
-      if (this.#got + head.length < dataHeadBytes) return;
+      if (this.#bodyFilled + head.length < dataHeadBytes) return;
       this.#contentCrc = this.#options.seedOf?.(this.#request, this.#dataHead.readUInt32LE(4));
     }
     if (this.#contentCrc !== undefined) this.#contentCrc = crc32(content, this.#contentCrc);
@@ -138,16 +167,17 @@ export class FrameReader {
   #emit(): void {
     const { onFrame, buffers } = this.#options;
     const [kind, request, contentCrc] = [this.#kind as Kind, this.#request, this.#contentCrc];
-    const [bytes, buffer] = [this.#wanted, this.#buffer];
+    const [bytes, buffer] = [this.#bodyBytes, this.#buffer];
     const parts = this.#content === undefined ? this.#parts : [Buffer.from(this.#dataHead), this.#content];
     this.#content = undefined;
     this.#contentCrc = undefined;
     this.#headFilled = 0;
     this.#parts = [];
-    this.#got = 0;
-    this.#wanted = 0;
+    this.#bodyFilled = 0;
+    this.#bodyBytes = 0;
     if (buffer === undefined) return onFrame({ kind, request, parts, bytes, contentCrc });
-    // The buffer leaves the reader before the call, because the listener may call `end`, which would give it back.
+    // Forget the buffer before calling the listener. The listener may call `end`, which would return the buffer to the
+    // pool while it is still in use.
     this.#buffer = undefined;
     let isKept = false;
     const keep = (): FrameBuffer => {

@@ -1,15 +1,28 @@
-// The format of connections: frames with a header of 12 bytes and a body. All numbers are little-endian.
+// The wire format of the file store's connections. The section "Frames" of packages/dfs/PROTOCOL.md specifies it.
+//
+// A connection carries a sequence of frames. Each has a header of 12 bytes, followed by a body:
+//
+//     u32 length of the body | u32 kind | u32 request number | body
+//
+// All numbers are little-endian. The client chooses the request number and the server repeats it, so that many requests
+// can share a connection. Request number 0 is for frames that concern the connection as a whole. Newer messages of that
+// sort reuse the kinds `cancel` and `credit`, because older releases ignore these for an unknown request.
+//
+// A blob is transferred in data frames, each with up to `frameBytes` (1 MiB) of content and a CRC. Flow control is
+// based on credit: a sender may have one "window" of bytes in flight, and each credit frame allows it to send more.
+//
+// This file declares each body as a table of its fields in wire order, so reordering the fields changes the format.
 import { frameBytes } from '../store/config.ts';
 import type { FrameBuffer } from '../store/frame-buffers.ts';
 import { ByteReader, ByteWriter } from '@grp/core/wire';
 import type { Ack } from '../../model.ts';
 import type { ClusterName } from './cluster.ts';
 
-// The bodies of frames are tables of their fields, in the order in which they are sent.
+/** Longer texts are truncated when they are encoded. */
 const textBytesMax = 1_024;
-/** The most blobs in one removal, and in one page of a list. */
+/** The maximum number of blobs in one `remove` request, and in one page of a list. */
 export const itemsMax = 10_000;
-/** A file has at most 16 replicas. */
+/** The maximum number of addresses in a `relay` frame. A file has at most 16 replicas, and the recipient holds one. */
 const relaysMax = 15;
 
 interface Field<Value> {
@@ -21,7 +34,7 @@ type Fields<Value> = { readonly [Name in keyof Value]: Field<Value[Name]> };
 
 interface Body<Value> {
   readonly encode: (value: Value) => Uint8Array;
-  /** Undefined: the bytes are no such body. */
+  /** Returns undefined if the bytes are malformed. */
   readonly decode: (bytes: Uint8Array) => Value | undefined;
 }
 
@@ -55,7 +68,7 @@ const text: Field<string> = {
 const blobId = hex(16);
 const sha256 = hex(32);
 
-/** Hexadecimal digits in memory, this many bytes on the wire. */
+/** A field that is a hexadecimal string in memory, and `length` raw bytes on the wire. */
 function hex(length: number): Field<string> {
   return { write: (writer, value) => writer.hex(value), read: (reader) => reader.hex(length) };
 }
@@ -109,7 +122,7 @@ const hello = body(
     version: u32,
     /** The file server's id; empty for a client. */
     node: text,
-    /** How many bytes of content may be on their way to this side in one transfer. */
+    /** How many bytes of content the sender of this hello allows to be in flight towards it in one transfer. */
     windowBytes: u53,
   }),
 );
@@ -136,44 +149,52 @@ export function decodeCluster(bytes: Uint8Array): ClusterName | undefined {
   return name && { label: name.label, lineage: name.hasLineage ? name.lineage : undefined, isFork: name.isFork };
 }
 
-/** The bodies of the other frames with fields. */
+/** The encoders and decoders for all other structured bodies. */
 export const bodies = {
-  /** In a frame `cancel` without a request: the name of a server's store, or the id that a client expects. */
+  /** The name of a server's store, or the store id that a client expects. Sent as `cancel` with request number 0. */
   store: body(text),
   error: body(record({ code: text, message: text })),
-  /** `bytesHint` is 0 if the size is not known. */
+  /** Starts a put. `epoch` is the log position at which it was ordered. `bytesHint` is 0 if the size is not known. */
   put: body(record({ blob: blobId, epoch: u53, bytesHint: u53 })),
   finish: body(record({ bytes: u53, sha256 })),
   ack: body(record<Ack>({ node: text, incarnation: u53, epoch: u53 })),
-  /** The number of bytes that may be sent in addition. */
+  /** The number of additional bytes that the other side may send. */
   credit: body(u53),
-  /** In a frame `credit` without a request, which clients up to 0.5.0 ignore: a frame of this request is arriving. */
+  /**
+   * Tells a client that a frame of `request` has been arriving at the server for `flowingMs` (see progress.ts). Sent as
+   * `credit` with request number 0, which clients up to 0.5.0 ignore.
+   */
   progress: body(record({ request: u32, flowingMs: u53 })),
   get: body(
     record({
       blob: blobId,
       offset: u53,
-      /** The wanted bytes from `offset` on. 0: to the end. */
+      /** How many bytes to read from `offset` on, or 0 to read to the end. */
       length: u53,
       /** How many bytes may be sent before the first credit. */
       windowBytes: u53,
     }),
   ),
-  /** The beginning of a named get: a random number that is the same on all connections of a client. A lookup follows. */
+  /**
+   * The start of a `namedGet` body, which a lookup request follows. It is a random number that identifies the client
+   * across all its connections.
+   */
   client: body(u32),
-  /** The description of a blob at a server. */
+  /** Describes a whole replica. It precedes the data frames of a get, and is also the body of `digestReply`. */
   content: body(record({ bytes: u53, sha256, epoch: u53 })),
-  /** `deep`: read the whole blob and compare its checksums. Otherwise, respond with the stored digest. */
+  /** Asks for a replica's SHA-256. With `deep`, the server reads and checks the blob instead of trusting its record. */
   digest: body(record({ blob: blobId, deep: flag })),
   /**
-   * Fetch a blob from another server and store it. `incarnation`: the expected one of the server that gets this order.
+   * Orders a server to fetch a blob from the address `from`. The server refuses unless `incarnation` is its current
+   * one, that is, the log position of its latest join.
    */
   copy: body(record({ blob: blobId, bytes: u53, sha256, epoch: u53, from: text, incarnation: u53 })),
+  /** Orders a server to delete blobs. A blob that was stored in a later epoch than its item's `epoch` is kept. */
   remove: body(record({ incarnation: u53, items: list(record({ blob: blobId, epoch: u53 })) })),
-  /** Lists blobs with ids after `after`. All zeros: from the first one. */
+  /** Asks for the blobs whose ids follow `after`. An id of all zeros starts at the beginning. */
   list: body(record({ after: blobId, limit: u32 })),
   listed: body(list(record({ blob: blobId, epoch: u53, bytes: u53 }))),
-  /** The content of a put from `offset` on is to be passed on to these addresses, from each to the next. */
+  /** Tells a server to forward the content of a put, from `offset` on, along the chain of addresses in `to`. */
   relay: body(record({ blob: blobId, offset: u53, to: list(text, relaysMax) })),
 };
 
@@ -187,7 +208,7 @@ export type WireCopy = BodyOf<'copy'>;
 export type RemoveOrder = BodyOf<'remove'>;
 export type ListedBlob = BodyOf<'listed'>[number];
 
-/** Before the content of a data frame: its CRC, and its number in the blob. */
+/** The size of the "data head", which precedes the content in a data frame: its CRC, and its number in the blob. */
 export const dataHeadBytes = 8;
 
 export function encodeDataHead(crc: number, index: number): Uint8Array {
@@ -195,21 +216,24 @@ export function encodeDataHead(crc: number, index: number): Uint8Array {
 }
 
 export const headerBytes = 12;
-/** The version in the hello of a side that names no cluster. Peers with a newer version must use it, too. */
+/**
+ * The version in the hello of a side that sends no cluster name. Such a side must not announce `namingVersion` or
+ * later, because the other side would wait for the name.
+ */
 export const protocolVersion = 3;
-/** From this version on, servers know the frame `relay`. */
+/** The first version in which servers understand `relay`. */
 export const relayVersion = 2;
-/** From this version on, servers know the frame `namedGet`. */
+/** The first version in which servers understand `namedGet`. */
 export const namedGetVersion = 3;
 /**
- * From this version on, the frame after the hello names the cluster of its sender. It has the kind `cancel` and no request,
- * which earlier versions ignore.
+ * From this version on, the hello is followed by a frame with the sender's cluster name. That frame is a `cancel` with
+ * request number 0, which earlier versions ignore.
  */
 export const namingVersion = 4;
-/** The largest body: a frame of content with its CRC and place. */
+/** A frame that announces a longer body ends the connection. */
 export const bodyBytesMax = 4 * frameBytes + 256;
 
-/** The number of a removed kind is never used again. */
+/** The kinds of frames. Never reuse the number of a kind that has been removed. */
 export const kinds = {
   hello: 1,
   error: 2,
@@ -245,17 +269,18 @@ export interface WireFrame {
   /** The number of the request on this connection. The client chooses it. */
   readonly request: number;
   readonly parts: readonly Uint8Array[];
+  /** The total length of `parts`. */
   readonly bytes: number;
-  /** For content: its CRC-32, which starts from the value of `seedOf`. */
+  /** For a data frame, the CRC-32 that the reader has computed over the content. See `FrameReaderOptions.seedOf`. */
   readonly contentCrc?: number | undefined;
   /**
-   * Set for content in a buffer. The listener calls it to keep the buffer, and must return the buffer later. Otherwise,
-   * the parts are only valid until the listener returns.
+   * Set if the content is in a pooled buffer, in which case `parts` are valid only until the listener returns. To use
+   * them for longer, the listener calls `keep`, and must later give the buffer back to the pool.
    */
   readonly keep?: (() => FrameBuffer) | undefined;
 }
 
-/** Shorter content is not copied into a buffer, because a buffer has the size of a whole frame. */
+/** Shorter content does not get a pooled buffer, because it would waste most of the buffer's `frameBytes`. */
 export const bufferedBytesMin = frameBytes / 4;
 
 export function encodeFrameHeader(kind: Kind, request: number, bodyBytes: number): Buffer {
@@ -266,14 +291,14 @@ export function encodeFrameHeader(kind: Kind, request: number, bodyBytes: number
   return header;
 }
 
-/** The body in one piece. */
+/** Returns the body as one buffer. It is copied only if it arrived in several pieces. */
 export function joined({ parts, bytes }: WireFrame): Buffer {
   const [first] = parts;
   if (parts.length === 1 && first !== undefined) return Buffer.from(first.buffer, first.byteOffset, first.length);
   return Buffer.concat(parts, bytes);
 }
 
-/** Splits a body into its first bytes and the rest, which stays in pieces. */
+/** Splits a body into a copy of its first `at` bytes and the uncopied rest. Returns undefined if it is too short. */
 export function split(
   { parts, bytes }: WireFrame,
   at: number,

@@ -1,3 +1,16 @@
+// The receiving side of a get, which reads a range of one blob from one file server. Clients use it to read files
+// (client/get-run.ts), and servers use it to copy replicas (fetch-blob.ts). `GetTransfer` is the sending side.
+//
+//     receiver                                server
+//        | -- get (blob, range, window) -------> |
+//        | <-- content (size, SHA-256) --------- |
+//        | <-- data, data, ... ----------------- |   at most one window without credit
+//        | -- credit --------------------------> |   once the caller has consumed the data
+//
+// No frame marks the end: the get is complete when the whole range has arrived. `IncomingGet` checks the position and
+// the CRC of each frame. Checking the SHA-256 and retrying at another server are up to the caller.
+//
+// `getHere` offers the same interface for a blob in a store of this process.
 import { GrpError } from '@grp/core';
 import type { StoredFrame } from '../store/blob-reader.ts';
 import type { BlobStore } from '../store/blob-store.ts';
@@ -9,7 +22,7 @@ import { decodeError, type Connection, type Peer } from './peer.ts';
 /** A get of up to this size uses the shared connection to its server. A larger one gets a connection of its own. */
 export const sharedConnectionBytesMax = frameBytes / 4;
 
-/** Content with the right CRC. */
+/** A piece of content whose CRC has been verified. */
 export interface ReceivedFrame {
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
@@ -21,18 +34,21 @@ export interface ReceivedFrame {
 }
 
 export interface IncomingGetEvents {
-  /** The description of the replica, before its content. */
+  /** Reports the size, SHA-256 and epoch of the whole replica, before the first `onFrame`. */
   onContent(content: Content): void;
-  /** The memory in which the next content may arrive, which saves a copy. It is valid only after `onFrame`. */
+  /**
+   * May supply the memory for the next frame's content, which saves a copy. What is written there is unverified until
+   * `onFrame` reports it.
+   */
   readonly memoryOf?: (bytes: number) => Uint8Array | undefined;
-  /** See `Heard.onProgress`. */
+  /** Called while a frame is arriving slowly. See `Heard.onProgress`. */
   readonly onProgress?: () => void;
   onFrame(frame: ReceivedFrame): void;
   /** All requested content has arrived. */
   onEnd(): void;
   /**
-   * The transfer has failed. `isDamaged`: the server's replica is corrupt. `error`: undefined if the server cannot be
-   * reached.
+   * The get has failed. `isDamaged` is true if the replica is corrupt or a remote server does not have it. `error` is
+   * the error that the server reported. It is undefined after a lost connection, an invalid response or a wrong CRC.
    */
   onFailed(problem: string, how: { readonly isDamaged: boolean; readonly error: GrpError | undefined }): void;
 }
@@ -41,8 +57,10 @@ export interface IncomingGetEvents {
 export type ActiveGet = Pick<IncomingGet, 'credit' | 'cancel'>;
 
 /**
- * Reads a blob of this process, without a connection and its copies. Each frame waits for the credit of the last one,
- * and is read meanwhile.
+ * Reads a blob from a store in this process, which avoids a connection and the copying that it involves. It delivers a
+ * frame only after `credit` was called for the previous one, and reads one frame ahead in the meantime.
+ *
+ * Unlike `IncomingGet`, it never calls `onEnd`, and does not treat a `length` of 0 as "to the end".
  */
 export function getHere(store: BlobStore, order: GetOrder, events: IncomingGetEvents): ActiveGet {
   let isOver = false;
@@ -87,88 +105,97 @@ export class IncomingGet {
   readonly #request: number;
   readonly #order: GetOrder;
   readonly #events: IncomingGetEvents;
+  /** The offset in the blob of the next byte that is expected. */
   #at: number;
   #content: Content | undefined;
   #isOver = false;
-  readonly #isOwn: boolean;
-  /** Received bytes without a credit, because the owner still uses them. */
+  /** Whether this get has a connection to itself. */
+  readonly #isDedicated: boolean;
+  /** The received bytes for which no credit has been sent yet. */
   #uncreditedBytes = 0;
-  /** Those of them that the owner has finished with. */
+  /** The part of `#uncreditedBytes` that the caller has consumed. */
   #freedBytes = 0;
 
   constructor(peer: Peer, order: GetOrder, events: IncomingGetEvents, isSmall = false) {
-    this.#isOwn = !isSmall;
+    this.#isDedicated = !isSmall;
     this.#connection = isSmall ? peer.shared() : peer.own();
     this.#order = order;
     this.#events = events;
     this.#at = order.offset;
     this.#request = this.#connection.begin({
-      onFrame: (frame) => this.#heard(frame),
+      onFrame: (frame) => this.#onFrame(frame),
       seedOf: (index) => frameSeed(order.blob, index),
-      // After a cancel, the rest of a frame still arrives on the shared connection.
+      // The shared connection stays open after a cancel, so the rest of a frame would still be written to the caller's
+      // memory.
       memoryOf: isSmall ? undefined : events.memoryOf,
-      onProgress: () => this.#advanced(),
+      onProgress: () => this.#onProgress(),
       onGone: (problem) => this.#fail(problem, { isDamaged: false, error: undefined }),
     });
     this.#connection.session.send(kinds.get, this.#request, [bodies.get.encode(order)]);
   }
 
-  /** The owner no longer needs this many bytes, so the server may send as many more. */
+  /** Reports that the caller has consumed this many bytes, so that the server may send that many more. */
   credit(bytes: number): void {
     if (this.#isOver) return;
     const { session } = this.#connection;
     this.#freedBytes += bytes;
-    // Each credit wakes the server, so several frames share one. With three quarters of its window, the server can continue.
+    // Each credit wakes the server, so credits are batched until they add up to a quarter of the window. If the window
+    // holds at least four frames, the remaining three quarters keep the server busy.
     const windowBytes = Math.min(this.#order.windowBytes, session.peer?.windowBytes ?? 0);
-    const isAllHere = this.#content !== undefined && this.#at >= this.#end(this.#content);
-    if (isAllHere || (windowBytes >= 4 * frameBytes && this.#freedBytes < windowBytes / 4)) return;
+    const isAllHere = this.#content !== undefined && this.#at >= this.#endOffset(this.#content);
+    const canBatch = windowBytes >= 4 * frameBytes && this.#freedBytes < windowBytes / 4;
+    if (isAllHere || canBatch) return;
     session.send(kinds.credit, this.#request, [bodies.credit.encode(this.#freedBytes)]);
     this.#uncreditedBytes -= this.#freedBytes;
     this.#freedBytes = 0;
   }
 
-  /** Ends the transfer. */
+  /** Stops the get without reporting an event. A dedicated connection is closed, to drop the content in flight. */
   cancel(): void {
     if (this.#isOver) return;
-    if (this.#isOwn) this.#connection.discard();
+    if (this.#isDedicated) this.#connection.discard();
     else this.#connection.session.send(kinds.cancel, this.#request);
-    this.#over();
+    this.#endRequest();
   }
 
-  /** A server ends a get without credits. On a slow link, the next real one can take longer than it waits. */
-  #advanced(): void {
+  /**
+   * Sends a credit of 0 as a sign of life. The server ends a get that sends no credit for `stallMs`, and on a slow link
+   * a single frame can take longer than that.
+   */
+  #onProgress(): void {
     if (this.#isOver) return;
-    if (this.#isOwn) this.#connection.session.send(kinds.credit, this.#request, [bodies.credit.encode(0)]);
+    if (this.#isDedicated) this.#connection.session.send(kinds.credit, this.#request, [bodies.credit.encode(0)]);
     this.#events.onProgress?.();
   }
 
-  #heard(frame: WireFrame): void {
-    if (frame.kind === kinds.data) this.#data(frame);
+  #onFrame(frame: WireFrame): void {
+    if (frame.kind === kinds.data) this.#onData(frame);
     else if (frame.kind === kinds.content) {
       const content = bodies.content.decode(joined(frame));
-      if (content === undefined) return this.#senseless();
+      if (content === undefined) return this.#failProtocol();
       this.#content = content;
       this.#events.onContent(content);
       this.#endIfWhole();
     } else {
       const error = decodeError(frame);
-      if (error === undefined) return this.#senseless();
+      if (error === undefined) return this.#failProtocol();
       this.#fail(error.message, { isDamaged: error.code === 'DFS_BLOB_DAMAGED' || error.kind === 'not-found', error });
     }
   }
 
-  #data(frame: WireFrame): void {
+  #onData(frame: WireFrame): void {
     const found = split(frame, dataHeadBytes);
-    if (found === undefined || this.#content === undefined) return this.#senseless();
+    if (found === undefined || this.#content === undefined) return this.#failProtocol();
     const { head, rest } = found;
     const bytes = frame.bytes - dataHeadBytes;
     const crc = head.readUInt32LE(0);
     const index = head.readUInt32LE(4);
-    const end = this.#end(this.#content);
+    const end = this.#endOffset(this.#content);
+    // The frame must continue at `#at`, and must not extend beyond the requested range or the stored frame's end.
     const room = Math.min(end, index * frameBytes + frameLength(this.#content.bytes, index)) - this.#at;
-    if (index !== Math.floor(this.#at / frameBytes) || bytes === 0 || bytes > room) return this.#senseless();
+    if (index !== Math.floor(this.#at / frameBytes) || bytes === 0 || bytes > room) return this.#failProtocol();
     this.#uncreditedBytes += bytes;
-    if (this.#uncreditedBytes > Math.max(frameBytes, this.#order.windowBytes)) return this.#senseless();
+    if (this.#uncreditedBytes > Math.max(frameBytes, this.#order.windowBytes)) return this.#failProtocol();
     if (frame.contentCrc !== crc) return this.#fail(`frame ${index} is altered`, { isDamaged: true, error: undefined });
     const offset = this.#at;
     this.#at += bytes;
@@ -176,31 +203,33 @@ export class IncomingGet {
     this.#endIfWhole();
   }
 
-  #end({ bytes }: Content): number {
+  /** The offset in the blob at which the requested range ends. */
+  #endOffset({ bytes }: Content): number {
     const { offset, length } = this.#order;
     return length === 0 ? bytes : Math.min(bytes, offset + length);
   }
 
   #endIfWhole(): void {
-    if (this.#isOver || this.#content === undefined || this.#at < this.#end(this.#content)) return;
-    this.#over();
+    if (this.#isOver || this.#content === undefined || this.#at < this.#endOffset(this.#content)) return;
+    this.#endRequest();
     this.#events.onEnd();
   }
 
-  /** The peer violates the protocol, so the connection is closed. */
-  #senseless(): void {
+  /** Fails the get and closes the connection, because the server has violated the protocol. */
+  #failProtocol(): void {
     this.#fail('an invalid response', { isDamaged: false, error: undefined });
     this.#connection.session.cut('senseless');
   }
 
   #fail(problem: string, how: { readonly isDamaged: boolean; readonly error: GrpError | undefined }): void {
     if (this.#isOver) return;
-    this.#over();
+    this.#endRequest();
+    // Unless the server reported the error itself, it does not know yet that the get is over.
     if (how.error === undefined) this.#connection.session.send(kinds.cancel, this.#request);
     this.#events.onFailed(problem, how);
   }
 
-  #over(): void {
+  #endRequest(): void {
     this.#isOver = true;
     this.#connection.end(this.#request);
   }

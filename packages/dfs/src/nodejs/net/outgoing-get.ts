@@ -1,4 +1,9 @@
-// How a file server reads content for a client and sends it.
+// Reads the frames of a blob from a file server's store, and sends them to a client.
+//
+// `readFrame` and `sendFrame` handle one frame, and account for its memory in the server's budget. `GetTransfer`
+// (transfers.ts) calls them for each frame of an ordinary get. `NamedGets` uses them for a "named get", in which the
+// client asks for a file by name and receives the result of the lookup and the content in one round trip. See
+// docs/adr/0030-the-lookup-brings-the-file.md.
 import { GrpError, type Millis } from '@grp/core';
 import { encodeReply } from '../../codec.ts';
 import type { MetaReply } from '../../messages.ts';
@@ -14,13 +19,17 @@ export interface ReadFrame {
   readonly index: number;
   readonly content: Buffer;
   readonly crc: number;
-  /** So many bytes before the content are free for headers. */
+  /** How many bytes in front of `content` may be overwritten with headers. See `Session.send`. */
   readonly roomBytes: number;
   /** Call it once, when the memory is no longer needed. */
   readonly onFree: () => void;
 }
 
-/** Reads the frame that contains `at`, from there on, when there is room in memory. @throws GrpError */
+/**
+ * Waits for room in the memory budget, and then reads the blob from offset `at` up to `end` or the end of that frame,
+ * whichever comes first.
+ * @throws GrpError
+ */
 export async function readFrame(
   { budget, buffers }: ServerParts,
   reader: BlobReader,
@@ -39,8 +48,8 @@ export async function readFrame(
     if (into !== undefined) buffers.giveBack(into);
   };
   try {
-    // A whole frame is sent with its checksum from the disk, and the receiver compares it. A part of a frame needs a
-    // new checksum, so the stored one is compared here first.
+    // A whole frame is sent with its stored CRC, and the receiver verifies it. A partial frame needs a new CRC, which
+    // would hide corruption on the disk, so the stored CRC is verified here first.
     const isWhole = from === 0 && to === Math.min(frameBytes, reader.bytes - index * frameBytes);
     const stored = await reader[isWhole ? 'stored' : 'verified'](index, into?.content, true);
     const content = stored.bytes.subarray(from, to);
@@ -59,18 +68,22 @@ export function sendFrame({ count }: ServerParts, session: Session, request: num
   session.send(kinds.data, request, [encodeDataHead(crc, index), content], onFree, roomBytes);
 }
 
-/** After this time without a get of its client, another client can take its place. */
-const placeMs = 100;
+/** For this long after a named get, only the same client receives content with its lookups. */
+const exclusiveMs = 100;
 
 /**
- * Responds to lookups together with the file, if it has one frame. All clients ask the leader, whose link would then carry all
- * files. So only one client at a time gets them, and the others read from any holder.
+ * Responds to named gets, and adds the file's content to the reply if it fits into one frame.
+ *
+ * All clients send their lookups to the leader, so the leader's link would end up carrying every file. To prevent this,
+ * only one client at a time receives content. The others get just the reply, and read from any server that holds the
+ * file.
  */
 export class NamedGets {
+  /** The client that currently receives content, and the time until which no other client can replace it. */
   #client = 0;
   #until: Millis = -Infinity;
 
-  /** @param reply to the client's lookup */
+  /** Sends `reply`, the result of the client's lookup, followed by the file's content if possible. */
   async respond(
     parts: ServerParts,
     session: Session,
@@ -85,6 +98,7 @@ export class NamedGets {
     sendFrame(parts, session, request, frame);
   }
 
+  /** Returns the file's content, or undefined if the client should read it with an ordinary get. */
   async #readFrame(
     parts: ServerParts,
     session: Session,
@@ -97,7 +111,7 @@ export class NamedGets {
     if (blob === undefined || pieces !== undefined || bytes === 0 || bytes > frameBytes) return undefined;
     if (budget.isSpent || session.isBlocked || (client !== this.#client && clock.now() < this.#until)) return undefined;
     this.#client = client;
-    this.#until = clock.now() + placeMs;
+    this.#until = clock.now() + exclusiveMs;
     let reader: BlobReader | undefined;
     try {
       reader = await store.open(blob, true);
@@ -105,7 +119,8 @@ export class NamedGets {
     } catch (cause) {
       if (!(cause instanceof GrpError)) throw cause;
       if (cause.code === 'DFS_BLOB_DAMAGED') parts.onDamaged(blob);
-      return undefined; // the client asks the holders, and reports those without a good replica
+      // The client falls back to an ordinary get, which also reports the servers that lack a good replica.
+      return undefined;
     } finally {
       reader?.close();
     }

@@ -1,3 +1,19 @@
+// The sending side of a put, which writes one blob to one file server. A client opens one put for each replica
+// (client/put-run.ts). `PutTransfer` is the receiving side.
+//
+//     sender                                  server
+//        | -- put (blob, epoch, size) ---------> |
+//        | -- data, data, ... -----------------> |   at most one window without credit
+//        | <-- credit -------------------------- |   the server has "taken" these bytes
+//        | -- finish (size, SHA-256) ----------> |
+//        | <-- stored -------------------------- |   the blob is on disk
+//
+// To send a large blob only once, the client can `link` its puts into a chain, in which each server forwards the
+// content to the next. Only the first put then sends content. The others still receive credits and `stored` from their
+// servers, and keep each frame until it is credited, so that they can send it themselves if the chain breaks. See
+// docs/adr/0025-servers-pass-large-files-on.md.
+//
+// `putHere` offers the same interface for a store in this process.
 import { GrpError } from '@grp/core';
 import type { Ack } from '../../model.ts';
 import type { BlobStore } from '../store/blob-store.ts';
@@ -8,20 +24,23 @@ import { bodies, encodeDataHead, joined, kinds, relayVersion, type PutOrder, typ
 import { decodeError, type Connection, type Peer } from './peer.ts';
 
 export interface OutgoingPutEvents {
-  /** The server has received this many bytes so far. */
+  /** Reports the total number of bytes that the server has accepted. They are not necessarily on disk yet. */
   onTaken(bytes: number): void;
-  /** See `Heard.onProgress`. In a chain, also that of the servers before this one. */
+  /** See `Heard.onProgress`. In a chain, progress towards an earlier server is reported to the later puts as well. */
   readonly onProgress?: () => void;
   /** The blob is on the server's disk. */
   onStored(ack: Ack): void;
-  /** The transfer has failed. `error` comes from the server. Undefined: the server cannot be reached. */
+  /** The put has failed. `error` is the server's error, or undefined after a lost connection or an invalid response. */
   onFailed(problem: string, error: GrpError | undefined): void;
 }
 
 /** A transfer in progress. */
 export type ActivePut = Pick<OutgoingPut, 'write' | 'finish' | 'cancel'>;
 
-/** Writes a blob to the store of this process, without a connection and its copies. Reports `ack` when it is on disk. */
+/**
+ * Writes a blob to a store in this process, which avoids a connection and the copying that it involves. Passes `ack` to
+ * `onStored` when the blob is on disk.
+ */
 export function putHere(store: BlobStore, order: PutOrder, ack: Ack, events: OutgoingPutEvents): ActivePut {
   let isOver = false;
   let writer: BlobWriter | undefined;
@@ -37,7 +56,7 @@ export function putHere(store: BlobStore, order: PutOrder, ack: Ack, events: Out
     cancel();
     events.onFailed(cause.message, cause);
   };
-  /** Reports in the order of the writes. */
+  /** Calls `next` once `written` and all earlier steps have completed, so that events are reported in order. */
   const after = (written: Promise<void> | undefined, next: () => unknown): void => {
     writes = Promise.all([writes, written])
       .then(() => isOver || next())
@@ -46,12 +65,16 @@ export function putHere(store: BlobStore, order: PutOrder, ack: Ack, events: Out
   try {
     writer = store.create(order.blob, order.epoch, order.bytesHint);
   } catch (cause) {
+    // Report the failure asynchronously, after the caller has received the put.
     writes = Promise.resolve(cause).then(fail);
   }
   return {
     write(frame) {
       if (isOver || writer === undefined) return frame.onFree?.();
-      after(writer.write(frame), () => events.onTaken((takenBytes += frame.bytes)));
+      after(writer.write(frame), () => {
+        takenBytes += frame.bytes;
+        events.onTaken(takenBytes);
+      });
     },
     finish(_bytes, sha256) {
       after(undefined, async () => {
@@ -63,7 +86,7 @@ export function putHere(store: BlobStore, order: PutOrder, ack: Ack, events: Out
   };
 }
 
-/** Sends a blob to one server. Frames wait here until the server has room for them. */
+/** Sends a blob to one server. Frames are queued here until the server's window has room for them. */
 export class OutgoingPut {
   readonly #address: string;
   readonly #blob: string;
@@ -72,57 +95,68 @@ export class OutgoingPut {
   readonly #events: OutgoingPutEvents;
   readonly #windowBytes: number;
   readonly #waiting: { readonly frame: Frame; readonly index: number }[] = [];
-  #count = 0;
-  /** The bytes from `write`, those that no longer wait, and those that the server has credited. */
+  /** The number that the next frame from `write` gets. */
+  #nextIndex = 0;
+  /** The bytes passed to `write`. */
   #writtenBytes = 0;
+  /** The bytes that have left `#waiting`, because they were sent or reached the server through the chain. */
   #sentBytes = 0;
+  /** The bytes that the server has credited. */
   #takenBytes = 0;
   #allowedBytes = Infinity;
-  /** Another server sends the frames. They wait here until this one has taken them. */
+  /** Whether the server gets its content from the previous server of a chain, instead of from this put. */
   #isFed = false;
-  /** The next server of its chain. */
+  /** The put to the next server of the chain. */
   #next: OutgoingPut | undefined;
+  /** The body of the `finish` frame, from the call of `finish` until it is sent. */
   #finish: Uint8Array | undefined;
   #isOver = false;
   #awaitsSession = false;
-  readonly #isOwn: boolean;
+  /** Whether this put has a connection to itself. */
+  readonly #isDedicated: boolean;
 
   constructor(peer: Peer, order: PutOrder, windowBytes: number, events: OutgoingPutEvents) {
     const isSmall = order.bytesHint > 0 && order.bytesHint <= frameBytes / 4;
     this.#address = peer.address;
     this.#blob = order.blob;
-    this.#isOwn = !isSmall;
+    this.#isDedicated = !isSmall;
     this.#connection = isSmall ? peer.shared() : peer.own();
     this.#events = events;
     this.#windowBytes = windowBytes;
     this.#request = this.#connection.begin({
-      onFrame: (frame) => this.#heard(frame),
-      onProgress: () => this.#advanced(),
+      onFrame: (frame) => this.#onFrame(frame),
+      onProgress: () => this.#onProgress(),
       onGone: (problem) => this.#fail(problem, undefined),
     });
     this.#connection.session.send(kinds.put, this.#request, [bodies.put.encode(order)]);
   }
 
-  /** The window of a server that has responded. 0: its release cannot be in a chain. */
+  /**
+   * The window that a chain may use for this server. It is 0 if the server has not sent its hello yet, or if its
+   * release does not support chains.
+   */
   get chainWindowBytes(): number {
     const { version = 0, windowBytes = 0 } = this.#connection.session.peer ?? {};
     return version < relayVersion ? 0 : Math.min(this.#windowBytes, windowBytes);
   }
 
-  /** Sends only the frames that end at this offset or before (default: all). */
+  /** Holds back the frames that end after this offset, until a later call raises it. Initially there is no limit. */
   allow(bytes: number): void {
     this.#allowedBytes = bytes;
     this.#pump();
   }
 
-  /** This server passes the content from `offset` on to the others. All of them have taken the content before it. */
+  /**
+   * Forms a chain in which this server forwards the content from `offset` on through `others`, in order. All servers
+   * must have taken the content before `offset`.
+   */
   link(others: readonly OutgoingPut[], offset: number): void {
     for (const other of others) other.#isFed = true;
     for (const [index, put] of [this, ...others].entries()) put.#next = others[index];
     this.#sendRelay(others, offset);
   }
 
-  /** The server leaves its chain. */
+  /** Takes the server out of its chain. It stops forwarding, and this put sends it the frames that it lacks. */
   unlink(): void {
     this.#isFed = false;
     this.#next = undefined;
@@ -133,12 +167,12 @@ export class OutgoingPut {
   /** Adds the next frame. Its parts must not change before its `onFree`. */
   write(frame: Frame): void {
     if (this.#isOver) return frame.onFree?.();
-    this.#waiting.push({ frame, index: this.#count++ });
+    this.#waiting.push({ frame, index: this.#nextIndex++ });
     this.#writtenBytes += frame.bytes;
     this.#pump();
   }
 
-  /** All frames are written. */
+  /** Marks the end of the content. The `finish` frame is sent after all queued frames. */
   finish(bytes: number, sha256: string): void {
     this.#finish = bodies.finish.encode({ bytes, sha256 });
     this.#pump();
@@ -147,15 +181,16 @@ export class OutgoingPut {
   /** Ends the transfer. The server deletes what it has received. */
   cancel(): void {
     if (this.#isOver) return;
-    if (this.#isOwn && this.#sentBytes > this.#takenBytes) this.#connection.discard();
+    // Closing the connection also drops the content in flight, which would delay the next transfer on it.
+    if (this.#isDedicated && this.#sentBytes > this.#takenBytes) this.#connection.discard();
     else this.#connection.session.send(kinds.cancel, this.#request);
-    this.#over();
+    this.#endRequest();
   }
 
-  #advanced(): void {
+  #onProgress(): void {
     if (this.#isOver) return;
     this.#events.onProgress?.();
-    if (this.#next !== undefined) this.#next.#advanced();
+    if (this.#next !== undefined) this.#next.#onProgress();
   }
 
   #sendRelay(others: readonly OutgoingPut[], offset: number): void {
@@ -163,20 +198,23 @@ export class OutgoingPut {
     if (!this.#isOver) this.#connection.session.send(kinds.relay, this.#request, [bodies.relay.encode(order)]);
   }
 
+  /** Sends as many queued frames as flow control allows, and then the `finish` frame if it is due. */
   #pump(): void {
     const { session } = this.#connection;
-    // Before the hello of the server, one frame may be sent.
+    // The server's window is unknown until its hello arrives, but every server accepts one frame.
     const windowBytes = Math.min(this.#windowBytes, session.peer?.windowBytes ?? frameBytes);
     while (!this.#isOver) {
       const [next] = this.#waiting;
       if (next === undefined) break;
       const { frame, index } = next;
       const end = this.#sentBytes + frame.bytes;
+      // A frame that is credited before this put has sent it has reached the server through the chain.
       const isTaken = end <= this.#takenBytes;
       const hasRoom = this.#sentBytes === 0 || end - this.#takenBytes <= windowBytes;
       if (!isTaken && (this.#isFed || !hasRoom || end > this.#allowedBytes)) return;
-      // Node.js reports a batch of writes only when all of it is sent. So on a slow link the session still counts bytes
-      // that the server has taken, and a whole further window would exceed its limit.
+      // Credit alone is not enough. Node.js reports a batch of writes only when all of it is sent, so on a slow link
+      // the session still counts bytes as queued that the server has credited. Another whole window on top of those
+      // would exceed the session's queue limit, which closes the connection.
       if (!isTaken && session.isBlocked && !session.isClosed) return this.#pumpWhenWritable();
       this.#waiting.shift();
       this.#sentBytes = end;
@@ -197,7 +235,7 @@ export class OutgoingPut {
     });
   }
 
-  #heard(frame: WireFrame): void {
+  #onFrame(frame: WireFrame): void {
     if (frame.kind === kinds.credit) {
       const bytes = bodies.credit.decode(joined(frame)) ?? 0;
       this.#takenBytes = Math.min(this.#writtenBytes, this.#takenBytes + bytes);
@@ -206,7 +244,7 @@ export class OutgoingPut {
     } else if (frame.kind === kinds.stored) {
       const ack = bodies.ack.decode(joined(frame));
       if (ack === undefined) return this.#fail('an invalid response', undefined);
-      this.#over();
+      this.#endRequest();
       this.#events.onStored(ack);
     } else {
       const error = decodeError(frame);
@@ -216,11 +254,11 @@ export class OutgoingPut {
 
   #fail(problem: string, error: GrpError | undefined): void {
     if (this.#isOver) return;
-    this.#over();
+    this.#endRequest();
     this.#events.onFailed(problem, error);
   }
 
-  #over(): void {
+  #endRequest(): void {
     this.#isOver = true;
     for (const { frame } of this.#waiting.splice(0)) frame.onFree?.();
     this.#connection.end(this.#request);

@@ -1,3 +1,16 @@
+// The calling side of connections to file servers. Clients use it, and so do servers when they copy or forward blobs,
+// and the master (which repairs and balances replicas) when it sends its orders. There are three layers:
+//
+// - `Peers` holds one `Peer` for each server address.
+// - A `Peer` opens connections to its server on demand, and has a method for each simple request.
+// - A `Connection` multiplexes requests over one `Session`, and routes each incoming frame by its request number.
+//
+// Frames on one connection wait behind each other, so a `Peer` keeps large content away from short requests. Requests
+// and small blobs use one shared connection. Each large transfer gets a dedicated connection, which is kept for reuse
+// afterwards. While the link is slow, metadata requests get a separate connection as well.
+//
+// Requests time out on silence, not on their total duration: a slowly arriving frame restarts the timeouts of the
+// requests that wait behind it (see progress.ts). Nothing in this file retries a request.
 import { GrpError, systemClock, type Address, type Cancel, type Clock, type Millis, type Streams } from '@grp/core';
 import { checkOptions, checkValue, is, PendingMap, required, type OptionChecks } from '@grp/core/edge';
 import type { CopyFinding, CopyOrder, CopyProblem, DeletionOrder, VerifyOrder } from '../../master/context.ts';
@@ -24,35 +37,47 @@ import { transferConfig, type TransferConfig } from './config.ts';
 import { frameProgress, graceOf, watchSilence, type SlowFrame } from './progress.ts';
 import { awaitHello, fenced, keepAlive, noRequest, Session } from './session.ts';
 
-/** Receives the frames of a request, and the end of the connection. */
+/** The callbacks of one request, which receive its frames and learn when the connection ends. */
 export interface Heard {
   onFrame(frame: WireFrame): void;
-  /** The start value for the CRC of content, by frame number. */
+  /** Returns the initial value for the CRC of the data frame with this number. */
   seedOf?(index: number): number | undefined;
   /** See `FrameReaderOptions.memoryOf`. */
   readonly memoryOf?: ((bytes: number) => Uint8Array | undefined) | undefined;
-  /** A frame of this request, or of one that it waits behind, advances in either direction. */
+  /**
+   * Called while a frame of this request, or a frame that it waits behind, is being transferred in either direction.
+   */
   readonly onProgress?: (() => void) | undefined;
   /** The connection has ended or failed. */
   onGone(problem: string): void;
 }
 
-/** A frame has 32 bits for the number of its request, and 0 is that of keepalives. After this one, numbers begin again. */
+/** Request numbers have 32 bits. After this one they wrap around to 1, because 0 is reserved (`noRequest`). */
 const requestMax = 0xffff_ffff;
-/** A disk responds in any order, so a request can also wait behind the content of one that began this much later. */
+/**
+ * Disk reads finish in any order, so a request may wait behind the content of a request that began up to this much
+ * later.
+ */
 const overtakingMs = 100;
 
 /** One connection to a file server, and the requests on it. */
 export class Connection {
   readonly session: Session;
-  /** The requests of that connection can wait behind those of this one, because both use the same link. */
+  /**
+   * Another connection to the same server. Both compete for the same link, so progress on this connection is also
+   * reported to the sibling's requests.
+   */
   sibling: Connection | undefined;
-  readonly #heard = new PendingMap<number, { readonly heard: Heard; readonly begunAt: Millis }>();
+  /** The open requests, by request number. */
+  readonly #requests = new PendingMap<number, { readonly heard: Heard; readonly begunAt: Millis }>();
   readonly #clock: Clock;
+  /** When `#onFrame` last reported a response as progress. It limits the rate of these reports. */
   #respondedAt: Millis = -Infinity;
+  /** Called when the last open request ends. */
   readonly #onFree: () => void;
   /** The number of the last request. */
-  #last: number;
+  #lastRequest: number;
+  /** Why the connection has ended. Undefined while it is usable. */
   #problem: string | undefined;
 
   constructor(
@@ -62,62 +87,71 @@ export class Connection {
     clock = systemClock(),
   ) {
     this.#clock = clock;
-    this.#last = last;
+    this.#lastRequest = last;
     this.#onFree = onFree;
     this.session = session(
       (frame) => this.#onFrame(frame),
-      (problem) => this.#gone(problem),
+      (problem) => this.#onGone(problem),
     );
   }
 
   seedOf(request: number, index: number): number | undefined {
-    return this.#heard.get(request)?.heard.seedOf?.(index);
+    return this.#requests.get(request)?.heard.seedOf?.(index);
   }
 
   memoryOf(request: number, bytes: number): Uint8Array | undefined {
-    return this.#heard.get(request)?.heard.memoryOf?.(bytes);
+    return this.#requests.get(request)?.heard.memoryOf?.(bytes);
   }
 
   get isGone(): boolean {
     return this.#problem !== undefined || this.session.isCut;
   }
 
-  /** How many requests wait for their responses. */
+  /** The number of open requests. */
   get busyCount(): number {
-    return this.#heard.size;
+    return this.#requests.size;
   }
 
-  /** Starts a request, and returns its number. */
+  /**
+   * Registers a request, and returns the number under which the caller should send it. If the connection has already
+   * ended, `onGone` is called asynchronously.
+   */
   begin(heard: Heard): number {
-    do this.#last = (this.#last % requestMax) + 1;
-    while (this.#heard.has(this.#last));
-    const request = this.#last;
+    do this.#lastRequest = (this.#lastRequest % requestMax) + 1;
+    while (this.#requests.has(this.#lastRequest));
+    const request = this.#lastRequest;
     if (this.#problem !== undefined) {
       const problem = this.#problem;
       queueMicrotask(() => heard.onGone(problem));
-    } else this.#heard.set(request, { heard, begunAt: this.#clock.now() });
+    } else this.#requests.set(request, { heard, begunAt: this.#clock.now() });
     return request;
   }
 
-  /** Ends a request. Later frames of it are ignored. */
+  /** Ends a request. Frames that still arrive for it are ignored. */
   end(request: number): void {
-    if (this.#heard.delete(request) && this.#heard.size === 0) this.#onFree();
+    if (this.#requests.delete(request) && this.#requests.size === 0) this.#onFree();
   }
 
-  /** Closes the connection, because the content in progress would delay other requests. */
+  /** Closes the connection of a cancelled transfer, whose content in flight would otherwise delay later requests. */
   discard(): void {
     this.#problem ??= 'discarded';
     this.session.close();
   }
 
-  /** A frame of this request is arriving, here or at the server. If it was cancelled, all others wait behind it. */
+  /**
+   * Reports that a frame of `request` is arriving, here or at the server, to the requests that may be waiting behind
+   * it. If `request` has already ended, its start time is no longer known, and all open requests are notified.
+   */
   advanced(request: number): void {
-    this.#notify((this.#heard.get(request)?.begunAt ?? -Infinity) - overtakingMs);
+    this.#notify((this.#requests.get(request)?.begunAt ?? -Infinity) - overtakingMs);
   }
 
-  /** A response is progress for later requests, but not for earlier ones: a server can hold one, and respond to all others. */
+  /**
+   * Passes a frame to its request, and reports it as progress to the requests that began no earlier. It is not progress
+   * for earlier requests, because a server could leave one request unanswered forever while it responds to all others.
+   */
   #onFrame(frame: WireFrame): void {
-    const pending = this.#heard.get(frame.request);
+    const pending = this.#requests.get(frame.request);
     if (pending === undefined) return;
     pending.heard.onFrame(frame);
 
@@ -127,35 +161,41 @@ export class Connection {
     this.#notify(pending.begunAt);
   }
 
-  /** The oldest request comes last: the failover keeps only the last reports, and that one counts for all later requests. */
+  /**
+   * Calls `onProgress` for the requests that began at `begunFrom` or later, newest first. The order matters because the
+   * client's failover remembers only the latest reports (`Advances` in @grp/core). The report for the oldest request
+   * must be among them, since it also applies to all later requests.
+   */
   #notify(begunFrom: Millis): void {
-    const others = this.sibling === undefined ? [] : this.sibling.#heard.values();
-    const waiting = [...this.#heard.values(), ...others].filter(({ begunAt }) => begunAt >= begunFrom);
+    const others = this.sibling === undefined ? [] : this.sibling.#requests.values();
+    const waiting = [...this.#requests.values(), ...others].filter(({ begunAt }) => begunAt >= begunFrom);
     for (const { heard } of waiting.toSorted((a, b) => b.begunAt - a.begunAt)) heard.onProgress?.();
   }
 
-  #gone(problem: string): void {
+  #onGone(problem: string): void {
     this.#problem ??= problem;
-    const all = this.#heard.values();
-    this.#heard.clear();
+    const all = this.#requests.values();
+    this.#requests.clear();
     for (const { heard } of all) heard.onGone(problem);
   }
 }
 
+/** The default timeout of a deep digest, for which the server reads the whole blob. */
 const deepDigestMs = 600_000;
+/** How long `digestSoon` collects requests before it sends them together. */
 const gatherMs = 10;
-/** The result of a check in the background counts for this time, so that a file that is read often is not checked each time. */
+/** `digestSoon` reuses a result for this long, so that a frequently read file is not checked on every read. */
 const checkedMs = 10_000;
-/** How many results are remembered. */
+/** The maximum number of results that `digestSoon` remembers for one server. */
 const checkedMax = 1_024;
 
 /** Options of `Peers`. */
 export interface PeersOptions {
   readonly streams: Streams;
   readonly config: TransferConfig;
-  /** This side's id; empty for a client. */
+  /** The id of the file server that opens the connections. A client omits it. */
   readonly node?: string;
-  /** Buffers for received content. Without them, it stays in the pieces in which it arrived. */
+  /** A pool of buffers for received content. Without it, memory is allocated as content arrives. */
   readonly buffers?: FrameBuffers;
   readonly clock?: Clock;
 }
@@ -168,7 +208,7 @@ const peersChecks: OptionChecks<PeersOptions> = {
   clock: isClock,
 };
 
-/** The file servers with which this process has connections. */
+/** Manages the connections from this process to file servers. Connections are opened on first use. */
 export class Peers {
   readonly #options: PeersOptions;
   readonly #peers = new Map<string, Peer>();
@@ -181,13 +221,18 @@ export class Peers {
     this.#options = { ...options, config: transferConfig.resolve(options.config) };
   }
 
+  /** Returns the `Peer` for the server at this address, without connecting to it yet. */
   at(address: string): Peer {
     checkValue('peers.at', 'address', address, is.string);
     let peer = this.#peers.get(address);
-    if (peer === undefined) this.#peers.set(address, (peer = new Peer(address, this.#options)));
+    if (peer === undefined) {
+      peer = new Peer(address, this.#options);
+      this.#peers.set(address, peer);
+    }
     return peer;
   }
 
+  /** Closes all connections, which fails the requests on them. */
   close(): void {
     this.isClosed = true;
     for (const peer of this.#peers.values()) peer.close();
@@ -201,14 +246,16 @@ export class Peer {
   readonly #options: PeersOptions;
   readonly #clock: Clock;
   #shared: Connection | undefined;
-  /** For requests to the metadata service while the link is slow. */
-  #beside: Connection | undefined;
+  /** The separate connection for metadata requests, which is used while the link is slow. */
+  #metaConnection: Connection | undefined;
+  /** The dedicated connections that are free for reuse. `cancel` stops the timer that would close the connection. */
   readonly #idle: { readonly connection: Connection; readonly cancel: () => void }[] = [];
   readonly #all = new Set<Connection>();
+  /** Resolves when the current batch of `digestSoon` requests is to be sent. */
   #gathering: Promise<void> | undefined;
-  /** The last checks in the background, by blob, oldest first. */
+  /** The recent results of `digestSoon`, by blob, oldest first. */
   readonly #checks = new Map<string, { readonly at: Millis; readonly found: Promise<Content> }>();
-  /** The number of frames from the server, on all connections. */
+  /** Counts the frames and progress reports on all connections. While it grows, the server is alive. */
   #heardCount = 0;
   #slowest: SlowFrame | undefined;
   #isClosed = false;
@@ -219,7 +266,7 @@ export class Peer {
     this.#clock = options.clock ?? systemClock();
   }
 
-  /** How much longer this server may be silent, because the link to it is slow. */
+  /** The grace period to add to timeouts for this server because the link to it is slow. It is 0 on a fast link. */
   get patienceMs(): Millis {
     return graceOf(this.#slowest, this.#clock.now());
   }
@@ -230,28 +277,35 @@ export class Peer {
     return this.#shared;
   }
 
-  /** On a slow link, a commit must not wait behind a replica that its put no longer needs. */
+  /**
+   * Chooses the connection for a metadata request. A put commits once a quorum has its blob. On a slow link, that
+   * commit must not be queued on the shared connection behind a replica that the put no longer needs.
+   */
   #forMeta(): Connection {
     if (this.patienceMs === 0) return this.shared();
-    this.#beside = this.#usable(this.#beside);
-    this.#beside.sibling = this.#shared;
-    if (this.#shared !== undefined) this.#shared.sibling = this.#beside;
-    return this.#beside;
+    this.#metaConnection = this.#usable(this.#metaConnection);
+    this.#metaConnection.sibling = this.#shared;
+    if (this.#shared !== undefined) this.#shared.sibling = this.#metaConnection;
+    return this.#metaConnection;
   }
 
+  /** Returns `known` if it is still open and leads to the right store, and otherwise a new connection. */
   #usable(known: Connection | undefined): Connection {
     known?.session.checkStore();
     return known === undefined || known.isGone ? this.#connect(() => {}) : known;
   }
 
-  /** A connection for one large transfer, so that other requests do not wait for it. */
+  /**
+   * Returns a dedicated connection for one large transfer, so that other requests don't wait behind its content. The
+   * connection becomes available for reuse when its request ends.
+   */
   own(): Connection {
     for (let idle = this.#idle.pop(); idle !== undefined; idle = this.#idle.pop()) {
       idle.cancel();
       idle.connection.session.checkStore();
       if (!idle.connection.isGone) return idle.connection;
     }
-    const connection: Connection = this.#connect(() => this.#rest(connection));
+    const connection: Connection = this.#connect(() => this.#keepForReuse(connection));
     return connection;
   }
 
@@ -261,19 +315,21 @@ export class Peer {
   }
 
   /**
-   * The digest that the server has stored for its replica. With `deep`, the server reads the replica.
+   * Asks for the size and SHA-256 of the server's replica. With `deep`, the server reads the whole replica to compute
+   * the SHA-256, instead of returning the stored value.
    * @throws GrpError
    */
   async digest(blob: string, deep: boolean, deepMs = deepDigestMs): Promise<Content> {
-    // Reading a large blob takes a while. Without a limit, a stopped server would block the caller forever.
+    // Reading a large blob can take longer than `requestMs`. It still needs a timeout, or a stopped server would block
+    // the caller forever.
     const milliseconds = deep ? deepMs : undefined;
     const how = { expected: kinds.digestReply, decode: bodies.content.decode, milliseconds };
     return this.#ask(kinds.digest, bodies.digest.encode({ blob, deep }), how);
   }
 
   /**
-   * Like `digest`, for checks in the background: those within some milliseconds are sent together, and the last result is
-   * used again for a while.
+   * Like `digest`, but cheaper, for background checks. Requests made within `gatherMs` are sent together. A successful
+   * result is reused for `checkedMs`, whether or not it came from a deep check.
    * @throws GrpError
    */
   digestSoon(blob: string, deep: boolean): Promise<Content> {
@@ -281,6 +337,7 @@ export class Peer {
     const known = this.#checks.get(blob);
     if (known !== undefined && at - known.at < checkedMs) return known.found;
     const found = this.#digestGathered(blob, deep);
+    // Delete the entry first, so that it moves to the end of the map's order.
     this.#checks.delete(blob);
     this.#checks.set(blob, { at, found });
     const [oldest] = this.#checks.keys();
@@ -309,12 +366,12 @@ export class Peer {
     return this.#ask(kinds.copy, bodies.copy.encode(order), how);
   }
 
-  /** Deletes blobs. Resolves when they cannot return, even after a restart. @throws GrpError */
+  /** Deletes blobs. Resolves when the deletion is durable. @throws GrpError */
   async remove(order: RemoveOrder): Promise<void> {
     await this.#ask(kinds.remove, bodies.remove.encode(order), { expected: kinds.removed, decode: () => true });
   }
 
-  /** @throws GrpError */
+  /** Lists up to `limit` of the server's blobs whose ids follow `after`. @throws GrpError */
   async list(limit: number, after = '0'.repeat(32)): Promise<readonly ListedBlob[]> {
     const how = { expected: kinds.listed, decode: bodies.listed.decode };
     return this.#ask(kinds.list, bodies.list.encode({ limit, after }), how);
@@ -326,6 +383,10 @@ export class Peer {
     for (const connection of this.#all) connection.session.close();
   }
 
+  /**
+   * Sends a request whose response is a single frame. Rejects with the server's error, or with DFS_META_UNREACHABLE if
+   * the connection ends, the response is invalid, or there is no progress for `milliseconds`.
+   */
   #ask<Result>(
     kind: Kind,
     body: Uint8Array,
@@ -376,6 +437,7 @@ export class Peer {
     });
   }
 
+  /** Opens a connection. Requests can be sent on it immediately, because the session queues them. */
   #connect(onFree: () => void): Connection {
     const { streams, node = '', config, buffers } = this.#options;
     const after = (ms: Millis, callback: () => void): Cancel => this.#after(ms, callback);
@@ -392,9 +454,9 @@ export class Peer {
           const isReport = frame.kind === kinds.credit && frame.request === noRequest;
           const progress = isReport ? bodies.progress.decode(joined(frame)) : undefined;
           if (progress === undefined) onFrame(frame);
-          else this.#advanced(connection, progress);
+          else this.#onProgress(connection, progress);
         },
-        arrivals: { clock: this.#clock, onProgress: (progress) => this.#advanced(connection, progress) },
+        arrivals: { clock: this.#clock, onProgress: (progress) => this.#onProgress(connection, progress) },
         onHello: () => {
           this.#heardCount++;
           cancel();
@@ -406,6 +468,7 @@ export class Peer {
           onGone(why ?? end);
         },
       });
+      // `cancel` stops the current watchdog: first the wait for the hello, and then the keepalive.
       let cancel = awaitHello(session, config, () => this.#heardCount, after);
       return session;
     };
@@ -418,7 +481,8 @@ export class Peer {
     return connection;
   }
 
-  #advanced(connection: Connection, { request, flowingMs }: Progress): void {
+  /** Handles the progress of a slow frame in either direction, and remembers the slowest frame for `patienceMs`. */
+  #onProgress(connection: Connection, { request, flowingMs }: Progress): void {
     this.#heardCount++;
     if (flowingMs >= this.patienceMs) this.#slowest = { flowingMs, at: this.#clock.now() };
     connection.advanced(request);
@@ -428,8 +492,10 @@ export class Peer {
     return this.#clock.wakeAt(this.#clock.now() + ms, callback);
   }
 
-  /** The transfer has ended. The connection waits for the next one. */
-  #rest(connection: Connection): void {
+  /**
+   * Keeps a dedicated connection for reuse after its transfer has ended, and closes it if it is unused for `idleMs`.
+   */
+  #keepForReuse(connection: Connection): void {
     if (connection.isGone) return;
     const cancel = this.#after(this.#options.config.idleMs, () => {
       const at = this.#idle.findIndex((idle) => idle.connection === connection);
@@ -440,7 +506,7 @@ export class Peer {
   }
 }
 
-/** The error in a response. Undefined: the response is no error. */
+/** Returns the error that a frame carries, or undefined if it is not a valid error frame. */
 export function decodeError(frame: WireFrame): GrpError | undefined {
   const error = frame.kind === kinds.error ? bodies.error.decode(joined(frame)) : undefined;
   return error && new GrpError({ ...error, kind: kindOf(error.code) });
@@ -451,10 +517,13 @@ function kindOf(code: string): GrpError['kind'] {
   return code === 'DFS_CORRUPT' || code === 'DFS_BLOB_DAMAGED' ? 'violated' : 'failure';
 }
 
-/** The master tries another server earlier, but a late copy still counts. */
+/** The timeout of a copy order. The master tries another server much earlier, but still records a late copy. */
 const copyMs = 600_000;
 
-/** Sends the orders of the master to file servers, over their normal port. */
+/**
+ * Returns the functions with which the master has file servers copy, verify and delete replicas. The orders travel over
+ * the same port as client requests. A failed order is reported in the result, and does not reject.
+ */
 export function fileServerOrders(peers: Peers): FileServerOrders {
   checkValue('fileServerOrders', 'peers', peers, is.objectWith('at'));
   return {

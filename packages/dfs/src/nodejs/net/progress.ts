@@ -1,12 +1,14 @@
-// Progress-based timeouts, which tell a slow link from a silent server. A frame has up to 1 MiB, which takes 8 s at 1 Mbit/s.
+// Progress-based timeouts, which tell a slow link from a silent server. A frame holds up to 1 MiB, which takes 8 s at 1
+// Mbit/s, so a timeout that only saw complete frames would give up on a healthy server.
 //
-// Invariant: a server is not silent while the awaited frame, or one before it, advances. Only the receiving process knows
-// that, because the system also takes bytes for a frozen one. So a server reports the frames that are arriving.
+// Invariant: a server is not treated as silent while bytes of the awaited frame, or of a frame ahead of it, keep
+// arriving. Only the receiving process can observe this, because the kernel also accepts bytes for a frozen process. A
+// server therefore sends progress reports while a frame from a client is arriving.
 import type { Cancel, Clock, Millis } from '@grp/core';
 
 /**
- * What counts as progress of a frame. The rate is low, because each replica of each put has only its share of a link. On a
- * fast link, a frame is complete before the first report.
+ * The `ProgressRule` for frames: at least 1 kB/s is progress, and it is reported every 25 to 500 ms. The rate is low
+ * because all replicas of all puts share the link. On a fast link, a frame is complete before the first report.
  */
 export const frameProgress = { bytesMin: 0, bytesPerMsMin: 1, reportMsMin: 25, reportMsMax: 500 } as const;
 const graceMsMax: Millis = 10_000;
@@ -15,19 +17,21 @@ export const rememberedMs: Millis = 30_000;
 
 /** The slowest recent frame to or from one server. */
 export interface SlowFrame {
+  /** How long the frame's bytes kept arriving. */
   readonly flowingMs: Millis;
   readonly at: Millis;
 }
 
 /**
- * The grace period that is added to a server's timeouts: the time of that frame. A saturated link drops packets, and TCP delivers
- * nothing until it has repeated them. On a fast link this is 0, so a crash is noticed as early.
+ * The grace period to add to a server's timeouts: the duration of its slowest recent frame, up to `graceMsMax`. A
+ * saturated link drops packets, and TCP delivers nothing until it has retransmitted them. On a fast link the grace
+ * period is 0, so it does not delay the detection of a crash.
  */
 export function graceOf(slowest: SlowFrame | undefined, now: Millis): Millis {
   return slowest === undefined || now - slowest.at > rememberedMs ? 0 : Math.min(slowest.flowingMs, graceMsMax);
 }
 
-/** Calls `onSilent` once `moved` was not called for `limitMs()`. */
+/** Calls `onSilent` once if the returned `moved` is not called for `limitMs()`. The limit may grow during the wait. */
 export function watchSilence(
   clock: Clock,
   limitMs: () => Millis,

@@ -1,3 +1,5 @@
+// Writes a replica of an existing blob to one server, without a change to the metadata. The repair from a backup uses
+// this to replace lost content.
 import { createHash } from 'node:crypto';
 import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
@@ -8,16 +10,17 @@ import { frameCrc } from '../store/frame-buffers.ts';
 import { OutgoingPut } from './outgoing-put.ts';
 import type { Peer } from './peer.ts';
 
-/** So much content waits for the server. */
+/** The maximum amount of content that is sent ahead of the server's credit. */
 const windowBytes = 4 * frameBytes;
 
 type Content = AsyncIterable<Uint8Array> | Iterable<Uint8Array>;
 
 /**
- * Stores content on one server as a replica of an existing blob.
+ * Stores content on one server as a replica of an existing blob, and resolves with the server's acknowledgement.
  *
- * Invariant: only the blob's own bytes replace a replica. Example: a backup has other content under the same name and number.
- * The transfer is then cancelled, and the server keeps what it had.
+ * Invariant: a replica is only ever replaced by the blob's own bytes. A backup could hold different content under the
+ * same file name and version number. If the SHA-256 does not match, the put is cancelled before it is finished, so the
+ * server keeps what it had.
  * @throws GrpError DFS_CORRUPT, DFS_NO_QUORUM, DFS_ABORTED, and the error of the server
  */
 export async function putReplica(
@@ -68,6 +71,7 @@ export async function putReplica(
   }
 }
 
+/** Regroups the content into pieces of exactly `frameBytes`. Only the last piece may be shorter. */
 async function* readFrames(content: Content): AsyncGenerator<Uint8Array> {
   let held: Uint8Array[] = [];
   let room = frameBytes;

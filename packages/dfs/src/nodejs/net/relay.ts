@@ -1,3 +1,9 @@
+// Forwards the content of a put to the next server of a chain. In a chain, a client sends a large blob only to the
+// first server, and each server passes it on to the next (docs/adr/0025-servers-pass-large-files-on.md).
+//
+// A `PutTransfer` creates a `Relay`, which sends a `relay` frame to the next server. That server accepts with a credit
+// of 0 (see `FeedTransfer`), and then gets the data frames and the `finish` frame. The relay needs no flow control of
+// its own, because the client sends only as much as every server of the chain has room for.
 import type { Frame } from '../store/frame-buffers.ts';
 import { bodies, encodeDataHead, kinds, type Kind, type RelayOrder } from './frames.ts';
 import type { Connection } from './peer.ts';
@@ -9,21 +15,22 @@ interface Outgoing {
   readonly onSent: () => void;
 }
 
-/**
- * Passes the frames of a put on to the next server of its chain. It reports nothing: if the frames do not arrive, the
- * client sends them itself.
- */
+/** One hop of a chain. It reports no failures: the client notices when frames don't arrive, and sends them itself. */
 export class Relay {
   readonly #parts: ServerParts;
   readonly #connection: Connection;
   readonly #request: number;
-  /** Frames wait until the next server has accepted, so that only a file server with this put ever gets content. */
+  /**
+   * The frames that are held back until the next server accepts, and undefined from then on. The address comes from the
+   * client, so this ensures that content goes only to a file server that has a put of this blob open.
+   */
   #waiting: Outgoing[] | undefined = [];
+  /** The number of frames that were passed to the session, and that it has not finished sending. */
   #unsentCount = 0;
   #isFinished = false;
   #isOver = false;
 
-  /** @param order for the server at `address` */
+  /** @param order the body of the `relay` frame to send to the server at `address` */
   constructor(parts: ServerParts, address: string, order: RelayOrder) {
     this.#parts = parts;
     this.#connection = parts.peers.at(address).own();
@@ -34,7 +41,9 @@ export class Relay {
     this.#connection.session.send(kinds.relay, this.#request, [bodies.relay.encode(order)]);
   }
 
-  /** Calls `onFree` of the frame once. */
+  /**
+   * Forwards a frame, or gives up the relay if memory is short. In either case, the frame's `onFree` is called once.
+   */
   data({ crc, parts, bytes, onFree }: Frame, index: number): void {
     const { budget, count } = this.#parts;
     if (!budget.mayRelay(bytes)) this.#stop('busy');
@@ -48,7 +57,9 @@ export class Relay {
     this.#send({ kind: kinds.data, parts: [encodeDataHead(crc, index), ...parts], onSent });
   }
 
-  /** From now on, the relay outlasts its put, and ends when everything is sent. */
+  /**
+   * Forwards the `finish` frame. From now on the relay ignores `cancel`, so it can outlive its put and send the rest.
+   */
   finish(body: Uint8Array): void {
     if (this.#isOver) return;
     this.#isFinished = true;
@@ -74,6 +85,7 @@ export class Relay {
     });
   }
 
+  /** Gives up. If frames are still being sent, the connection is closed, which releases their memory. */
   #stop(reason: string): void {
     if (this.#isOver) return;
     this.#end(reason);

@@ -14,17 +14,19 @@ export interface ServerParts {
   readonly clock: Clock;
   readonly budget: TransferBudget;
   readonly buffers: FrameBuffers;
-  /** For fetching blobs from other servers. */
+  /** The outgoing connections to other servers, for copying blobs and forwarding puts. */
   readonly peers: Peers;
-  /** Replicas that are being fetched, by blob and source. Each resolves with the epoch of its order. */
+  /** The copies in progress, keyed by blob and source address. Each resolves with the epoch to acknowledge. */
   readonly fetching: Map<string, Promise<number>>;
-  /** Puts with content in memory. */
+  /** The puts that hold content in memory. When the budget is spent, `spill` makes them move it to the disk. */
   readonly retaining: Set<{ spill(): void }>;
-  /** Adds to a counter. Names never come from outside, so there are few. */
+  /**
+   * Adds to a counter of `FileServerStatus`. Never derive a name from a peer's input, or the counters could pile up.
+   */
   readonly count: (name: string, by?: number) => void;
-  /** The present incarnation of the server. 0: it has not joined. */
+  /** Returns the log position of the server's latest join, or 0 if it has not joined yet. */
   readonly incarnation: () => number;
-  /** Responds to a request for the metadata. */
+  /** Decodes and handles a metadata request. */
   readonly respond: (request: Uint8Array) => Promise<MetaReply>;
   /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;

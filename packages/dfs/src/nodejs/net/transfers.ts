@@ -1,4 +1,19 @@
-// The side of a file server in puts and gets.
+// The file server's side of puts and gets. `ServerConnection` creates a `Transfer` for each such request, and passes it
+// the request's frames until it ends. There are three kinds:
+//
+// - `PutTransfer` receives a blob and writes it to the store. It credits each frame once the store has accepted it, and
+//   sends `stored` when the blob is on disk. outgoing-put.ts shows the message flow.
+// - `GetTransfer` sends a range of a blob, as fast as the receiver's credits allow. incoming-get.ts shows the flow.
+// - `FeedTransfer` receives the content of a put from another server, and hands it to the `PutTransfer`.
+//
+// Feeds exist for chains (docs/adr/0025-servers-pass-large-files-on.md). A client opens a put at every server, but
+// sends a large blob only to the first. Each server forwards it to the next through a `Relay`:
+//
+//     client --> PutTransfer --> Relay --> FeedTransfer --> PutTransfer --> Relay --> ...
+//                (first server)            (second server)
+//
+// Every put still sends its credits and its acknowledgement directly to the client. If the chain breaks, the client
+// sends the missing frames itself, so a put can receive the same frame from both sources.
 import { GrpError, invariant, type Millis } from '@grp/core';
 import type { BlobReader } from '../store/blob-reader.ts';
 import type { BlobWriter } from '../store/blob-writer.ts';
@@ -24,7 +39,7 @@ import type { Session } from './session.ts';
 
 /** What the transfers of one file server share. */
 export interface TransferParts extends ServerParts {
-  /** The puts in progress, by blob. Of several for one blob, the last. */
+  /** The puts in progress, by blob, so that a feed can find its put. If a blob has several puts, the latest wins. */
   readonly puts: Map<string, PutTransfer>;
   readonly namedGets: NamedGets;
 }
@@ -38,7 +53,7 @@ export interface TransferLine {
   sendError(request: number, error: { readonly code: string; readonly message: string }): void;
 }
 
-/** A put or a get in progress. */
+/** A put, feed or get in progress. `Order` is the decoded body of the frame that started it. */
 export abstract class Transfer<Order = unknown> {
   protected abstract readonly name: 'put' | 'feed' | 'get';
   protected readonly parts: TransferParts;
@@ -46,7 +61,7 @@ export abstract class Transfer<Order = unknown> {
   protected readonly request: number;
   protected readonly order: Order;
   protected isEnded = false;
-  /** When the peer last sent something. */
+  /** When the transfer last made progress. `ServerConnection.endStalled` reads it. */
   movedAt: Millis = 0;
 
   constructor(connection: TransferLine, request: number, order: Order) {
@@ -64,17 +79,19 @@ export abstract class Transfer<Order = unknown> {
 
   protected abstract start(): void;
 
+  /** Handles a further frame of this transfer's request. */
   abstract heard(frame: WireFrame): void;
 
-  /** Whether the next frame must come from the peer. */
+  /** Whether the transfer is waiting for the peer rather than for this server. Only then can the peer be stalled. */
   abstract readonly owes: boolean;
 
-  /** The start value for the CRC of content, by frame number. */
+  /** Returns the initial value for the CRC of the data frame with this number. */
   seedOf?(index: number): number;
 
-  /** A frame is arriving on its connection. */
+  /** Called while a frame of any request is arriving slowly on this transfer's connection. */
   advanced?(progress: Progress): void;
 
+  /** Ends the transfer, and counts it under a name such as `put-stored`. Idempotent. */
   end(reason: string): void {
     if (this.isEnded) return;
     this.isEnded = true;
@@ -90,22 +107,30 @@ export abstract class Transfer<Order = unknown> {
 /** Receives a blob. Its frames come from the client, or from the server before this one in a chain, or from both. */
 export class PutTransfer extends Transfer<PutOrder> {
   protected readonly name = 'put';
-  /** If the server joins again meanwhile, the acknowledgement does not count. */
+  /**
+   * The server's incarnation (the log position of its latest join) when the put began. The acknowledgement carries this
+   * value, so that the metadata ignores it if the server has joined again in the meantime.
+   */
   #incarnation = 0;
   #writer: BlobWriter | undefined;
-  #index = 0;
+  /** The number of the next frame that is expected. */
+  #nextIndex = 0;
+  /** The bytes of content received so far, and the part of them that the store has accepted. */
   #bytes = 0;
   #creditedBytes = 0;
-  /** The memory of this transfer, and the part of it for frames that the store has not accepted yet. */
+  /** The memory that this put has taken from the budget. */
   #heldBytes = 0;
-  #movingBytes = 0;
+  /** The part of `#heldBytes` that belongs to frames that the store has not accepted yet. */
+  #pendingBytes = 0;
+  /** Resolves when the store has accepted all frames received so far. */
   #writes: Promise<void> = Promise.resolve();
+  /** Whether the `finish` frame has arrived. */
   #isFinishing = false;
   #feed: FeedTransfer | undefined;
   #relay: Relay | undefined;
-  /** In a chain, a frame can arrive twice. */
+  /** Whether this put has ever had a feed. If so, duplicate frames are expected, and are ignored. */
   #wasFed = false;
-  /** The client has gone, but the server before this one still sends. */
+  /** Whether the client has disconnected, and the put continues with the content from its feed. See `end`. */
   isOrphaned = false;
 
   protected start(): void {
@@ -119,7 +144,7 @@ export class PutTransfer extends Transfer<PutOrder> {
     }
   }
 
-  /** While the store works, nothing is expected from the peer. */
+  /** The peer is not to blame for a delay while the store is still busy with earlier frames. */
   get owes(): boolean {
     return !this.isEnded && this.#creditedBytes === this.#bytes;
   }
@@ -133,7 +158,7 @@ export class PutTransfer extends Transfer<PutOrder> {
     if (this.isEnded) return;
     if (frame.kind === kinds.cancel) return this.end('cancelled');
     const order = frame.kind === kinds.relay ? bodies.relay.decode(joined(frame)) : undefined;
-    if (order !== undefined) return this.#passOn(order.to);
+    if (order !== undefined) return this.#relayTo(order.to);
     const problem = this.take(frame, this.connection);
     if (problem !== undefined) this.#refuse(problem);
   }
@@ -142,27 +167,33 @@ export class PutTransfer extends Transfer<PutOrder> {
     this.moved();
   }
 
-  /** A frame is arriving from the server before this one, which the client cannot see. */
+  /** Reports to the client that a frame is arriving from the previous server, which the client cannot observe. */
   feedAdvanced({ flowingMs }: Progress): void {
     this.moved();
     this.connection.session.reportProgress({ request: this.request, flowingMs });
   }
 
-  /** Takes the next frame of content, or its end. Returns what is wrong with it. */
+  /**
+   * Accepts a `data` or `finish` frame from the client or the feed. Returns the problem if the frame is invalid.
+   * @param from the connection on which the frame arrived. It is paused if memory runs out.
+   */
   take(frame: WireFrame, from: TransferLine): string | undefined {
     this.moved();
-    if (frame.kind === kinds.data) return this.#data(frame, from);
+    if (frame.kind === kinds.data) return this.#onData(frame, from);
     return frame.kind === kinds.finish ? this.#onFinish(frame) : 'unexpected-frame';
   }
 
-  /** Another server sends the content from now on. False: it would begin at the wrong offset. */
+  /**
+   * Makes `feed` the source of the content, in place of any earlier feed. Returns false if the feed would not start
+   * exactly where the received content ends, or if the content is already complete.
+   */
   feedFrom(feed: FeedTransfer, { offset, to }: RelayOrder): boolean {
     if (offset !== this.#bytes || this.#isFinishing) return false;
     const former = this.#feed;
     this.#feed = feed;
     former?.refuse('replaced');
     this.#wasFed = true;
-    this.#passOn(to);
+    this.#relayTo(to);
     return true;
   }
 
@@ -172,10 +203,15 @@ export class PutTransfer extends Transfer<PutOrder> {
     if (this.isOrphaned && !this.#isFinishing) this.end('gone');
   }
 
-  /** Deletes what was received, unless all of it was stored. */
+  /**
+   * Ends the put, and deletes what was received unless the blob has been stored.
+   *
+   * A put in a chain survives the loss of its client (the reason `gone`) if it can still complete. An application may
+   * exit as soon as a majority has its file, and the repair would otherwise have to copy the whole blob to the
+   * remaining servers.
+   */
   override end(reason: string): void {
     if (this.isEnded) return;
-    // A program may end when a majority has its file. Without the rest of the chain, the repair would copy all of it again.
     this.isOrphaned = reason === 'gone' && (this.#feed !== undefined || (this.#wasFed && this.#isFinishing));
     if (this.isOrphaned) return;
     super.end(reason);
@@ -186,29 +222,31 @@ export class PutTransfer extends Transfer<PutOrder> {
     this.#release(this.#heldBytes);
   }
 
-  #passOn([next, ...to]: readonly string[]): void {
+  /** Replaces the relay with one to the first of these addresses. An empty list stops the forwarding. */
+  #relayTo([next, ...to]: readonly string[]): void {
     const order = { blob: this.order.blob, offset: this.#bytes, to };
     this.#relay?.cancel();
     this.#relay = next === undefined || this.#isFinishing ? undefined : new Relay(this.parts, next, order);
   }
 
-  #data(frame: WireFrame, from: TransferLine): string | undefined {
+  #onData(frame: WireFrame, from: TransferLine): string | undefined {
     const found = split(frame, dataHeadBytes);
     const writer = this.#writer;
     if (found === undefined || writer === undefined) return 'short-frame';
     const { head, rest } = found;
     const bytes = frame.bytes - dataHeadBytes;
     const index = head.readUInt32LE(4);
-    if (this.#wasFed && index < this.#index) return undefined;
-    // Only the last frame may be shorter. So the frame of each offset can be calculated.
-    if (index !== this.#index || bytes === 0 || bytes > frameBytes || this.#bytes % frameBytes !== 0) {
+    if (this.#wasFed && index < this.#nextIndex) return undefined;
+    // Frames must arrive in order, and only the last may be short. Readers rely on this to compute which frame holds an
+    // offset.
+    if (index !== this.#nextIndex || bytes === 0 || bytes > frameBytes || this.#bytes % frameBytes !== 0) {
       return 'wrong-place';
     }
     if (this.#isFinishing) return 'unexpected-frame';
     const crc = head.readUInt32LE(0);
     if (frame.contentCrc !== crc) return 'wrong-crc';
     if (this.#bytes + bytes - this.#creditedBytes > this.parts.config.windowBytes) return 'window-exceeded';
-    this.#index++;
+    this.#nextIndex++;
     this.#bytes += bytes;
     const { budget, buffers, retaining } = this.parts;
     let content = storable({ crc, parts: rest, bytes, keep: frame.keep }, index, buffers);
@@ -218,12 +256,13 @@ export class PutTransfer extends Transfer<PutOrder> {
     }
     const memoryBytes = memoryOf(content);
     this.#heldBytes += memoryBytes;
-    this.#movingBytes += memoryBytes;
+    this.#pendingBytes += memoryBytes;
     budget.take(memoryBytes);
     retaining.add(this);
     this.#write(writer.write(content), bytes, memoryBytes);
     if (!budget.isSpent) return undefined;
-    // Otherwise, incomplete blobs in memory could block each other.
+    // A short blob stays in memory until it is complete. If incomplete blobs filled the budget while the server stopped
+    // reading, none of them could ever complete. So move them to the disk before pausing.
     for (const transfer of retaining) transfer.spill();
     from.heedBudget();
     return undefined;
@@ -234,6 +273,7 @@ export class PutTransfer extends Transfer<PutOrder> {
     if (!this.isEnded && this.#writer?.isInFile === false) this.#write(this.#writer.spill(), 0, 0);
   }
 
+  /** Credits `bytes` once `written` and all earlier writes have completed. Fails the put if one of them fails. */
   #write(written: Promise<void>, bytes: number, memoryBytes: number): void {
     this.#writes = Promise.all([this.#writes, written]).then(() => this.#credit(bytes, memoryBytes));
     this.#writes.catch((cause: unknown) => this.#fail(cause));
@@ -242,12 +282,13 @@ export class PutTransfer extends Transfer<PutOrder> {
   #credit(bytes: number, memoryBytes: number): void {
     if (this.isEnded) return;
     this.#creditedBytes += bytes;
-    this.#movingBytes -= memoryBytes;
+    this.#pendingBytes -= memoryBytes;
     this.moved();
     const isInFile = this.#writer?.isInFile === true;
-    // Content in a file of its own has left memory. Content for the log stays in memory until the blob is complete.
-    if (isInFile) this.#release(this.#heldBytes - this.#movingBytes);
-    // Everything has arrived, so the peer needs no further credit.
+    // Content that the store has written to a file of its own has left memory. A short blob goes into the store's log
+    // in one piece, so it stays in memory until it is complete.
+    if (isInFile) this.#release(this.#heldBytes - this.#pendingBytes);
+    // Skip the credit if a short blob has fully arrived, because the peer has nothing more to send.
     const isAll = this.#bytes === this.order.bytesHint && !isInFile;
     if (bytes > 0 && !isAll) this.connection.session.send(kinds.credit, this.request, [bodies.credit.encode(bytes)]);
   }
@@ -279,7 +320,7 @@ export class PutTransfer extends Transfer<PutOrder> {
     this.end('stored');
   }
 
-  /** The content is not what the peer has announced. */
+  /** Fails the put because the client has sent an invalid frame. */
   #refuse(reason: string): void {
     this.connection.sendError(this.request, { code: 'DFS_CORRUPT', message: `put-${reason}` });
     this.end(reason);
@@ -299,13 +340,16 @@ export class PutTransfer extends Transfer<PutOrder> {
   }
 }
 
-/** The memory of the frame is free after two calls of `onFree`. */
+/** Shares a frame between the store and the relay. Its memory is freed when both have called `onFree`. */
 function forTwoUsers(frame: Frame): Frame {
   let users = 2;
   return { ...frame, onFree: () => void (--users === 0 && frame.onFree?.()) };
 }
 
-/** Receives the content of a put from the server before this one in a chain. Wrong frames end it, but not the put. */
+/**
+ * Receives the content of a put from the previous server of a chain. An invalid frame ends only the feed, so that the
+ * client can still complete the put itself.
+ */
 export class FeedTransfer extends Transfer<RelayOrder> {
   protected readonly name = 'feed';
   #put: PutTransfer | undefined;
@@ -314,10 +358,11 @@ export class FeedTransfer extends Transfer<RelayOrder> {
     const put = this.parts.puts.get(this.order.blob);
     if (put?.feedFrom(this, this.order) !== true) return this.refuse('unexpected');
     this.#put = put;
+    // A credit of 0 tells the previous server that the feed is accepted.
     this.connection.session.send(kinds.credit, this.request, [bodies.credit.encode(0)]);
   }
 
-  /** As long as the client is there, its own connection is watched. */
+  /** While the client is connected, a stall is detected on its connection. The feed takes over for an orphaned put. */
   get owes(): boolean {
     return this.#put?.isOrphaned === true && this.#put.owes;
   }
@@ -353,7 +398,9 @@ export class FeedTransfer extends Transfer<RelayOrder> {
 /** Sends a blob, or a part of it, over a connection. */
 export class GetTransfer extends Transfer<GetOrder> {
   protected readonly name = 'get';
-  #onWay = 0;
+  /** The bytes that have been sent and not yet credited. */
+  #inFlightBytes = 0;
+  /** Wakes the sending loop when it is waiting for credit. */
   #wake: () => void = () => {};
 
   protected start(): void {
@@ -361,15 +408,15 @@ export class GetTransfer extends Transfer<GetOrder> {
   }
 
   get owes(): boolean {
-    return !this.isEnded && this.#onWay > 0;
+    return !this.isEnded && this.#inFlightBytes > 0;
   }
 
   heard(frame: WireFrame): void {
     this.moved();
     if (frame.kind === kinds.cancel) return this.end('cancelled');
     const bytes = frame.kind === kinds.credit ? bodies.credit.decode(joined(frame)) : undefined;
-    if (bytes === undefined || bytes > this.#onWay) return this.connection.session.cut('get-wrong-credit');
-    this.#onWay -= bytes;
+    if (bytes === undefined || bytes > this.#inFlightBytes) return this.connection.session.cut('get-wrong-credit');
+    this.#inFlightBytes -= bytes;
     this.#wake();
   }
 
@@ -410,10 +457,10 @@ export class GetTransfer extends Transfer<GetOrder> {
         // Reads the next frame while this one is sent.
         ahead = at < end && !this.isEnded ? readFrame(this.parts, reader, at, end) : undefined;
         ahead?.catch(() => {}); // handled when the frame is awaited
-        await this.#mayGo(frame.content.length);
+        await this.#waitForRoom(frame.content.length);
         if (this.isEnded || session.isClosed) return frame.onFree();
-        if (isFirst) describe(); // only now, so that the client wakes up once
-        this.#onWay += frame.content.length;
+        if (isFirst) describe(); // together with the first data, so that the client wakes up only once
+        this.#inFlightBytes += frame.content.length;
         this.moved();
         sendFrame(this.parts, session, this.request, frame);
       }
@@ -422,10 +469,10 @@ export class GetTransfer extends Transfer<GetOrder> {
     }
   }
 
-  /** Waits for the peer's credit, and for the connection. */
-  async #mayGo(bytes: number): Promise<void> {
+  /** Waits until the window has room for this many bytes, and the connection is writable. */
+  async #waitForRoom(bytes: number): Promise<void> {
     const window = Math.max(frameBytes, Math.min(this.order.windowBytes, this.parts.config.windowBytes));
-    while (!this.isEnded && this.#onWay > 0 && this.#onWay + bytes > window) {
+    while (!this.isEnded && this.#inFlightBytes > 0 && this.#inFlightBytes + bytes > window) {
       await new Promise<void>((resolve) => (this.#wake = resolve));
     }
     await this.connection.session.writable();
