@@ -1,3 +1,20 @@
+// Handles the requests to one node's metadata service. This is a state machine without I/O: service.ts feeds it inputs
+// and performs its effects, which requests.ts lists. A request takes one of these paths:
+// - A write becomes a command, and waits in `#waiting`. Commands are batched into log entries, and each request gets
+//   its reply when its entry has been applied.
+// - A read waits in `#reading` for a read barrier, and is then answered from this node's replica of the metadata. It
+//   skips the barrier if the replica is known to be current.
+// - `servers` and most `open-put` requests are answered immediately, from a replica that may be stale.
+// - Heartbeats and reports are passed on to the "master", the part of the leader that repairs replicas. The master's
+//   own commands are batched together with those of clients.
+//
+// Just before it proposes a write, the leader "decides" it: it checks for duplicates (once.ts), and applies the rules
+// for buckets (write-rules.ts). A decision reads the applied state, so the write has to wait while an entry in flight
+// could still change the answer. See `#decidableCount`.
+//
+// A "blob" is the content of one attempt to put a file. Normally the client uploads it to file servers, and commits
+// their acknowledgements ("acks"). A small file can be put "inline" instead, with its content in the log entry. A
+// "tombstone" records that a blob was abandoned or deleted. See also "Rules" in PROTOCOL.md.
 import { Deadlines, invariant, type Machine, type Millis, type Random, type Wake } from '@grp/core';
 import type { ServiceConfig } from '../config.ts';
 import { conflictOf, fullness, limitOf } from '../meta/apply.ts';
@@ -20,74 +37,87 @@ export interface RequestMachineOptions {
   readonly meta: DfsMeta;
   readonly config: ServiceConfig;
   readonly random: Random;
-  /** The free space of the servers, as this node's master knows it. */
+  /** Returns the free space of each file server, as far as this node's master knows it. */
   readonly free: () => FreeBytes;
-  /** Whether this server stores the content of log entries (default: none does). */
+  /** Whether a server stores small files that arrive inside log entries (default: none does). */
   readonly storesInline?: (server: ServerId) => boolean;
-  /** Whether this server keeps attributes and parts (default: all do). Undefined: it has not said it yet. */
+  /**
+   * Whether a server's replica of the metadata keeps attributes and parts (default: all do). Returns undefined if the
+   * server has not reported that yet.
+   */
   readonly keepsDetails?: (server: ServerId) => boolean | undefined;
-  /** Whether this incarnation of a server retires and expects no more puts (default: none does). */
+  /** Whether this incarnation of a server is retiring and expects no more puts (default: none is). */
   readonly isClosed?: (server: ServerId, incarnation: number) => boolean;
-  /** The file servers that probably run now, whether or not they have joined (default: none). */
+  /** Returns the file servers that are probably running, whether or not they have joined (default: none). */
   readonly running?: () => readonly ServerId[];
 }
 
-/** What one of many replicas in a command counts, compared with content. */
+/** How much each replica or blob that a command lists counts towards `entryBytesMax`. */
 const itemBytes = 128;
-/** Of names and attributes. With three bytes for each, an entry stays far below the 1 MiB that raft takes. */
+/**
+ * Limits the total length of the names and attributes in an entry. Even at three bytes per character, the entry stays
+ * far below raft's limit of 1 MiB.
+ */
 const entryCharactersMax = 65_536;
-/** How long the leader lets puts wait for the next running server to join. */
+/** How long the leader tells puts to retry while it waits for the next running server to join. */
 const joinTimeoutMs = 5_000;
 
-/** A request that waits for the result of a command. Without a request, the master waits. */
+/** A command that is queued or in flight, and the request that is waiting for its result. */
 interface Waiter {
   readonly ticket: number;
   readonly command: Command;
+  /** Undefined if the command comes from the master. */
   readonly request: MetaRequest | undefined;
-  /** The conflict or the limit that a read has found, if the command only records it. */
+  /**
+   * Set if the leader has already refused the request. The command then only records the refusal in the log, and this
+   * reply replaces the conflict that it produces.
+   */
   readonly refusal?: MetaReply;
   readonly lock?: WriteLock | undefined;
   readonly wallMs?: number;
-  /** The outcome of a write that must not be proposed. The command only holds its place. */
+  /** Set if the write is a duplicate or too old (see once.ts). This is its outcome, and `command` is a placeholder. */
   readonly settled?: Settled;
 }
 
+/** A request that is waiting for a read barrier: a read, or a put that may have to be refused. */
 interface Reader {
   readonly ticket: number;
   readonly request: MetaRequest;
-  /** For a small put: when it arrived. */
+  /** When an inline put arrived, in Unix ms. */
   readonly wallMs?: number;
 }
 
 /**
- * Responds to requests from the replica of the metadata on this node. Commands that arrive while others are on their
- * way share the next log entry; reads that arrive while a read barrier is on its way share the next one (ReadIndex,
- * Ongaro 2014 §6.4). Both cost one round trip for however many requests.
+ * Answers requests from this node's replica of the metadata. Commands that arrive while the log is busy share the next
+ * entry. Reads that arrive while a read barrier is in flight share the next barrier (ReadIndex, Ongaro 2014 §6.4). So a
+ * whole batch of requests costs one round trip.
  */
 export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   readonly #options: RequestMachineOptions;
-  /** By the number of an entry or a barrier. No number is used for both. */
+  /** The timeouts of the entries and barriers in flight, by their numbers. */
   readonly #deadlines = new Deadlines<number>();
   readonly #entries = new Map<number, readonly Waiter[]>();
   readonly #barriers = new Map<number, readonly Reader[]>();
-  /** The blobs of puts whose refusal for a limit is on its way to the log. */
+  /** The blobs of inline puts that exceeded a limit, and whose refusal the log has not recorded yet. */
   readonly #overLimit = new Set<BlobId>();
   #waiting: Waiter[] = [];
   #reading: Reader[] = [];
+  /** The latest number given to an entry or a barrier. They share this counter, and it is unrelated to log indexes. */
   #number = 0;
   /**
-   * Set while the log may have entries that this machine does not track: those of an earlier leader, or ones without a
-   * response. When an entry with a higher number is applied, they are applied, too, or never will be.
+   * Set while the log may contain unapplied entries that this machine does not track: those of an earlier leader, or
+   * its own that failed or timed out. The value is `#number` at the time the doubt arose. Once an entry with a higher
+   * number is applied, those entries have been applied too, or never will be.
    */
   #inDoubtTo: number | undefined = 0;
-  /** Requests that have no response yet. */
+  /** How many requests are waiting for a log entry or a read barrier. The master's commands are not counted. */
   waitingCount = 0;
   #leadership: Omit<Extract<RequestInput, { type: 'leadership' | 'standing' }>, 'type'> = {
     leading: false,
     serving: false,
     leader: undefined,
   };
-  /** Since when puts wait for servers to join. Each change of the servers begins a new wait. */
+  /** When puts began to wait for servers to join. Each change to the list of servers restarts the wait. */
   #joinWait: { readonly serversChangedAt: number; readonly since: Millis } | undefined;
   #now: Millis = 0;
   #effects: RequestEffect[] = [];
@@ -99,7 +129,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   step(inputs: readonly (RequestInput | Wake)[], now: Millis): readonly RequestEffect[] {
     this.#effects = [];
     this.#now = now;
-    for (const input of inputs) this.#take(input);
+    for (const input of inputs) this.#onInput(input);
     for (let key = this.#deadlines.takeDue(now); key !== undefined; key = this.#deadlines.takeDue(now)) {
       this.#onTimeout(key);
     }
@@ -114,7 +144,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return this.#deadlines.earliest();
   }
 
-  #take(input: RequestInput | Wake): void {
+  #onInput(input: RequestInput | Wake): void {
     switch (input.type) {
       case 'request':
         return this.#onRequest(input);
@@ -128,6 +158,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
         return this.#onBarrier(input.barrier, input.failure);
       case 'leadership':
       case 'standing':
+        // Unless this node was and still is the leader, another leader may have added entries.
         if (!input.leading || !this.#leadership.leading) this.#inDoubtTo = this.#number;
         this.#leadership = input;
         return;
@@ -137,47 +168,57 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
   #onRequest({ ticket, request, wallMs, isCurrent }: Extract<RequestInput, { type: 'request' }>): void {
     const problem = requestProblem(request);
-    if (problem !== undefined) return this.#give(ticket, failed(problem.code, problem.problem));
-    if (!this.#leadership.serving) return this.#give(ticket, failureReply('not-leader', this.#leadership.leader));
+    if (problem !== undefined) return this.#reply(ticket, failed(problem.code, problem.problem));
+    if (!this.#leadership.serving) return this.#reply(ticket, failureReply('not-leader', this.#leadership.leader));
     if (isMasterRequest(request)) {
       if (this.#leadership.leading) this.#effects.push({ type: 'master', ticket, request });
-      else this.#give(ticket, failureReply('not-leader', this.#leadership.leader));
+      else this.#reply(ticket, failureReply('not-leader', this.#leadership.leader));
       return;
     }
     if (request.kind === 'servers') {
       const view = { ...this.#view(), replicasDefault: this.#options.config.replicasDefault };
-      return this.#give(ticket, { kind: 'servers-listed', view, leader: this.#leadership.leader });
+      return this.#reply(ticket, { kind: 'servers-listed', view, leader: this.#leadership.leader });
     }
-    const refusal = hasDetails(request) && this.#leadership.leading ? this.#olderServer() : undefined;
-    if (refusal !== undefined) return this.#give(ticket, refusal);
-    if (request.kind === 'open-put' && !isConditional(request) && this.#overflow(request) === undefined) {
-      return this.#give(ticket, this.#place(request));
+    const refusal = hasDetails(request) && this.#leadership.leading ? this.#oldServerRefusal() : undefined;
+    if (refusal !== undefined) return this.#reply(ticket, refusal);
+    // A stale replica is good enough to choose servers, because the log checks the commit. Refusing a put, on the other
+    // hand, needs a linearizable read.
+    if (request.kind === 'open-put' && !isConditional(request) && this.#limitRefusal(request) === undefined) {
+      return this.#reply(ticket, this.#place(request));
     }
     if (request.kind === 'commit-put' && request.content !== undefined) {
-      return this.#onInlinePut(ticket, request, wallMs, isCurrent === true);
+      return this.#onInlinePut(ticket, request, wallMs, { isCurrent: isCurrent === true });
     }
-    const command = commandOf(this.#withoutClosed(request), this.#options.config.replicasDefault, wallMs);
-    if (command === undefined && isCurrent === true) this.#give(ticket, this.#read(request));
+    const command = commandOf(this.#dropClosedAcks(request), this.#options.config.replicasDefault, wallMs);
+    if (command === undefined && isCurrent === true) this.#reply(ticket, this.#read(request));
     else this.#queue({ ticket, request, command });
   }
 
-  /** A server that has retired may be gone at any time, so no put may rely on it. */
-  #withoutClosed(request: MetaRequest): MetaRequest {
+  /**
+   * Returns the request without the acks of "closed" servers, which are retiring and expect no more puts. Such a server
+   * may be shut down at any time, so no put may rely on it.
+   */
+  #dropClosedAcks(request: MetaRequest): MetaRequest {
     const { isClosed } = this.#options;
-    const counts = ({ node, incarnation }: Ack): boolean => isClosed?.(node, incarnation) !== true;
-    if (request.kind === 'commit-put') return { ...request, acks: request.acks.filter(counts) };
+    const isOpen = ({ node, incarnation }: Ack): boolean => isClosed?.(node, incarnation) !== true;
+    if (request.kind === 'commit-put') return { ...request, acks: request.acks.filter(isOpen) };
     if (request.kind !== 'add-holders') return request;
-    // For a small file, a holder also reports that it has stored the content.
+    // Keep the ack of a server that the log already lists as a holder of the blob. That is how the server confirms that
+    // it has stored an inline put.
     const isHolder = (blob: string, { node }: Ack) => this.#state.blobs.copiesOf(blob)?.holders.includes(node) === true;
-    return { ...request, items: request.items.filter(({ blob, ack }) => counts(ack) || isHolder(blob, ack)) };
+    return { ...request, items: request.items.filter(({ blob, ack }) => isOpen(ack) || isHolder(blob, ack)) };
   }
 
-  /** Older releases would apply the command without its details, and their metadata would differ from then on. */
-  #olderServer(): MetaReply | undefined {
+  /**
+   * Returns the refusal for a request with "details" (attributes or parts), unless all running servers can keep them.
+   * An older release would apply the command without the details, and its metadata would diverge.
+   */
+  #oldServerRefusal(): MetaReply | undefined {
     const { keepsDetails = () => true } = this.#options;
-    // All servers could when the first details were stored, also a leader that has just failed and is silent.
-    const { servers, hasDetails: couldAll } = this.#state;
-    const others = [...servers.values()].filter(({ id, up }) => up && !(keepsDetails(id) ?? couldAll));
+    // Some servers may not have reported yet, such as a leader that has just failed. If the store already has details,
+    // assume that they can keep them, because all servers could when the first details were stored.
+    const { servers, hasDetails: hasStoredDetails } = this.#state;
+    const others = [...servers.values()].filter(({ id, up }) => up && !(keepsDetails(id) ?? hasStoredDetails));
     const old = others.find(({ id }) => keepsDetails(id) === false);
     const message = `${(old ?? others[0])?.id} cannot keep objects${old ? ': upgrade it first' : ' yet'}`;
     if (others.length === 0) return undefined;
@@ -185,32 +226,42 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /**
-   * A small file: its log entry contains the content, and names the servers that store it afterwards. So the put waits for one
-   * sync, that of the log.
-   * @param isCurrent this replica has everything that was committed when the request arrived
+   * Handles a put whose content is in the request. Its log entry carries the content, and names the servers that will
+   * store it afterwards. So the put waits for only one fsync, that of the log.
+   *
+   * A put is refused only on the basis of current state. If `isCurrent` is false, this replica may lack committed
+   * entries, so a put that looks refusable waits for a read barrier, and then comes back here.
    */
-  #onInlinePut(ticket: number, request: RequestOf<'commit-put'>, wallMs: number, isCurrent: boolean): void {
+  #onInlinePut(
+    ticket: number,
+    request: RequestOf<'commit-put'>,
+    wallMs: number,
+    { isCurrent }: { readonly isCurrent: boolean },
+  ): void {
     const { leading, leader } = this.#leadership;
-    // Only the leader knows which servers can do this.
-    if (!leading) return this.#give(ticket, failureReply('not-leader', leader));
+    // Only the leader gets heartbeats, which say whether a server stores inline content.
+    if (!leading) return this.#reply(ticket, failureReply('not-leader', leader));
 
-    const refusal = this.#refusal(request);
+    const refusal = this.#conditionRefusal(request);
     if (refusal !== undefined && !isCurrent) return this.#queue({ ticket, request, wallMs });
+    // Record the refusal in the log, so that a delayed duplicate cannot succeed later.
     if (refusal !== undefined) return this.#queue({ ticket, request, refusal, command: refusalCommand(request) });
 
-    const acks = this.#promisesFor(request) ?? (this.#isRepeated(request) ? [] : undefined);
-    if (acks === undefined) return this.#give(ticket, this.#contentFirst());
+    // A retry needs no servers, because the log will return the outcome of the earlier attempt.
+    const acks = this.#promisedAcks(request) ?? (this.#isRepeated(request) ? [] : undefined);
+    if (acks === undefined) return this.#reply(ticket, this.#uploadFirstReply());
     if (this.#refuseOverLimit(ticket, request, wallMs, isCurrent)) return;
     const promised = { ...request, acks, epoch: this.#state.position };
     this.#queue({ ticket, request, command: commandOf(promised, this.#options.config.replicasDefault, wallMs) });
   }
 
   /**
-   * Refuses a small put that exceeds a limit, without a tombstone. The log remembers the id of its blob, because a program may
-   * use the same request id again when there is room.
+   * Handles an inline put that exceeds the store's quota or file limit, without creating a tombstone. Returns false if
+   * the put may go ahead.
    *
-   * Invariant: a duplicate of a refused put is not proposed. Example: a put is refused, a file is erased, and a delayed
-   * duplicate arrives.
+   * Invariant: a duplicate of a refused put is not proposed. For example, a put is refused, another file is erased, and
+   * a delayed duplicate arrives, which would now fit. To prevent that, the log remembers the refusal under the id
+   * `full BLOB`. It cannot use the put's own request id, because the application may reuse that when there is room.
    */
   #refuseOverLimit(ticket: number, request: RequestOf<'commit-put'>, wallMs: number, isCurrent: boolean): boolean {
     const { blob } = request;
@@ -220,19 +271,24 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if ((full === undefined && !isRefused) || this.#isRepeated(request)) return false;
 
     if (!isCurrent) this.#queue({ ticket, request, wallMs });
-    else if (this.#overLimit.has(blob)) this.#give(ticket, failureReply('busy', this.#leadership.leader));
+    else if (this.#overLimit.has(blob)) this.#reply(ticket, failureReply('busy', this.#leadership.leader));
     else {
       const refusal = full
         ? replyOf(request, full, this.#state, () => this.#view())
         : failed('DFS_FULL', 'it had no room when the put first arrived');
+      // If the queue is full, `#queue` replies "busy", and nothing would remove the blob from the set again.
       if (this.waitingCount < this.#options.config.requestsWaitingMax) this.#overLimit.add(blob);
       this.#queue({ ticket, request, wallMs, refusal, command: refusalCommand({ ...request, requestId }) });
     }
     return true;
   }
 
-  /** The servers that are to store the content. Undefined: the client has to send it to them first. */
-  #promisesFor({ blob, bytes, replicas }: RequestOf<'commit-put'>): readonly Ack[] | undefined {
+  /**
+   * Chooses the servers for an inline put, and returns acks in their name, although they store the content only later.
+   * Returns undefined if the put cannot be inline: too much inline content is waiting, a running server does not
+   * support it, or too few servers are available.
+   */
+  #promisedAcks({ blob, bytes, replicas }: RequestOf<'commit-put'>): readonly Ack[] | undefined {
     const { config, storesInline = () => false } = this.#options;
     const { reserveBytes, replicasDefault: count } = config;
     const { epoch, servers } = this.#view();
@@ -243,15 +299,16 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return targets.map(({ id: node, incarnation }) => ({ node, incarnation, epoch }));
   }
 
-  #contentFirst(): MetaReply {
+  /** The reply that makes the client of an inline put upload the content to the file servers, as for a large file. */
+  #uploadFirstReply(): MetaReply {
     return { kind: 'stale-epoch', view: this.#view(), valid: [] };
   }
 
-  /** Without a command, the request is served by a linearizable read. */
+  /** Queues a request for the next log entry if it has a command, and otherwise for the next read barrier. */
   #queue(queued: Reader & Pick<Waiter, 'refusal'> & { readonly command?: Command | undefined }): void {
     const { ticket, command } = queued;
     if (this.waitingCount >= this.#options.config.requestsWaitingMax) {
-      return this.#give(ticket, failureReply('busy', this.#leadership.leader));
+      return this.#reply(ticket, failureReply('busy', this.#leadership.leader));
     }
     this.waitingCount++;
     if (command === undefined) this.#reading.push(queued);
@@ -260,8 +317,10 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
 
   #sendEntries(now: Millis): void {
     while (this.#waiting.length > 0 && this.#entries.size < this.#options.config.entriesInFlightMax) {
-      const waiters = this.#waiting.splice(0, this.#decidableCount(this.#nextCount())).map((one) => this.#decide(one));
-      // The next write waits for the entries in flight. If there are none, an empty one ends the doubt.
+      const count = this.#decidableCount(this.#fittingCount());
+      const waiters = this.#waiting.splice(0, count).map((one) => this.#decide(one));
+      // If there are no waiters, the first queued write cannot be decided yet. Wait for the entries in flight. If there
+      // are none, the write is blocked by `#inDoubtTo`, so propose an empty entry, which ends the doubt once applied.
       if (waiters.length === 0 && this.#entries.size > 0) return;
 
       const entry = ++this.#number;
@@ -272,10 +331,13 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /**
-   * How many of the first `max` waiting commands can be decided now.
+   * Returns how many of the first `max` queued commands can be decided now. Commands never overtake each other, so the
+   * count stops at the first one that must wait.
    *
-   * Invariant: no pending command changes what a decision reads. Example: versioning is being turned on. A put into this
-   * bucket waits until that entry is applied, and then keeps all versions. A copy of a pending write waits in the same way.
+   * Invariant: no command in flight changes what a decision reads. For example, while an entry that enables a bucket's
+   * versioning is in flight, a put into that bucket waits, and afterwards keeps all versions. Likewise, a write with
+   * `since` waits for an earlier attempt with the same request id. While `#inDoubtTo` is set, unknown commands may be
+   * in flight, so every write that needs a decision waits.
    */
   #decidableCount(max: number): number {
     const held = new Map<string, WriteLock>();
@@ -301,6 +363,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return max;
   }
 
+  /** Applies the rules of once.ts and write-rules.ts to a write. Returns the waiter with the command to propose. */
   #decide(waiter: Waiter): Waiter {
     const { request, command, lock } = waiter;
     if (isPositioned(request)) {
@@ -312,19 +375,20 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return { ...waiter, command: refused(command), refusal: { kind: 'conflict', version: 0, deleted: false } };
   }
 
-  /** How many commands fit in the next entry. */
-  #nextCount(): number {
+  /** Returns how many of the queued commands fit into the next entry. */
+  #fittingCount(): number {
     const { entryCommandsMax, entryBytesMax } = this.#options.config;
     let count = 0;
     let characters = 0;
     for (let bytes = 0; count < Math.min(entryCommandsMax, this.#waiting.length) && bytes < entryBytesMax; count++) {
       const { command } = this.#waiting[count] as Waiter;
       if ('name' in command) characters += command.name.length;
-      if (command.kind === 'annotate') characters += command.name.length; // see `commandsOf`
+      // `commandsOf` may add a second command with the same name.
+      if (command.kind === 'annotate') characters += command.name.length;
       if ('attributes' in command) characters += command.attributes?.length ?? 0;
       if (count > 0 && characters > entryCharactersMax) break;
       if (command.kind === 'put') bytes += command.content?.length ?? 0;
-      // A node does nothing else while it applies an entry, so a report of very many replicas needs several.
+      // Applying an entry blocks the event loop, so spread commands that list many replicas over several entries.
       else if ('items' in command) bytes += command.items.length * itemBytes;
       else if ('blobs' in command) bytes += command.blobs.length * itemBytes;
     }
@@ -332,8 +396,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   #sendBarrier(now: Millis): void {
-    // One barrier at a time. Reads that arrive meanwhile share the next one, because a barrier must start after its
-    // reads.
+    // Only one barrier is in flight at a time. A read cannot join a barrier that started before it arrived, because it
+    // could then miss a committed write. So it waits for the next one.
     if (this.#reading.length === 0 || this.#barriers.size > 0) return;
     const barrier = ++this.#number;
     this.#barriers.set(barrier, this.#reading);
@@ -350,7 +414,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   #failEntry(entry: number, failure: LogFailure): void {
-    // An empty entry stands for the commands that wait for it.
+    // An empty entry was proposed on behalf of the queued commands, so they fail with it. Otherwise, they would wait
+    // indefinitely while the log is unavailable.
     const blocked = this.#entries.get(entry)?.length === 0 ? this.#waiting.splice(0) : [];
     this.#inDoubtTo = this.#number;
     for (const waiter of [...this.#takeEntry(entry), ...blocked]) this.#finish(waiter, undefined, failure);
@@ -363,22 +428,28 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return waiters;
   }
 
+  /**
+   * Delivers the outcome of a command to its client or to the master. `failure` applies only if `applied` is undefined.
+   */
   #finish(waiter: Waiter, applied: Result | undefined, failure: LogFailure): void {
     const { ticket, request, refusal, settled, wallMs = 0 } = waiter;
     if (request === undefined) return void this.#effects.push({ type: 'result', ticket, result: applied });
     this.waitingCount--;
+    // A refusal of the kind `failed` comes from `#refuseOverLimit`.
     if (request.kind === 'commit-put' && refusal?.kind === 'failed') {
       this.#overLimit.delete(request.blob);
-      // An earlier attempt was before the refusal in the log, so its result counts.
-      if (settled === undefined && this.#isRepeated(request)) return this.#onInlinePut(ticket, request, wallMs, false);
+      // If another attempt at this put reached the log before the refusal, its result wins. Start over to get it.
+      if (settled === undefined && this.#isRepeated(request)) {
+        return this.#onInlinePut(ticket, request, wallMs, { isCurrent: false });
+      }
     }
-    if (applied === undefined) return this.#give(ticket, failureReply(failure, this.#leadership.leader));
+    if (applied === undefined) return this.#reply(ticket, failureReply(failure, this.#leadership.leader));
 
-    const reply = this.#replyTo(request, settled ?? applied, settled === undefined ? refusal : undefined);
-    this.#give(ticket, isPositioned(request) ? withPosition(reply, this.#state.position) : reply);
+    const reply = this.#buildReply(request, settled ?? applied, settled === undefined ? refusal : undefined);
+    this.#reply(ticket, isPositioned(request) ? withPosition(reply, this.#state.position) : reply);
   }
 
-  #replyTo(request: MetaRequest, result: Settled, refusal: MetaReply | undefined): MetaReply {
+  #buildReply(request: MetaRequest, result: Settled, refusal: MetaReply | undefined): MetaReply {
     const { serversChangedAt, forgottenTo, position } = this.#state;
     if (result.kind === 'too-old') return { kind: 'too-old', position };
     if (isIdOfOtherFile(this.#state, request)) {
@@ -397,9 +468,9 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     this.#deadlines.delete(barrier);
     for (const { ticket, request, wallMs = 0 } of readers) {
       this.waitingCount--;
-      if (failure !== undefined) this.#give(ticket, failureReply(failure, this.#leadership.leader));
-      else if (request.kind === 'commit-put') this.#onInlinePut(ticket, request, wallMs, true);
-      else this.#give(ticket, this.#read(request));
+      if (failure !== undefined) this.#reply(ticket, failureReply(failure, this.#leadership.leader));
+      else if (request.kind === 'commit-put') this.#onInlinePut(ticket, request, wallMs, { isCurrent: true });
+      else this.#reply(ticket, this.#read(request));
     }
   }
 
@@ -408,6 +479,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     else this.#onBarrier(number, 'no-quorum');
   }
 
+  /** Answers a read, or an `open-put` that may be refused. Call it only when this replica is current. */
   #read(request: MetaRequest): MetaReply {
     const state = this.#state;
     if (request.kind === 'lookup') return lookup(state, request);
@@ -416,31 +488,41 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     if (request.kind === 'browse') return browse(state, request);
     if (request.kind === 'versions') return versionsOf(state, request.name, request.limit, request.before);
     const put = request as RequestOf<'open-put'>;
-    // If the log would refuse the put, the client need not send the content, whose deletion would cost a tombstone.
-    return this.#refusal(put) ?? this.#overflow(put) ?? this.#place(put);
+    // Refuse a doomed put now. That saves the client the upload, and the log a tombstone for the uploaded blob.
+    return this.#conditionRefusal(put) ?? this.#limitRefusal(put) ?? this.#place(put);
   }
 
-  /** Undefined: the put is within the limits, or it has begun and asks for further servers. */
-  #overflow(request: RequestOf<'open-put'>): MetaReply | undefined {
+  /**
+   * Returns the refusal for a put that would exceed the store's quota or file limit, or else undefined. Retries are not
+   * checked, and neither are puts that have already begun and are asking for more servers (`avoid` is not empty).
+   */
+  #limitRefusal(request: RequestOf<'open-put'>): MetaReply | undefined {
     const { name, bytesHint: bytes = 0, avoid } = request;
     const full = avoid.length > 0 || this.#isRepeated(request) ? undefined : fullness(this.#state, { name, bytes });
     return full && replyOf(request, full, this.#state, () => this.#view());
   }
 
-  /** Undefined: the condition of the put holds in this replica of the metadata. */
-  #refusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
+  /**
+   * Returns the conflict if the put's `ifVersion` or `ifAbsent` fails in this replica, or else undefined. A retry is
+   * not checked, because it could conflict with the version that its own first attempt created.
+   */
+  #conditionRefusal(request: RequestOf<'open-put' | 'commit-put'>): MetaReply | undefined {
     const { name, ifVersion, ifAbsent } = request;
     if (!isConditional(request) || this.#isRepeated(request)) return undefined;
     return conflictOf(this.#state, name, { ifVersion, ifAbsent });
   }
 
-  /** A put whose response was lost gets its outcome from the log, which knows its id, or at least its blob. */
+  /**
+   * Whether the log already knows this put, by its request id or its blob. Such a retry must get its outcome from the
+   * log.
+   */
   #isRepeated(request: RequestOf<'open-put' | 'commit-put'>): boolean {
     const { requests, blobs, tombstones } = this.#state;
     if (requests.has(request.requestId)) return true;
     return request.kind === 'commit-put' && (blobs.has(request.blob) || tombstones.has(request.blob));
   }
 
+  /** Answers `open-put`: creates a blob id, and chooses the servers to which the client should upload the content. */
   #place({ replicas, bytesHint = 0, avoid }: RequestOf<'open-put'>): MetaReply {
     const { random, config } = this.#options;
     const { epoch, servers } = this.#view();
@@ -450,7 +532,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     const targets = placeReplicas({ blob, servers, count, bytes: bytesHint, reserveBytes, avoid });
     const writeQuorum = writeQuorumOf(count);
     const { leading, leader } = this.#leadership;
-    // Too few servers end a put, and a follower may not know yet that another one has joined.
+    // A placement with too few servers makes the client give up. So a follower redirects to the leader instead, in case
+    // it has not yet learned of a server that has joined.
     const isShort = targets.length < writeQuorum && avoid.length === 0;
     if (isShort && !leading && leader !== undefined) return failureReply('not-leader', leader);
     if (isShort && this.#waitsForJoins(writeQuorum - targets.length)) {
@@ -460,14 +543,15 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /**
-   * Whether so many further servers are about to join. For example, three new nodes run, and the log has only the first one. A
-   * single node refuses the same put at once.
+   * Whether a put should be retried because at least `count` more servers are about to join. On the leader, this starts
+   * a wait of `joinTimeoutMs`. For example, three new nodes are running, but the log has registered only the first one.
+   * On a lone node, there is nobody to wait for, and the same put fails immediately.
    */
   #waitsForJoins(count: number): boolean {
     const { servers, serversChangedAt } = this.#state;
     const joining = this.#options.running?.().filter((id) => servers.get(id)?.up !== true) ?? [];
     if (joining.length < count) return false;
-    if (!this.#leadership.leading) return true; // nobody can join before the election
+    if (!this.#leadership.leading) return true; // No server can join until a leader is elected.
 
     if (this.#joinWait?.serversChangedAt !== serversChangedAt) this.#joinWait = { serversChangedAt, since: this.#now };
     return this.#now - this.#joinWait.since < joinTimeoutMs;
@@ -481,7 +565,7 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     return viewOf(this.#state, this.#options.free());
   }
 
-  #give(ticket: number, reply: MetaReply): void {
+  #reply(ticket: number, reply: MetaReply): void {
     this.#effects.push({ type: 'reply', ticket, reply });
   }
 }
@@ -495,7 +579,10 @@ function isMasterRequest(request: MetaRequest): request is MasterRequest {
   return kind === 'heartbeat' || kind === 'hold-report' || kind === 'rot-report' || kind === 'repair-status';
 }
 
-/** The commands of one entry. That of `annotate` has no request id, so a further one at the end records it. */
+/**
+ * Returns the commands of one entry, or a no-op if there are no waiters. An `annotate` command has no field for a
+ * request id, so an extra command records the id. These go at the end, so that the results line up with `waiters`.
+ */
 function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
   if (waiters.length === 0) return [{ kind: 'add-holders', items: [] }];
 
@@ -508,7 +595,7 @@ function commandsOf(waiters: readonly Waiter[]): readonly Command[] {
   return commands;
 }
 
-/** The command for a request that changes the metadata. Undefined for a request that only reads. */
+/** Returns the command for a request that changes the metadata, or undefined for a request that only reads. */
 function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number): Command | undefined {
   const at = Math.max(0, Math.floor(wallMs));
   switch (request.kind) {
@@ -532,7 +619,7 @@ function commandOf(request: MetaRequest, replicasDefault: number, wallMs: number
   }
 }
 
-/** `serversChangedAt` of a commit is filled in by the caller. */
+/** Converts the result of a command into a reply. For a commit, the caller must fill in `serversChangedAt`. */
 function replyOf(request: MetaRequest, result: Result, state: MetaState, view: () => ServerView): MetaReply {
   switch (result.kind) {
     case 'conflict':
@@ -549,9 +636,10 @@ function replyOf(request: MetaRequest, result: Result, state: MetaState, view: (
   }
 }
 
-/** The reply to a request that the log has not taken. */
+/** Returns the reply for a request whose proposal or read barrier has failed. */
 export function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
   if (failure === 'not-leader') return leader === undefined ? { kind: 'not-leader' } : { kind: 'not-leader', leader };
   if (failure === 'busy') return failed('DFS_BUSY', 'too many requests wait for the log');
+  // The outcome is marked as unknown, because the entry may still be committed.
   return failed('DFS_META_NO_QUORUM', 'the log did not respond', true);
 }

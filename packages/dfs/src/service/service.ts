@@ -1,3 +1,14 @@
+// The metadata service of one node. It answers the requests of clients and file servers (see messages.ts) from the
+// node's replica of the metadata, and sends their writes through the replicated log.
+//
+// The logic is in two state machines that do no I/O:
+// - `RequestMachine` (request-machine.ts) turns requests into log entries and reads.
+// - `MasterMachine` (master/machine.ts), the "master", acts while this node leads the log. It watches the file servers,
+//   and orders them to copy, verify and delete replicas. Its commands reach the log through the request machine.
+//
+// This file wires them up in two layers. `MetaMachines` connects the machines to each other and to ports that use
+// callbacks, and the simulator runs it directly. `createMetaService` wraps it for real nodes: it adds promises, guards
+// against bugs in the application's callbacks, and raises the log's format level when a request needs that.
 import {
   drive,
   GrpError,
@@ -46,19 +57,22 @@ import { failureReply, RequestMachine } from './request-machine.ts';
 import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
 
 /**
- * The orders of the master to file servers. Each order names the server's incarnation. A server that has restarted
- * since then refuses it.
+ * Sends the master's orders to file servers. Each order names the server's incarnation (the log position at which it
+ * joined), so a server that has restarted since then refuses it.
  */
 export interface FileServerOrders {
-  /** Resolves with the acknowledgement of the target, or with the reason of the failure. Never rejects. */
+  /**
+   * Has a replica copied. Resolves with the target's acknowledgement, or with the reason for the failure. Never
+   * rejects.
+   */
   copy(order: CopyOrder): Promise<Ack | CopyProblem>;
-  /** Has the server read its replica again. Never rejects. */
+  /** Has the server read its replica again, and resolves with what it has found. Never rejects. */
   verify(order: VerifyOrder): Promise<CopyFinding>;
   /** Resolves with true when the server has deleted everything in the order. Never rejects. */
   remove(order: DeletionOrder): Promise<boolean>;
 }
 
-/** What the metadata service of one node runs on. */
+/** Options of `createMetaService`. */
 export interface MetaServiceOptions extends OpenOptions {
   readonly log: ReplicatedLog;
   /** The state machine that `log` applies its entries to. */
@@ -66,30 +80,39 @@ export interface MetaServiceOptions extends OpenOptions {
   readonly membership: Membership;
   readonly orders: FileServerOrders;
   readonly clock: Clock;
-  /** Creates the blob ids. Use `systemRandom` in production. */
+  /** The source of blob ids. Use `systemRandom` in production. */
   readonly random: Random;
-  /** A bug: the node must stop. */
+  /**
+   * Called if the service hits an internal error, which is a bug. The service has then stopped, and the node must stop
+   * too.
+   */
   readonly onFatal: (cause: unknown) => void;
   readonly config?: Partial<ServiceConfig>;
-  /** Settings of repair and rebalancing: `masterConfig`. */
+  /** Settings for repair and rebalancing. See `masterConfig`. */
   readonly master?: Partial<MasterConfig>;
-  /** The servers that retire, from the responses to heartbeats. Then also a follower places no replicas on them. */
+  /**
+   * Returns the servers that are being retired, as listed in the replies to heartbeats. With this option, followers
+   * also avoid placing new replicas on them.
+   */
   readonly retiring?: () => readonly ServerId[];
-  /** Calls back at the end of this turn (`setImmediate`): requests that arrive in one turn then share a log entry. */
+  /**
+   * Runs a callback at the end of this turn of the event loop, like `setImmediate`. With this option, requests that
+   * arrive in the same turn share a log entry.
+   */
   readonly defer?: (callback: () => void) => void;
 }
 
 /** The metadata service of one node. It responds to requests, and acts as the master while this node leads the log. */
 export interface MetaService extends Closable {
-  /** Never rejects. Errors are replies, too. */
+  /** Handles a request, and resolves with the reply. Never rejects: an error is returned as a reply. */
   answer(request: MetaRequest): Promise<MetaReply>;
-  /** Call it when the log starts or stops leading or serving, and when it knows another leader. */
+  /** Call this whenever the log's `leading`, `serving` or `leader()` changes. */
   leadershipChanged(): void;
-  /** @deprecated It is called `leadershipChanged`. */
+  /** @deprecated Use `leadershipChanged` instead. */
   standingChanged(): void;
-  /** Ends the timers. Waiting requests get the reply `failed`. Idempotent. */
+  /** Stops the service. Requests that are still waiting get the reply `failed`. Idempotent. */
   close(): Promise<void>;
-  /** @deprecated It is called `close`. */
+  /** @deprecated Use `close` instead. */
   stop(): void;
 }
 
@@ -108,28 +131,48 @@ const serviceChecks: OptionChecks<MetaServiceOptions> = {
   defer: is.function,
 };
 
-/** The functions of the program. If one fails, the error is reported, and the cautious result counts. */
+/**
+ * Wraps the application's callbacks. If one throws or returns an invalid value, the error is reported, and a safe
+ * fallback is used as its result.
+ */
 function guardedPorts({ log, membership, orders, retiring }: MetaServiceOptions, report: Report) {
-  const giving = <const Result>(what: string, gives: Check, otherwise: Result) => ({ what, gives, otherwise, report });
+  const expecting = <const Result>(what: string, gives: Check, otherwise: Result) => ({
+    what,
+    gives,
+    otherwise,
+    report,
+  });
   const ids = is.listOf(is.string);
   const isOutcome = is.such('an acknowledgement or a problem', (value) => typeof value === 'string' || isRecord(value));
   let lastUp: readonly ServerId[] = [];
-  const up = guardSync<readonly ServerId[] | undefined>(giving('membership.up', ids, undefined), () => membership.up());
+  const up = guardSync<readonly ServerId[] | undefined>(expecting('membership.up', ids, undefined), () =>
+    membership.up(),
+  );
   return {
     leader: guardSync(
-      giving('log.leader', is.either(is.string, isMissing), undefined),
+      expecting('log.leader', is.either(is.string, isMissing), undefined),
       () => log.leader() ?? undefined,
     ),
-    isCurrent: guardSync(giving('log.isCurrent', is.anything, false), () => log.isCurrent?.()),
-    up: () => (lastUp = up() ?? lastUp),
-    retiring: retiring && guardSync(giving('retiring', ids, []), retiring),
-    copy: resolving(giving('orders.copy', isOutcome, 'target-unreachable'), (order: CopyOrder) => orders.copy(order)),
-    verify: resolving(giving('orders.verify', is.string, 'unknown'), (order: VerifyOrder) => orders.verify(order)),
-    remove: resolving(giving('orders.remove', is.boolean, false), (order: DeletionOrder) => orders.remove(order)),
+    isCurrent: guardSync(expecting('log.isCurrent', is.anything, false), () => log.isCurrent?.()),
+    up: () => {
+      // If the callback fails, keep the previous list. An empty one would make all servers look down.
+      lastUp = up() ?? lastUp;
+      return lastUp;
+    },
+    retiring: retiring && guardSync(expecting('retiring', ids, []), retiring),
+    copy: resolving(expecting('orders.copy', isOutcome, 'target-unreachable'), (order: CopyOrder) =>
+      orders.copy(order),
+    ),
+    verify: resolving(expecting('orders.verify', is.string, 'unknown'), (order: VerifyOrder) => orders.verify(order)),
+    remove: resolving(expecting('orders.remove', is.boolean, false), (order: DeletionOrder) => orders.remove(order)),
   };
 }
 
-/** @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID */
+/**
+ * Starts the metadata service of one node. Pass requests to its `answer`, and call its `leadershipChanged` whenever the
+ * leadership of the log changes.
+ * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
+ */
 export function createMetaService(given: MetaServiceOptions): MetaService {
   const options = checkOptions('createMetaService', given, serviceChecks);
   options.signal?.throwIfAborted();
@@ -155,16 +198,16 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
     machinePorts(log, { ...ports, failureOf, onFailed: leadershipChanged }),
   );
   const notifyUp = (): void => machines.up(ports.up());
-  const ignoreMembership = guarded(report, 'The result of membership.onChange', membership.onChange(notifyUp));
+  const unsubscribeMembership = guarded(report, 'The result of membership.onChange', membership.onChange(notifyUp));
   function release(): void {
-    ignoreMembership();
+    unsubscribeMembership();
     machines.stop();
   }
   notifyUp();
   leadershipChanged();
   const respond = (request: MetaRequest): Promise<MetaReply> =>
     new Promise((resolve) => machines.answer(request, ports.isCurrent() === true, resolve));
-  const handleAtLevel = async (level: number, request: MetaRequest): Promise<MetaReply> => {
+  const raiseLevelAndRespond = async (level: number, request: MetaRequest): Promise<MetaReply> => {
     try {
       const refusal = await log.levels?.raise(level);
       if (refusal !== undefined) return failed(refusal.isFinal ? 'DFS_REQUEST_INVALID' : 'DFS_BUSY', refusal.problem);
@@ -178,8 +221,9 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
       const refusal = refusalOf(request);
       if (refusal !== undefined) return Promise.resolve(refusal);
       const level = levelOf(request);
-      const isRaised = level > (log.levels?.current ?? Infinity) && requestProblem(request) === undefined;
-      return isRaised ? handleAtLevel(level, request) : respond(request);
+      // A higher format level locks out older releases, so an invalid request must not raise it.
+      const mustRaiseLevel = level > (log.levels?.current ?? Infinity) && requestProblem(request) === undefined;
+      return mustRaiseLevel ? raiseLevelAndRespond(level, request) : respond(request);
     },
     leadershipChanged,
     standingChanged: leadershipChanged,
@@ -191,11 +235,11 @@ export function createMetaService(given: MetaServiceOptions): MetaService {
 
 interface PortParts extends FileServerOrders {
   readonly failureOf: (cause: unknown) => LogFailure;
-  /** Called after a request to the log has failed. */
+  /** Called after a proposal or a read barrier has failed, which may mean that the leader has changed. */
   readonly onFailed: () => void;
 }
 
-/** The log and the file servers, with callbacks instead of promises. */
+/** Adapts the log and the file servers from promises to the callbacks of `MetaPorts`. */
 function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
   const fromLog = async <Result>(ask: () => Promise<Result>, done: (result: Result | LogFailure) => void) => {
     let outcome: Result | LogFailure;
@@ -230,28 +274,39 @@ function machinePorts(log: ReplicatedLog, parts: PortParts): MetaPorts {
 }
 
 /**
- * What the machines of a metadata service ask for. Responses come by callbacks, so that simulations need no promises.
+ * The I/O that `MetaMachines` needs: the replicated log, and the methods of `FileServerOrders`. Results are passed to
+ * callbacks, so that simulations need no promises.
  */
 export interface MetaPorts {
-  /** The log keeps out servers that cannot read its entries, so the machines need not look for them (default false). */
+  /**
+   * True if the log has format levels, which keep out servers that cannot read its entries. The machines then do not
+   * check for such servers themselves (default false).
+   */
   readonly hasLevels?: boolean;
-  /** Responds with the result of `DfsMeta.apply`. */
+  /**
+   * Appends an entry to the log. Calls `done` with the result of `DfsMeta.apply`, or with the reason for the failure.
+   */
   propose(entry: Uint8Array, done: (result: Uint8Array | LogFailure) => void): void;
+  /** Calls `done` when this replica has everything that was committed before the call, or with a failure. */
   barrier(done: (failure: LogFailure | undefined) => void): void;
   copy(order: CopyOrder, done: (outcome: Ack | CopyProblem) => void): void;
   verify(order: VerifyOrder, done: (finding: CopyFinding) => void): void;
   remove(order: DeletionOrder, done: (isDone: boolean) => void): void;
 }
 
-/** The machines of a metadata service, connected with each other. */
+/**
+ * Runs the request machine and the master of one node. It passes messages between them, and performs their I/O through
+ * `MetaPorts`. Most applications use `createMetaService` instead.
+ */
 export class MetaMachines {
   readonly #ports: MetaPorts;
   readonly #clock: Clock;
-  readonly #machine: MasterMachine;
+  readonly #masterMachine: MasterMachine;
   readonly #requests: Driver<RequestInput>;
   readonly #master: Driver<MasterInput>;
+  /** The callbacks of unanswered requests, by "ticket", the number that identifies a request to the machines. */
   readonly #waiting = new PendingMap<number, (reply: MetaReply) => void>();
-  readonly #ignoreMeta: () => void;
+  readonly #unsubscribeMeta: () => void;
   #running: readonly ServerId[] = [];
   #ticket = 0;
 
@@ -273,6 +328,7 @@ export class MetaMachines {
       config,
       random: random.fork('requests'),
       free() {
+        // Report retiring servers as full, so that no new replicas are placed on them.
         const retiring = options.retiring?.() ?? [];
         return retiring.length === 0
           ? master.free
@@ -284,19 +340,20 @@ export class MetaMachines {
       keepsDetails: (server) => ports.hasLevels === true || master.keepsDetails(server),
     });
     const common = { clock, onFatal, ...(defer && { defer }) };
-    this.#machine = master;
-    this.#master = drive({ ...common, machine: master, perform: (effect) => this.#performMaster(effect) });
-    this.#requests = drive({ ...common, machine: requests, perform: (effect) => this.#perform(effect) });
-    this.#ignoreMeta = meta.onApplied(() => this.#master.push({ type: 'applied' }));
+    this.#masterMachine = master;
+    this.#master = drive({ ...common, machine: master, perform: (effect) => this.#performMasterEffect(effect) });
+    this.#requests = drive({ ...common, machine: requests, perform: (effect) => this.#performRequestEffect(effect) });
+    this.#unsubscribeMeta = meta.onApplied(() => this.#master.push({ type: 'applied' }));
   }
 
   /**
-   * Calls `done` once, with a reply also for errors.
-   * @param isCurrent whether this replica of the metadata has everything that is committed now
+   * Handles a request, and calls `done` exactly once. An error is passed as a reply.
+   * @param isCurrent whether this replica of the metadata has all committed entries, so that a read needs no barrier
    */
   answer(request: MetaRequest, isCurrent: boolean, done: (reply: MetaReply) => void): void {
     const ticket = ++this.#ticket;
     this.#waiting.set(ticket, (reply) => {
+      // The reported replicas may have replaced ones that the master knows as corrupt.
       if (reply.kind === 'done' && request.kind === 'add-holders') {
         this.#master.push({ type: 'stored', items: request.items });
       }
@@ -307,25 +364,25 @@ export class MetaMachines {
     }
   }
 
-  /** Call it when the log starts or stops leading or serving, and when it knows another leader. */
+  /** Call this whenever the log's `leading`, `serving` or `leader()` changes. */
   lead(now: { readonly leading: boolean; readonly serving: boolean; readonly leader: string | undefined }): void {
     this.#requests.push({ type: 'leadership', ...now });
     this.#master.push({ type: 'lead', leading: now.leading && now.serving });
   }
 
-  /** The file servers that probably run now. */
+  /** Tells the machines which file servers are probably running, according to the failure detector. */
   up(servers: readonly ServerId[]): void {
     this.#running = servers;
     this.#master.push({ type: 'up', servers });
   }
 
   status(): RepairStatus {
-    return this.#machine.status();
+    return this.#masterMachine.status();
   }
 
-  /** Ends the timers. Waiting requests get the reply `failed`. */
+  /** Stops both machines. Requests that are still waiting get the reply `failed`. */
   stop(): void {
-    this.#ignoreMeta();
+    this.#unsubscribeMeta();
     this.#requests.stop();
     this.#master.stop();
     for (const ticket of this.#waiting.keys()) this.#reply(ticket, stopped);
@@ -337,7 +394,7 @@ export class MetaMachines {
     done?.(reply);
   }
 
-  #perform(effect: RequestEffect): void {
+  #performRequestEffect(effect: RequestEffect): void {
     const requests = this.#requests;
     if (effect.type === 'reply') this.#reply(effect.ticket, effect.reply);
     else if (effect.type === 'result') this.#master.push(effect);
@@ -358,7 +415,7 @@ export class MetaMachines {
     }
   }
 
-  #performMaster(effect: MasterEffect): void {
+  #performMasterEffect(effect: MasterEffect): void {
     const master = this.#master;
     if (effect.type === 'propose') {
       this.#requests.push({ type: 'command', ticket: effect.ticket, command: effect.command });
@@ -382,8 +439,10 @@ export class MetaMachines {
   }
 }
 
+/** The reply marks the outcome as unknown, because a write that was already proposed may still be committed. */
 const stopped = failed('DFS_META_UNREACHABLE', 'this node is stopping', true);
 
+/** Classifies an error of the log. `ReplicatedLog.propose` lists the kinds that it throws. */
 function logFailureOf(cause: GrpError): LogFailure {
   if (cause.kind === 'conflict') return 'not-leader';
   if (cause.kind === 'no-quorum') return 'no-quorum';

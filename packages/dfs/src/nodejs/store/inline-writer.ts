@@ -1,3 +1,12 @@
+// Writes the content of small files from the metadata log to this file server's disk.
+//
+// A small file is put "inline": its content (the "blob") travels inside the log entry, which also names the servers
+// that are to store it (its "holders"). The put commits before any of them has done so. Until they have, every node
+// keeps the content in its replica of the metadata (see meta/inline-content.ts).
+//
+// While such content is waiting, the `InlineWriter` of each file server runs one pass after another. A pass writes the
+// blobs that this server still lacks, and confirms them to the leader with `add-holders`. Whatever fails is retried by
+// a later pass.
 import type { Clock, Closable, Logger, OpenOptions } from '@grp/core';
 import {
   checkOptions,
@@ -24,14 +33,22 @@ export interface InlineWriterOptions extends OpenOptions {
   /** This node's replica of the metadata. */
   readonly meta: DfsMeta;
   readonly store: BlobStore;
-  /** See `FileServerOptions.incarnation`. */
+  /**
+   * Returns the incarnation from this server's latest join, or 0 if it has not joined. Nothing is written before then.
+   */
   readonly incarnation: () => number;
   /** Sends a request to the leader of the metadata service. Never rejects. */
   readonly ask: (request: MetaRequest) => Promise<MetaReply | undefined>;
   readonly clock: Clock;
-  /** Whether the stored replica is known to be corrupt. It is then written again, if the log still has its content. */
+  /**
+   * Whether this server's replica of a blob is known to be corrupt. If so, it is written again, provided that the
+   * metadata still has the content.
+   */
   readonly isCorrupt?: (blob: string) => boolean;
-  /** Whether the disk may belong to another store. Content of which no replica counts then stays in the log. */
+  /**
+   * Whether this server's disk may belong to another store. If so, blobs that have no holder are not written to it, so
+   * that the metadata keeps their content.
+   */
   readonly mayBeWrongDisk?: () => boolean;
 }
 
@@ -47,16 +64,17 @@ const writerChecks: OptionChecks<InlineWriterOptions> = {
   mayBeWrongDisk: is.function,
 };
 
-/** Files that arrive within this time share one sync. */
+/** The delay before each pass. The files that arrive during it are written together, and share one fsync. */
 const gatherMs = 200;
-/** This time is used instead if much content waits. */
+/** The shorter delay that is used while at least `hurryBytes` of content is waiting. */
 const hurryMs = 50;
 const hurryBytes = 2_097_152;
 const blobsPerPass = 2_000;
 
 /**
- * Stores the small files whose content came in log entries. Nobody waits for it, because the log has the content; when all
- * servers have stored a file, the log need not keep it.
+ * Stores the small files whose content arrived inside log entries. It works in the background: puts do not wait for it,
+ * because the log already has the content. Once the servers chosen for a file have stored it, the metadata can release
+ * the content.
  */
 export class InlineWriter implements Closable {
   readonly #ending = new Ending();
@@ -66,9 +84,13 @@ export class InlineWriter implements Closable {
   readonly #isCorrupt: (blob: string) => boolean;
   readonly #mayBeWrongDisk: () => boolean;
   readonly #unsubscribe: () => void;
-  /** Replicas that were corrupt. They stay due until the master responds, or it would still count them as corrupt. */
+  /**
+   * Corrupt replicas whose repair the leader has not acknowledged yet. The next pass reports them again, even if they
+   * are intact by now, because the leader would otherwise still treat them as corrupt.
+   */
   #unreported: ReadonlySet<string> = new Set();
-  #cancel: (() => void) | undefined;
+  /** Stays set until the scheduled pass has finished, which prevents passes from overlapping. */
+  #cancelTimer: (() => void) | undefined;
   #writing: Promise<void> | undefined;
 
   /** @throws GrpError ARGUMENT_INVALID */
@@ -92,16 +114,16 @@ export class InlineWriter implements Closable {
     this.#unsubscribe = options.meta.onApplied(() => this.#schedule());
   }
 
-  /** Resolves when all writes have ended. */
+  /** Stops writing. Resolves when the pass in progress, if any, has finished. */
   close(): Promise<void> {
     return this.#ending.end(() => {
       this.#unsubscribe();
-      this.#cancel?.();
+      this.#cancelTimer?.();
       return this.#writing;
     });
   }
 
-  /** @deprecated It is called `close`. */
+  /** @deprecated Use `close` instead. */
   stop(): Promise<void> {
     return this.close();
   }
@@ -109,16 +131,16 @@ export class InlineWriter implements Closable {
   #schedule(): void {
     const { meta, clock } = this.#options;
     const { size, bytes } = meta.state.inline;
-    if (this.#ending.isBegun || this.#cancel !== undefined || size === 0) return;
-    this.#cancel = clock.wakeAt(clock.now() + (bytes < hurryBytes ? gatherMs : hurryMs), () => {
-      this.#writing = this.#write().finally(() => {
-        this.#cancel = undefined;
+    if (this.#ending.isBegun || this.#cancelTimer !== undefined || size === 0) return;
+    this.#cancelTimer = clock.wakeAt(clock.now() + (bytes < hurryBytes ? gatherMs : hurryMs), () => {
+      this.#writing = this.#runPass().finally(() => {
+        this.#cancelTimer = undefined;
         this.#schedule();
       });
     });
   }
 
-  async #write(): Promise<void> {
+  async #runPass(): Promise<void> {
     const { meta, node, ask } = this.#options;
     const incarnation = this.#options.incarnation();
     if (incarnation === 0) return;
@@ -133,6 +155,7 @@ export class InlineWriter implements Closable {
     this.#unreported = new Set(reply?.kind === 'done' ? [] : repaired);
   }
 
+  /** Stores one blob, unless it is already stored intact. Returns its id, or undefined if it could not be stored. */
   async #writeOne({ blob, content, sha256 }: InlineBlob, { epoch }: Ack): Promise<string | undefined> {
     const { store, logger } = this.#options;
     if (store.has(blob) && !this.#isCorrupt(blob)) return blob;
@@ -143,7 +166,7 @@ export class InlineWriter implements Closable {
       await writer.finish(sha256);
       return blob;
     } catch (cause) {
-      // The disk is full, or the store was wiped. It is tried again, and the log keeps the content.
+      // For example, the disk is full or the store was wiped. The metadata keeps the content, and a later pass retries.
       logger.log('debug', 'dfs.inline-not-stored', { blob, problem: (cause as Error).message });
       return undefined;
     }

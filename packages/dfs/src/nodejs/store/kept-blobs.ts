@@ -1,24 +1,36 @@
+// Keeps blobs (the stored content of file versions) readable after their removal, so that a get or a backup can finish
+// even if a version is deleted while it runs.
+//
+// Readers register through `BlobStore.keep` or `BlobStore.keepAll`. When the store removes a blob that one of them
+// wants, it records the removal as usual, but hands the content over to `KeptBlobs`, which frees it once no reader
+// needs it. None of this survives a restart.
 import type { RemovedBlob } from './blob-reader.ts';
 
 interface Stored {
   readonly blob: string;
+  /** The position of the metadata log at which the put or copy of this blob was ordered. */
   readonly epoch: number;
 }
 
-/** Keeps all blobs that were stored in `epoch` or before, until `countMax` removed ones are kept. */
+/**
+ * A backup's request to keep every blob that was stored in `epoch` or before. It takes no further blobs while
+ * `countMax` removed ones are being kept.
+ */
 interface Hold {
   readonly epoch: number;
   readonly countMax: number;
 }
 
-/** Blobs that readers still need, and the content of those that were removed meanwhile. */
 export class KeptBlobs {
-  /** The number of readers, by blob. */
+  /** For each blob, how many calls of `keep` have not been released yet. */
   readonly #counts = new Map<string, number>();
   readonly #holds = new Set<Hold>();
   readonly #removed = new Map<string, { readonly epoch: number; readonly content: RemovedBlob }>();
 
-  /** Whether removed content is kept. Its segment then uses its space, also after a compaction. */
+  /**
+   * Whether any removed content is being kept. Such content holds its segment file open, so compacting that segment
+   * frees no disk space yet.
+   */
   get hasRemoved(): boolean {
     return this.#removed.size > 0;
   }
@@ -46,7 +58,7 @@ export class KeptBlobs {
     };
   }
 
-  /** As `keep`. */
+  /** Like `keep`, for all blobs that the hold covers. */
   keepAll(hold: Hold): () => void {
     this.#holds.add(hold);
     return () => {
@@ -55,7 +67,7 @@ export class KeptBlobs {
     };
   }
 
-  /** Takes over the content of a removed blob. */
+  /** Takes ownership of the content of a removed blob. Frees it immediately if no reader wants it any more. */
   add(stored: Stored, content: RemovedBlob): void {
     if (!this.wants(stored)) return void content.free();
     void this.removed(stored.blob)?.free();
@@ -68,6 +80,7 @@ export class KeptBlobs {
     await Promise.all(all.map(({ content }) => content.free()));
   }
 
+  /** The highest epoch that any hold covers, or -1 if there are no holds. */
   #heldEpoch(): number {
     return Math.max(-1, ...Array.from(this.#holds, ({ epoch }) => epoch));
   }

@@ -1,50 +1,72 @@
-// The format of segments. Each record has a header, the CRCs of its frames, content and padding. Numbers are
-// little-endian.
+// The on-disk format of the blob store: its records and the names of its files. segments.ts writes this format, and
+// recovery.ts reads it. The section "Disk" of PROTOCOL.md lists the byte offsets. Numbers are little-endian.
+//
+// A "blob" is the content of one file version. It is checksummed in "frames" of 1 MiB. The store appends records to
+// files called "segments". A large blob gets a file of its own, and its record only refers to that file.
+//
+//   record:  header | table of CRCs | payload | padding
+//   segment: record | record | ... | seal | trailer
+//
+// The "seal" is a final record that lists all the others, so that the store does not have to read the whole segment at
+// startup. The trailer gives the seal's offset. A segment has neither while it is being written, or if the process
+// crashed during that time.
 import { crc32 } from 'node:zlib';
 import type { StoreFile } from './files.ts';
 import { blockBytes, frameCount } from './frame-buffers.ts';
 
 export const formatVersion = 1;
 export const recordHeaderBytes = 112;
-/** A blob in a segment has at most 8 frames. */
+/** The table has one CRC per frame, and a blob in a segment has at most 8 frames (see `logBlobBytesMax`). */
 const tableEntriesMax = 8;
 export const headerBytesMax = recordHeaderBytes + 4 * tableEntriesMax;
 const magic = 0x3152_4447; // "GDR1"
 
 /**
- * `blob`: a blob with its content. `large`: a blob in its own file. `removed`: the blob was removed. `seal`: the end of
- * a segment.
+ * - `blob`: a blob, with its content as the payload.
+ * - `large`: a blob whose content is in its own file.
+ * - `removed`: says that a blob was removed.
+ * - `seal`: the last record of a segment. Its payload has a `SealEntry` for each of the other records.
  */
 export const recordKinds = { blob: 1, large: 2, removed: 3, seal: 4 } as const;
 export type RecordKind = (typeof recordKinds)[keyof typeof recordKinds];
 
 /**
- * The layout of a record in its segment. `packed`: the content follows the table, and the next record starts at a
- * multiple of 8. `blocks`: the content and the next record each start at a block boundary, so that they can be written
- * directly.
+ * How a record is aligned in its segment.
+ * - `packed`: the payload directly follows the table, and the next record starts at a multiple of 8.
+ * - `blocks`: the payload and the next record each start at a block boundary, as direct I/O (O_DIRECT) requires.
  */
 export type RecordLayout = 'packed' | 'blocks';
+/** A header stores its layout as an index into this list. */
 const layouts: readonly RecordLayout[] = ['packed', 'blocks'];
 
 export interface RecordHeader {
   readonly kind: RecordKind;
-  /** Higher for each later record, across all segments. */
+  /**
+   * Orders the records across all segments: of a blob's records, the one with the highest sequence wins. A record keeps
+   * its sequence when compaction copies it.
+   */
   readonly sequence: number;
-  /** The epoch of the order by which the blob was stored; of the removal for `removed`. */
+  /**
+   * The position of the metadata log at which the put or copy of the blob was ordered. A `removed` record repeats the
+   * epoch of the blob that it removes.
+   */
   readonly epoch: number;
   readonly blob: string;
   /** The length of the blob. */
   readonly bytes: number;
-  /** `large`: the number of its file. `removed`: the segment in which the blob was. */
+  /** For `large`, the number of the blob's file. For `removed`, the number of the segment with the blob's record. */
   readonly of: number;
   readonly sha256: string;
-  /** Content that follows the table in this segment. */
+  /** The length of the payload that follows the table. It is 0 for `large` and `removed`. */
   readonly payloadBytes: number;
-  /** CRCs of the frames in this segment; of the file's own table for `large`, of the index for `seal`. */
+  /**
+   * For `blob`, the CRC of each frame. For `large`, one CRC of the table at the end of the blob's file. For `seal`, one
+   * CRC of the payload.
+   */
   readonly table: readonly number[];
 }
 
-/** The fields that removals and seals do not need. */
+/** Placeholder values for the fields that removals and seals do not use. */
 export const emptyHeader = {
   epoch: 0,
   blob: '0'.repeat(32),
@@ -55,12 +77,12 @@ export const emptyHeader = {
   table: [] as readonly number[],
 };
 
-/** Bytes of a record in its segment. */
+/** Returns the size of a record in its segment, including header and padding. */
 export function recordBytes(layout: RecordLayout, tableEntries: number, payloadBytes: number): number {
   return align(payloadOffset(layout, tableEntries) + payloadBytes, layout === 'packed' ? 8 : blockBytes);
 }
 
-/** The offset of the content in a record. */
+/** Returns the offset of the payload from the start of its record. */
 export function payloadOffset(layout: RecordLayout, tableEntries: number): number {
   return align(recordHeaderBytes + 4 * tableEntries, layout === 'packed' ? 1 : blockBytes);
 }
@@ -70,8 +92,11 @@ export function align(bytes: number, multiple: number): number {
 }
 
 /**
- * Encodes header and table. `salt` is a secret number of the segment. Without it, a client could store content that
- * looks like a record, and after corruption it could be read as one.
+ * Encodes a record's header and table.
+ *
+ * `salt` is the segment's random number, which seeds the CRC of the header. Recovery searches for the next header when
+ * it meets corruption. Without the salt, a client could store content that looks like a record, and that search could
+ * accept it as one.
  */
 export function encodeHeader(header: RecordHeader, layout: RecordLayout, salt: number): Buffer {
   const { table } = header;
@@ -93,16 +118,19 @@ export function encodeHeader(header: RecordHeader, layout: RecordLayout, salt: n
   return bytes;
 }
 
-/** A header as it was read. */
+/** A decoded header, which also says which layout its record has. */
 export interface FoundHeader extends RecordHeader {
   readonly layout: RecordLayout;
 }
 
-/** Decodes the header at the start of `bytes`. Undefined: there is none. `newer` is called for a newer format. */
+/**
+ * Decodes the header at the start of `bytes`, or returns undefined if there is no valid one. If the header is intact
+ * but has a newer format version, calls `onNewerFormat` before it returns undefined.
+ */
 export function decodeHeader(
   bytes: Buffer,
   salt: number,
-  newer: (version: number) => void = () => {},
+  onNewerFormat: (version: number) => void = () => {},
 ): FoundHeader | undefined {
   if (bytes.length < recordHeaderBytes || bytes.readUInt32LE(0) !== magic) return undefined;
   const entries = bytes.readUInt16LE(10);
@@ -111,7 +139,7 @@ export function decodeHeader(
   if (bytes.readUInt32LE(4) !== crc32(bytes.subarray(8, end), salt)) return undefined;
   const version = bytes[8] as number;
   if (version > formatVersion) {
-    newer(version);
+    onNewerFormat(version);
     return undefined;
   }
   const kind = bytes[9] as RecordKind;
@@ -133,16 +161,17 @@ export function decodeHeader(
   };
 }
 
-/** An entry of a seal. It describes one record, so that a start does not have to read the whole segment. */
+/** A seal's summary of one record, which is enough to rebuild the index. Most fields are those of `RecordHeader`. */
 export interface SealEntry {
   readonly kind: RecordKind;
   readonly blob: string;
   readonly sequence: number;
   readonly epoch: number;
+  /** Where the record starts in its segment. */
   readonly offset: number;
   readonly bytes: number;
   readonly of: number;
-  /** The length of the record in this segment. */
+  /** The size of the record, including header and padding. */
   readonly recordBytes: number;
 }
 
@@ -151,7 +180,7 @@ const sealChunkBytes = 256 * sealEntryBytes;
 export const sealTrailerBytes = 16;
 const trailerMagic = 0x4c53_4447; // "GDSL"
 
-/** The entries of a seal that is written later. As objects, they would need three times the memory. */
+/** Collects the entries of a seal in their encoded form, because objects would need three times the memory. */
 export class SealTable {
   readonly #chunks: Buffer[] = [];
   #length = 0;
@@ -178,7 +207,7 @@ export class SealTable {
   }
 }
 
-/** The entry that begins at this offset of a seal. */
+/** Decodes the entry at byte offset `at` of a seal's payload. */
 export function sealEntryAt(seal: Buffer, at: number): SealEntry {
   return {
     kind: seal.readUInt32LE(at) as RecordKind,
@@ -192,11 +221,14 @@ export function sealEntryAt(seal: Buffer, at: number): SealEntry {
   };
 }
 
-/** The first 32 bits of the blob's id in such an entry. */
+/**
+ * Returns the first 32 bits of the blob id in the entry at `at`. They are read big-endian, so they sort like the ids.
+ */
 export function sealIdAt(seal: Buffer, at: number): number {
   return seal.readUInt32BE(at + 4);
 }
 
+/** Reads a 64-bit field whose value is below 2^53, without creating a BigInt. */
 function u53At(bytes: Buffer, at: number): number {
   return bytes.readUInt32LE(at) + 2 ** 32 * bytes.readUInt32LE(at + 4);
 }
@@ -210,13 +242,16 @@ export function encodeTrailer(sealOffset: number): Buffer {
   return bytes;
 }
 
+/** Returns the offset of the seal, or undefined if the bytes are not a valid trailer. */
 export function decodeTrailer(bytes: Buffer): number | undefined {
   if (bytes.length !== sealTrailerBytes || bytes.readUInt32LE(0) !== trailerMagic) return undefined;
   if (bytes.readUInt32LE(4) !== crc32(bytes.subarray(8))) return undefined;
   return Number(bytes.readBigUInt64LE(8));
 }
 
-/** The name of a segment's file. The salt is in it, where corruption of the file's content cannot change it. */
+/**
+ * The parts of a segment's file name. The salt is kept in the name, where corruption of the content cannot change it.
+ */
 export interface SegmentName {
   readonly number: number;
   readonly salt: number;
@@ -233,12 +268,15 @@ export function parseSegmentName(name: string): SegmentName | undefined {
 
 const doubtPrefix = 'doubtful-';
 
-/** The name of an empty file that a failed store leaves. It has the numbers of the segments whose sync may have failed. */
+/**
+ * Returns the name of the empty marker file that a store creates when its disk fails. The name lists the "doubtful"
+ * segments, whose fsync may have failed. Recovery writes them again (see `StoreState.fail`).
+ */
 export function formatDoubt(segments: readonly number[]): string {
   return `${doubtPrefix}${segments.join('-')}`;
 }
 
-/** Undefined: the file is another one. */
+/** Returns the segment numbers in a name from `formatDoubt`, or undefined for any other name. */
 export function parseDoubt(name: string): readonly number[] | undefined {
   return name.startsWith(doubtPrefix) ? name.slice(doubtPrefix.length).split('-').map(Number) : undefined;
 }
@@ -250,7 +288,7 @@ export function largeName(number: number): string {
   return `${largeFolder}/${String(number).padStart(12, '0')}.blob`;
 }
 
-/** The number in the name of a file in the directory of large blobs. */
+/** Returns the number in the name of a large blob's file (without its directory), or undefined for any other name. */
 export function largeNumber(name: string): number | undefined {
   const digits = /^(\d{12})\.blob$/.exec(name)?.[1];
   return digits === undefined ? undefined : Number(digits);
@@ -262,7 +300,11 @@ export function encodeCrcs(crcs: readonly number[]): Buffer {
   return table;
 }
 
-/** Reads the CRCs after the content of a large blob. Undefined: they do not match the record. */
+/**
+ * Reads the CRCs of a large blob's frames, which follow its `bytes` of content. Returns undefined if they are
+ * incomplete, or do not match `expectedCrc` from the blob's record.
+ * @param isAwaited whether a client is waiting for this read (see `StoreFile.read`)
+ */
 export async function readCrcs(
   file: Pick<StoreFile, 'read'>,
   bytes: number,

@@ -1,4 +1,15 @@
-// Reads the directory at the start, and the records of a segment that is rewritten.
+// Rebuilds the blob store's in-memory index from its directory at startup. Compaction also uses this file, to read the
+// records of a segment that it rewrites.
+//
+// The store appends a record to a "segment" file for each blob that it stores or removes. A finished segment ends with
+// a "seal", which lists its records. record.ts describes the format. `recover` works in four steps:
+// 1. It lists the records of each segment. If there is no valid seal, as after a crash, it scans the whole file.
+// 2. It replays the records into the index. Of a blob's records, the one with the highest sequence number wins.
+// 3. It deals with the outdated records, so that they cannot bring a removed blob back later.
+// 4. It deletes the files of large blobs that were removed or never finished.
+//
+// Local damage does not stop the recovery. The scan skips corrupt regions, and unreadable blocks are treated as
+// corrupt. Lost replicas are later replaced from other servers.
 import { crc32 } from 'node:zlib';
 import { frameBytes } from './config.ts';
 import { isUnreadable, storeError } from './errors.ts';
@@ -31,21 +42,31 @@ import {
 import type { StoreState } from './segments.ts';
 
 export interface Recovery {
-  /** Removal records that must be appended, because the existing ones do not name every segment with the blob. */
+  /**
+   * Removal records that the caller must append: one for each segment that still has a record of a removed blob, but
+   * that no removal record names yet. Compaction drops a removal record once the segment that it names is gone, so
+   * without these the blob could reappear.
+   */
   readonly removals: readonly { readonly blob: string; readonly epoch: number; readonly segment: number }[];
-  /** How many corrupt places with records after them the segments have. */
+  /** The sum of `ScannedSegment.damagedCount` over all segments. */
   readonly damagedCount: number;
-  /** Files of large blobs that look finished, although no record names them. A corrupt segment may have lost it. */
+  /**
+   * Files of large blobs that look finished, although no record refers to them. They are not deleted, because their
+   * record may have been lost in a corrupt segment.
+   */
   readonly unnamed: readonly string[];
 }
 
-/** Builds the index from the segments, and removes files of large blobs that were never finished. */
+/**
+ * Fills the index and the list of segments in `state`, and deletes leftover files.
+ * @throws GrpError DFS_STORE_NEWER, or a system error
+ */
 export async function recover(state: StoreState): Promise<Recovery> {
   const { folder, index, segments } = state;
   const found: Found = { removed: new Map(), outdated: [], largeFiles: new Map(), corrupt: new Set() };
-  /** The blobs and segments that removal records name. */
-  const ended = new Set<string>();
-  /** The files that records name, also those of removed blobs. */
+  /** The key "BLOB SEGMENT" of each removal record. */
+  const removedFrom = new Set<string>();
+  /** The numbers of the large files that any record refers to, even if the blob was removed later. */
   const named = new Set<number>();
   let damagedCount = 0;
   const files = await folder.list();
@@ -56,26 +77,29 @@ export async function recover(state: StoreState): Promise<Recovery> {
     const scanned = await readSegment(state, name, doubtful.has(name.number));
     damagedCount += scanned.damagedCount;
     for (const offset of scanned.corruptAt) found.corrupt.add(`${name.number} ${offset}`);
-    // Each start creates segments, and some of them stay empty.
+    // Every startup creates new segments, so empty ones would pile up.
     if (scanned.entries.length === 0 && scanned.damagedCount === 0) await segments.remove(name.number);
     seals.push({ segment: name.number, entries: scanned.entries });
   }
   forEachById(seals, (entry, segment) => {
     state.sequence = Math.max(state.sequence, entry.sequence);
     if (entry.kind === recordKinds.removed) {
-      ended.add(`${entry.blob} ${entry.of}`);
+      removedFrom.add(`${entry.blob} ${entry.of}`);
       segments.account(segment, { removal: entry.recordBytes });
     }
     if (entry.kind === recordKinds.large) named.add(entry.of);
-    take(state, found, entry, segment);
+    replay(state, found, entry, segment);
   });
+  // An outdated record needs a removal record that names its segment. If the blob is removed, that is due now. If the
+  // blob still exists, the index notes the segment as a "shadow", so that a later removal covers it too.
   const removals = found.outdated.flatMap(({ blob, segment }) => {
-    if (ended.has(`${blob} ${segment}`)) return [];
+    if (removedFrom.has(`${blob} ${segment}`)) return [];
     const removal = found.removed.get(blob);
     if (removal !== undefined) return { blob, epoch: removal.epoch, segment };
     if (index.get(blob)?.segment !== segment) index.shadow(blob, segment);
     return [];
   });
+  // `readSegment` has rewritten and synced the doubtful segments, so their markers can go.
   for (const name of files) if (parseDoubt(name) !== undefined) await folder.remove(name);
   const unnamed = await removeUnfinished(state, new Set(found.largeFiles.values()), named);
   return { removals, damagedCount, unnamed };
@@ -88,12 +112,12 @@ interface Seal {
 }
 
 /**
- * Visits the records roughly in the order of their ids, and those of one blob in the order in which they were written.
- * The index then grows only at its end, and in the CPU cache.
+ * Visits all records roughly in the order of their blob ids. The index then grows mostly at its end, which stays in the
+ * CPU cache. The records of one blob keep their order in `seals`.
  */
 function forEachById(seals: readonly Seal[], visit: (entry: SealEntry, segment: number) => void): void {
   const count = seals.reduce((sum, { entries }) => sum + Math.floor(entries.length / sealEntryBytes), 0);
-  // A counting sort by the first bits of the id, with about one record for each key.
+  // This is a counting sort. The key is the leading bits of the id, with enough bits for about one record per key.
   const shift = 32 - Math.min(22, Math.ceil(Math.log2(count + 2)));
   const next = new Uint32Array(2 ** (32 - shift) + 1);
   const each = (action: (key: number, seal: number, at: number) => void): void => {
@@ -103,8 +127,12 @@ function forEachById(seals: readonly Seal[], visit: (entry: SealEntry, segment: 
       }
     }
   };
-  each((key) => (next[key + 1] = (next[key + 1] as number) + 1));
+  // Count the records of each key, and sum up the counts. `next[key]` is then the position for that key's next record.
+  each((key) => {
+    next[key + 1] = (next[key + 1] as number) + 1;
+  });
   for (let key = 1; key < next.length; key++) next[key] = (next[key] as number) + (next[key - 1] as number);
+  // Each record takes two numbers: the index of its seal, and its offset in that seal.
   const sorted = new Uint32Array(2 * count);
   each((key, seal, at) => {
     const position = next[key] as number;
@@ -118,23 +146,27 @@ function forEachById(seals: readonly Seal[], visit: (entry: SealEntry, segment: 
   }
 }
 
-/** What the records that were read so far say, besides the index. That has the blobs, in a tenth of the memory of a map. */
+/**
+ * What the replay tracks in addition to the index. Existing blobs go straight into the index, because a `Map` of them
+ * would need ten times the memory.
+ */
 interface Found {
   /** Blobs whose newest record removes them. */
   readonly removed: Map<string, SealEntry>;
-  /** Records of blobs that have a newer one. */
+  /** Records of blobs that another record has superseded. */
   readonly outdated: { readonly blob: string; readonly segment: number }[];
-  /** The numbers of the files of the blobs in the index. */
+  /** The file number of each large blob in the index. */
   readonly largeFiles: Map<string, number>;
-  /** The segments and offsets of records whose content does not match its CRCs. */
+  /** The key "SEGMENT OFFSET" of each record whose content does not match its CRCs. */
   readonly corrupt: Set<string>;
 }
 
-/** Of all records of a blob, the one with the highest number counts. */
-function take({ index, segments }: StoreState, found: Found, entry: SealEntry, segment: number): void {
+/** Applies one record to the index, unless a record of the same blob with a higher sequence was already applied. */
+function replay({ index, segments }: StoreState, found: Found, entry: SealEntry, segment: number): void {
   const { kind, blob, sequence, epoch, offset, bytes, of, recordBytes } = entry;
   const before = index.get(blob);
-  // A copy from a compaction has the same number as its original, and a power failure may have torn it.
+  // A copy made by compaction has the same sequence as its original, and normally replaces it. But if a power failure
+  // has torn the copy, the original must win.
   const isTornCopy = sequence === before?.sequence && found.corrupt.has(`${segment} ${offset}`);
   if (isTornCopy || sequence < ((before ?? found.removed.get(blob))?.sequence ?? 0)) {
     if (kind !== recordKinds.removed) found.outdated.push({ blob, segment });
@@ -157,6 +189,10 @@ function take({ index, segments }: StoreState, found: Found, entry: SealEntry, s
   segments.account(segment, { live: recordBytes });
 }
 
+/**
+ * Registers a segment, lists its records, and makes sure that they are on disk.
+ * @param isDoubtful whether an fsync of this segment may have failed before the restart
+ */
 async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boolean) {
   const segment = state.segments.add(name);
   state.number = Math.max(state.number, name.number);
@@ -164,14 +200,14 @@ async function readSegment(state: StoreState, name: SegmentName, isDoubtful: boo
     const salvaged = await salvage(file);
     const found = await scan(salvaged, name.salt);
     if (isDoubtful) await writeAgain(file, salvaged);
-    // If only the process was killed, records may be in the system's memory, but not on disk.
+    // After a crash of the process alone, the records that were just read may exist only in the page cache.
     if (isDoubtful || !found.isSealed) await file.sync();
     if (salvaged.badBlocks.size === 0) return found;
 
     reportUnreadable(state, salvaged);
     return { ...found, damagedCount: Math.max(1, found.damagedCount) };
   });
-  segment.isSealed = true; // nothing more is appended to it
+  segment.isSealed = true; // Even if the file has no seal, nothing more is appended to it.
   segment.totalBytes = scanned.end;
   return scanned;
 }
@@ -181,7 +217,10 @@ export function reportUnreadable({ logger }: StoreState, { path: file, badBlocks
   if (badBlocks.size > 0) logger.log('warn', 'dfs.blocks-unreadable', { file, blocks: badBlocks.size, hint });
 }
 
-/** Writes the readable content of a file over itself, so that the next sync stores all of it. */
+/**
+ * Overwrites the readable blocks of a file with their own content. After a failed fsync, the kernel may treat pages as
+ * clean although they never reached the disk. This makes them dirty again, so that the next fsync stores them.
+ */
 async function writeAgain(file: StoreFile, salvaged: SalvagedFile): Promise<void> {
   const buffer = Buffer.allocUnsafeSlow(windowBytes);
   for (let at = 0; at < salvaged.size; at += windowBytes) {
@@ -193,7 +232,12 @@ async function writeAgain(file: StoreFile, salvaged: SalvagedFile): Promise<void
   }
 }
 
-/** Removes files of large blobs that were removed or never finished. Returns the others that no record names. */
+/**
+ * Deletes the files of large blobs that were removed, replaced or never finished. Returns the files for
+ * `Recovery.unnamed`.
+ * @param wanted the numbers of the files whose blobs are in the index
+ * @param named the numbers of the files that any record refers to
+ */
 async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, named: ReadonlySet<number>) {
   const unnamed: string[] = [];
   for (const name of await state.folder.list(largeFolder)) {
@@ -208,14 +252,20 @@ async function removeUnfinished(state: StoreState, wanted: ReadonlySet<number>, 
 }
 
 /**
- * Whether a file ends with its table of CRCs. They depend on the id of the blob, which is unknown. But any other id changes
- * those of all whole frames in the same bits, so two frames tell. A file without two of them counts as finished.
+ * Guesses whether the file of a large blob ends with its table of CRCs, which is written last. A file that cannot be
+ * read is assumed to be finished.
+ *
+ * The CRCs cannot be verified directly, because they are seeded with the blob's id, which only the missing record had.
+ * But a CRC is linear: using a different id flips the same bits in the CRC of every full frame. So this computes the
+ * CRCs of the first two frames with an id of zeros, and checks that both differ from the table in the same bits.
  */
 async function seemsFinished({ folder }: StoreState, name: string): Promise<boolean> {
   const file = await folder.open(name, 'existing');
   try {
     const size = await file.size();
+    // The length of the content, assuming that the file ends with a 4-byte CRC for each frame.
     const bytes = size - 4 * Math.ceil(size / (frameBytes + 4));
+    // Without two full frames, go by the size: a file that consists of whole frames is taken to have no table yet.
     if (bytes < 2 * frameBytes) return size % frameBytes !== 0;
     const [table, frame] = [Buffer.alloc(8), Buffer.allocUnsafeSlow(frameBytes)];
     await file.read(table, bytes);
@@ -236,18 +286,21 @@ async function seemsFinished({ folder }: StoreState, name: string): Promise<bool
 const windowBytes = 4 * frameBytes;
 
 interface ScannedSegment {
-  /** As in a seal. */
+  /** The records, encoded as the entries of a seal. */
   readonly entries: Buffer;
   /** Where the last record ends. */
   readonly end: number;
   readonly isSealed: boolean;
-  /** How many places before a valid record have neither a record nor zeros. */
+  /**
+   * How many gaps and corrupt records are followed by a valid record. Damage at the very end is not counted, because it
+   * looks like an interrupted write.
+   */
   readonly damagedCount: number;
-  /** The offsets of the entries with corrupt content. The content of a sealed segment is not read. */
+  /** The offsets of the entries with corrupt content. Empty for a sealed segment, because its content is not read. */
   readonly corruptAt: readonly number[];
 }
 
-/** The header at the start of the bytes. Throws if a newer release has written it. */
+/** Decodes the header at the start of `bytes`, if there is one. Throws if a newer release wrote it. */
 type HeaderParser = (bytes: Buffer) => FoundHeader | undefined;
 
 async function scan(file: SalvagedFile, salt: number): Promise<ScannedSegment> {
@@ -256,19 +309,20 @@ async function scan(file: SalvagedFile, salt: number): Promise<ScannedSegment> {
       throw storeError('DFS_STORE_NEWER', { context: { file: file.path, version } });
     });
   const { size } = file;
-  return (await fromSeal(file, size, parseHeader)) ?? fromRecords(file, size, parseHeader);
+  return (await scanSeal(file, size, parseHeader)) ?? scanRecords(file, size, parseHeader);
 }
 
 export interface FoundRecord {
   readonly header: RecordHeader;
   readonly offset: number;
-  /** Undefined: the disk cannot read all of it. */
+  /** Reads the record's payload. Resolves with undefined if part of it is in an unreadable block. */
   readonly payload: () => Promise<Buffer | undefined>;
 }
 
 /**
- * The records that a start would find in a segment, also those behind a gap. A blob with a corrupt header is left out.
- * A removal is not, because the seal says all about it.
+ * Yields the records that recovery would find in a segment, including those after a corrupt region. If the seal lists a
+ * record whose header is corrupt, a blob is skipped. A removal is still yielded, because the seal's entry has
+ * everything that it needs.
  */
 export async function* readRecords(file: SalvagedFile, salt: number): AsyncGenerator<FoundRecord> {
   const { entries } = await scan(file, salt);
@@ -291,7 +345,8 @@ export async function* readRecords(file: SalvagedFile, salt: number): AsyncGener
   }
 }
 
-async function fromSeal(
+/** Lists a segment's records from its seal. Returns undefined if the seal is missing or corrupt. */
+async function scanSeal(
   file: SalvagedFile,
   size: number,
   parseHeader: HeaderParser,
@@ -312,45 +367,48 @@ async function fromSeal(
 }
 
 /**
- * Reads one record after the other. Content may not match its CRCs. If no valid record follows, the write was
- * interrupted, and the blob was never acknowledged, so it is ignored. Otherwise, the blob is corrupt. It is kept, so
- * that readers get an error.
+ * Lists a segment's records by reading the whole file. A record whose content does not match its CRCs is treated
+ * according to what follows it:
+ * - If no valid record follows, it is taken for an interrupted write, which was never acknowledged, and is ignored.
+ * - Otherwise, the blob is corrupt. It stays in the list, so that readers get an error.
  */
-async function fromRecords(file: SalvagedFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment> {
+async function scanRecords(file: SalvagedFile, size: number, parseHeader: HeaderParser): Promise<ScannedSegment> {
   const window = new Window(file, size);
   const entries = new SealTable();
   const corruptAt: number[] = [];
-  let doubtful: SealEntry[] = [];
+  // `corruptTail` and `hasGap` describe the damage since the last valid record.
+  let corruptTail: SealEntry[] = [];
   let damagedCount = 0;
-  let gap = false;
+  let hasGap = false;
   let end = 0;
   let at = 0;
   while (at + recordHeaderBytes <= size) {
     const header = parseHeader(await window.bytes(at, headerBytesMax));
     const bytes = header === undefined ? 0 : recordBytes(header.layout, header.table.length, header.payloadBytes);
+    // The last record may lack its padding, which is up to 7 bytes in the packed layout.
     if (header === undefined || at + bytes > size + 7) {
       const next = await window.nextCandidate(at + 8);
       if (next === undefined) break;
-      gap = true;
+      hasGap = true;
       at = next;
       continue;
     }
     const { kind, blob, sequence, epoch, of } = header;
     const entry = { kind, blob, sequence, epoch, offset: at, bytes: header.bytes, of, recordBytes: bytes };
     if (await window.isWhole(header, at)) {
-      damagedCount += doubtful.length + (gap ? 1 : 0);
-      for (const one of [...doubtful, entry]) if (one.kind !== recordKinds.seal) entries.add(one);
-      for (const { offset } of doubtful) corruptAt.push(offset);
-      doubtful = [];
-      gap = false;
+      damagedCount += corruptTail.length + (hasGap ? 1 : 0);
+      for (const one of [...corruptTail, entry]) if (one.kind !== recordKinds.seal) entries.add(one);
+      for (const { offset } of corruptTail) corruptAt.push(offset);
+      corruptTail = [];
+      hasGap = false;
       end = at + bytes;
-    } else doubtful.push(entry);
+    } else corruptTail.push(entry);
     at += bytes;
   }
   return { entries: entries.bytes, end, isSealed: false, damagedCount, corruptAt };
 }
 
-/** A file read in large pieces, from the start to the end. */
+/** A read buffer for scanning a file from start to end, which turns many small reads into a few large ones. */
 class Window {
   readonly #file: SalvagedFile;
   readonly #size: number;
@@ -364,7 +422,9 @@ class Window {
     this.#buffer = Buffer.allocUnsafeSlow(Math.min(windowBytes, Math.max(size, 1)));
   }
 
-  /** Returns fewer bytes only at the end of the file. They are valid until the next call. */
+  /**
+   * Returns `length` bytes (at most `windowBytes`), or fewer at the end of the file. The next call may overwrite them.
+   */
   async bytes(offset: number, length: number): Promise<Buffer> {
     const wanted = Math.max(0, Math.min(length, this.#size - offset));
     if (offset < this.#from || offset + wanted > this.#from + this.#length) {
@@ -375,11 +435,12 @@ class Window {
     return this.#buffer.subarray(from, Math.min(from + wanted, this.#length));
   }
 
+  /** Whether the payload of the record at offset `at` is complete and, for a blob, matches its CRCs. */
   async isWhole({ kind, layout, blob, payloadBytes, table }: FoundHeader, at: number): Promise<boolean> {
     if (kind === recordKinds.large || kind === recordKinds.removed) return true;
     let offset = at + payloadOffset(layout, table.length);
     if (kind === recordKinds.seal) {
-      // A seal may be larger than the window. It is not needed here, because the records are read anyway.
+      // Check only the length. A seal may be larger than the window, and this scan does not use its entries.
       return offset + payloadBytes <= this.#size;
     }
     for (const [index, expected] of table.entries()) {
@@ -391,29 +452,33 @@ class Window {
     return true;
   }
 
-  /** Finds the next offset, in steps of 8, at which a record may start. */
+  /** Finds the next offset at which a record may start: a multiple of 8 that has the magic number of a header. */
   async nextCandidate(from: number): Promise<number | undefined> {
     for (let at = from; at + recordHeaderBytes <= this.#size;) {
       const bytes = await this.bytes(at, windowBytes);
       if (bytes.length < recordHeaderBytes) return undefined;
       const found = bytes.indexOf('GDR1', 0, 'latin1');
       if (found >= 0 && found % 8 === 0) return at + found;
+      // Continue near the end of these bytes if they have no match, or else just after the misaligned match.
       at += found < 0 ? Math.max(8, Math.floor((bytes.length - 8) / 8) * 8) : Math.ceil((found + 1) / 8) * 8;
     }
     return undefined;
   }
 }
 
-/** With more unreadable blocks in one file, the disk counts as failed. Each can take a disk seconds. */
+/** If a file has more unreadable blocks than this, the disk is treated as failed. Each failed read can take seconds. */
 export const badBlocksMax = 256;
 
 export interface SalvagedFile extends Pick<StoreFile, 'path' | 'read'> {
   readonly size: number;
-  /** The offsets of the blocks that were unreadable so far. */
+  /** The offsets of the blocks that have turned out to be unreadable so far. */
   readonly badBlocks: ReadonlySet<number>;
 }
 
-/** A view of a file in which unreadable blocks are zeros. So their records fail their checksums, like corrupt ones. */
+/**
+ * Returns a view of a file in which unreadable blocks read as zeros, so that their records fail their checksums like
+ * any corrupt record. When a read hits a bad block, the view repeats it block by block, to save the rest.
+ */
 export async function salvage(file: StoreFile): Promise<SalvagedFile> {
   const size = await file.size();
   const badBlocks = new Set<number>();
@@ -426,7 +491,9 @@ export async function salvage(file: StoreFile): Promise<SalvagedFile> {
       try {
         if (!badBlocks.has(block)) await file.read(piece, from);
       } catch (cause) {
-        if (!isUnreadable(cause) || badBlocks.add(block).size > badBlocksMax) throw cause;
+        if (!isUnreadable(cause)) throw cause;
+        badBlocks.add(block);
+        if (badBlocks.size > badBlocksMax) throw cause;
       }
       if (badBlocks.has(block)) piece.fill(0);
     }

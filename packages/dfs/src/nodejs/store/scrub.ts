@@ -1,3 +1,9 @@
+// Scrubbing: reads all blobs of a store and verifies their checksums, so that silent corruption of the disk is found
+// while other servers still have a good replica. A blob is the content of one file version. It has a SHA-256, and a CRC
+// for each "frame" of 1 MiB.
+//
+// The scrubber of @grp/dfs-server calls `scrub` periodically. A scrub only reports corrupt blobs, and does not repair
+// them.
 import { createHash } from 'node:crypto';
 import { setTimeout as pause } from 'node:timers/promises';
 import { freeMemory, GrpError, type OpenOptions } from '@grp/core';
@@ -7,7 +13,11 @@ import type { BlobReader } from './blob-reader.ts';
 import type { BlobStore } from './blob-store.ts';
 import { frameBytes } from './config.ts';
 
-/** Reads a whole blob, compares each frame with its CRC, and returns the SHA-256. @throws GrpError DFS_BLOB_DAMAGED */
+/**
+ * Reads a whole blob, checks each frame against its CRC, and returns the SHA-256 of the content in hex.
+ * @param pace is awaited after each frame, so that the caller can limit the rate of reading
+ * @throws GrpError DFS_BLOB_DAMAGED
+ */
 export async function deepDigest(
   reader: BlobReader,
   pace: (bytes: number) => Promise<void> = async () => {},
@@ -28,7 +38,7 @@ export async function deepDigest(
 
 /** Options of `scrub`. */
 export interface ScrubOptions extends Pick<OpenOptions, 'onError'> {
-  /** How many bytes are read per second (default 20 MiB). Clients should not notice it. */
+  /** The maximum rate of reading (default 20 MiB per second). Keep it low enough not to slow down clients. */
   readonly bytesPerSecond?: number;
   /** Called for each corrupt blob. */
   readonly onDamaged: (blob: string) => void;
@@ -42,7 +52,7 @@ const scrubChecks: OptionChecks<ScrubOptions> = {
   signal: is.signal,
 };
 
-/** The result of reading a store once. */
+/** How many blobs and bytes a call of `scrub` has checked, and how many of the blobs were corrupt. */
 export interface ScrubReport {
   readonly blobs: number;
   readonly bytes: number;
@@ -54,8 +64,10 @@ const pageBlobs = 1_000;
 const pauseMsMax = 60_000;
 
 /**
- * Reads every blob of a store once, slowly, and compares it with its CRCs and its SHA-256. Resolves early when aborted.
- * Each call begins with the first blob, so a pass that is always interrupted never reaches the last ones.
+ * Reads every blob of a store once, at a limited rate, and checks it against its CRCs and its SHA-256. If `signal` is
+ * aborted, it resolves early with the counts so far.
+ *
+ * Each call starts at the first blob, so if scrubs are always interrupted, the last blobs are never checked.
  */
 export async function scrub(store: BlobStore, given: ScrubOptions): Promise<ScrubReport> {
   checkValue('scrub', 'store', store, isStore);
@@ -66,16 +78,17 @@ export async function scrub(store: BlobStore, given: ScrubOptions): Promise<Scru
   const startedAt = performance.now();
   const pace = async (bytes: number): Promise<void> => {
     report.bytes += bytes;
-    const dueMs = startedAt + (report.bytes / bytesPerSecond) * 1_000 - performance.now();
-    if (dueMs > 1) await pause(Math.min(dueMs, pauseMsMax), undefined, { signal, ref: false }).catch(() => {});
+    const aheadMs = startedAt + (report.bytes / bytesPerSecond) * 1_000 - performance.now();
+    if (aheadMs > 1) await pause(Math.min(aheadMs, pauseMsMax), undefined, { signal, ref: false }).catch(() => {});
   };
+  // A file that was deleted while it was open still reads correctly, so the checksums would not reveal the loss.
   await store.checkFiles();
   for (let after = ''; ;) {
     const page = store.list(pageBlobs, after);
     for (const { blob } of page) {
       if (signal?.aborted === true) return report;
       const isGood = await isIntact(store, blob, pace);
-      if (isGood === undefined) continue; // removed meanwhile
+      if (isGood === undefined) continue;
       report.blobs++;
       if (isGood) continue;
       report.damaged++;
@@ -87,6 +100,7 @@ export async function scrub(store: BlobStore, given: ScrubOptions): Promise<Scru
   }
 }
 
+/** Returns whether the blob matches its checksums, or undefined if it has been removed since it was listed. */
 async function isIntact(
   store: BlobStore,
   blob: string,

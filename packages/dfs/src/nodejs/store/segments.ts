@@ -1,3 +1,14 @@
+// The write path of the blob store, and the state that the store's parts share.
+//
+// The store is log-structured. To store or remove a blob (the content of one file version), it appends a record to a
+// file called a "segment". When a segment is full, it is "sealed": it gets a final record that lists all the others,
+// and nothing more is appended. compaction.ts later copies the live records out of a segment that is mostly garbage,
+// and deletes it. record.ts describes the format, and recovery.ts reads it at startup.
+//
+// - `StoreState` is shared by the store, its readers and writers, and compaction. It also handles disk failures.
+// - `Segments` tracks how much of each segment is live, and caches the open files.
+// - A `Lane` is a series of segments. It appends to one at a time, and moves on to a new one when that is full.
+// - A `SegmentWriter` appends to one segment, and batches records so that they share a write and an fsync.
 import { crc32 } from 'node:zlib';
 import { invariant, unlessMissing, type Logger } from '@grp/core';
 import { dfsError } from '../../errors.ts';
@@ -23,15 +34,14 @@ import {
 } from './record.ts';
 
 /**
- * The two logs of a store. `small` has small content, removals, and the records of large files. `bulk` has larger
- * content.
+ * The two lanes of a store. `small` takes blobs of up to `smallBlobBytesMax`, removals, and the records that refer to
+ * the files of large blobs. `bulk` takes the remaining blobs, and aligns them for direct I/O.
  */
 export interface Lanes {
   readonly small: Lane;
   readonly bulk: Lane;
 }
 
-/** The state of one store. */
 export class StoreState {
   readonly folder: StoreFolder;
   readonly config: StoreConfig;
@@ -39,19 +49,19 @@ export class StoreState {
   readonly index = new BlobIndex();
   readonly segments: Segments;
   readonly space: FreeSpace;
-  /** Replaced when the store is wiped. */
+  /** Undefined until recovery has finished, while the store is being wiped, and after it is closed. */
   lanes: Lanes | undefined;
-  /** Counts wipes. A write that started before a wipe must not finish after it. */
+  /** Incremented by each wipe, so that a write that started before a wipe cannot finish after it. */
   generation = 0;
-  /** The last sequence of a record. */
+  /** The latest sequence number given to a record. Of a blob's records, the one with the highest sequence wins. */
   sequence = 0;
-  /** The last number of a segment or a large file. */
+  /** The latest number given to a segment or to the file of a large blob. */
   number = 0;
   failure: Error | undefined;
   onFailed: (error: Error) => void = () => {};
   /** Called when nothing more is appended to a segment. */
   onSealed: () => void = () => {};
-  /** The last change of each blob that has one in progress. */
+  /** For each blob that is being changed, the last change in its queue. See `inTurn`. */
   readonly #changes = new Map<string, Promise<unknown>>();
 
   constructor(folder: StoreFolder, config: StoreConfig, logger: Logger) {
@@ -67,14 +77,20 @@ export class StoreState {
     return this.space.diskFreeBytes;
   }
 
-  /** @throws GrpError DFS_STORE_FAILED, DFS_STORE_CLOSED */
+  /**
+   * Returns the lanes. It opens nothing, and is also called just to check that the store is usable.
+   * @throws GrpError DFS_STORE_FAILED, DFS_STORE_CLOSED
+   */
   openLanes(): Lanes {
     if (this.failure !== undefined) throw this.failure;
     if (this.lanes === undefined) throw storeError('DFS_STORE_CLOSED', { context: { folder: this.folder.path } });
     return this.lanes;
   }
 
-  /** The error for the caller. Unless the disk is full or a resource is missing, the store stops. */
+  /**
+   * Converts a system error into the error that the store's caller gets. A full disk and a temporary shortage, such as
+   * of file descriptors, fail only that call. Any other error also stops the store, through `fail`.
+   */
   told(cause: unknown): Error {
     if (this.failure !== undefined) return this.failure;
     if (isFull(cause)) return dfsError('DFS_DISK_FULL', { context: { folder: this.folder.path }, cause });
@@ -82,9 +98,12 @@ export class StoreState {
   }
 
   /**
-   * The disk has failed, so nothing is written or acknowledged any more. After a failed fsync, the page cache can hold
-   * bytes that count as written but are not on disk, and the next start would trust them. So a marker file names the
-   * unsealed segments, which the next start writes again.
+   * Stops the store because its disk has failed. Nothing is written or acknowledged afterwards. Returns the error to
+   * throw.
+   *
+   * After a failed fsync, the page cache can hold bytes that the kernel considers written but that are not on disk, and
+   * recovery would trust them. So this tries to leave a marker file that names the unsealed segments, which recovery
+   * then writes again.
    */
   fail(cause: unknown): Error {
     if (this.failure !== undefined) return this.failure;
@@ -106,11 +125,12 @@ export class StoreState {
   }
 
   /**
-   * Runs the changes of one blob one after the other.
+   * Runs `change` after all earlier changes of the same blob have finished.
    *
-   * Invariant: the index has all earlier records of a blob when the next one gets its sequence. This matters because a
-   * start takes the record with the highest sequence. Example: write 7 waits for its fsync, and the index still has
-   * write 3. A removal of write 3 would now get the sequence 8, and so remove write 7 as well.
+   * Invariant: the index reflects all earlier records of a blob when the next one gets its sequence. This matters
+   * because recovery keeps the record with the highest sequence. For example, suppose that write 7 is waiting for its
+   * fsync, and the index still has write 3. A removal meant for write 3 would get sequence 8, and so remove write 7 as
+   * well.
    */
   async inTurn<Result>(blob: string, change: () => Promise<Result>): Promise<Result> {
     const changing = this.#changes.get(blob)?.then(change, change) ?? change();
@@ -123,9 +143,9 @@ export class StoreState {
   }
 
   /**
-   * Appends a removal record for a blob. It names the segment with the blob's record, and is needed as long as that
-   * segment exists. While blobs are written, call it `inTurn`.
-   * @throws the error of the system
+   * Appends a removal record for a blob. If the blob may be written concurrently, call this inside `inTurn`.
+   * @param of the segment with the blob's record. The removal record is needed for as long as that segment exists.
+   * @throws a system error, which the caller converts with `told`
    */
   async appendRemoval({ blob, epoch }: Pick<RecordHeader, 'blob' | 'epoch'>, of: number): Promise<void> {
     const removal = { kind: recordKinds.removed, sequence: ++this.sequence, blob, epoch, of };
@@ -134,27 +154,31 @@ export class StoreState {
   }
 }
 
-/** The most open files. If there are more, the one that was not used for longest is closed. */
+/** How many segment files are kept open. Beyond that, the least recently used ones are closed. */
 const openMax = 256;
 
-/** The state of one segment. */
 export interface Segment {
   readonly name: SegmentName;
+  /** True once nothing more will be appended. After a crash or on a full disk, the file may still lack its seal. */
   isSealed: boolean;
-  /** Its file was deleted or replaced while it was open, so its records must be copied. */
+  /**
+   * True if something else deleted or replaced the file while it was open. Its records can then be read only through
+   * the open descriptor, so compaction must copy them before a restart.
+   */
   isLost?: boolean;
   /** The size of all records. */
   totalBytes: number;
-  /** The size of the records of existing blobs. */
+  /** The size of the records that the index points to. */
   liveBytes: number;
-  /** The size of removal records for blobs of other segments. */
+  /** The size of the removal records. They are not live, but may be needed as long as older segments exist. */
   removalBytes: number;
 }
 
-/** The segments of a store, and their files while they are open. */
+/** The segments of a store by number, and a cache of their open files. */
 class Segments {
   readonly #folder: StoreFolder;
   readonly #known = new Map<number, Segment>();
+  /** The open files, least recently used first. */
   readonly #open = new Map<number, Promise<StoreFile>>();
 
   constructor(folder: StoreFolder) {
@@ -176,7 +200,7 @@ class Segments {
     return segment;
   }
 
-  /** Changes the sizes of a segment, if it still exists. */
+  /** Adds these amounts, which may be negative, to the sizes of a segment. Does nothing if the segment is gone. */
   account(number: number, { total = 0, live = 0, removal = 0 }): void {
     const segment = this.#known.get(number);
     if (segment === undefined) return;
@@ -186,7 +210,10 @@ class Segments {
     invariant(segment.liveBytes >= 0, 'a record becomes garbage once');
   }
 
-  /** Reads from a segment, which stays readable until then, even if it is removed. @throws what the system says */
+  /**
+   * Runs `action` on a segment's file. The file stays open until the action ends, even if the segment is removed.
+   * @throws a system error
+   */
   async use<Result>(number: number, action: (file: StoreFile) => Promise<Result>): Promise<Result> {
     const file = await this.retain(number);
     try {
@@ -196,16 +223,18 @@ class Segments {
     }
   }
 
-  /** The file of a segment, which stays open until it is released. */
+  /** Returns a segment's file, which stays open until the caller calls its `release`. */
   retain(number: number): Promise<StoreFile> {
-    // Retained in the same turn as the lookup, so that nothing can close the file in between.
-    return this.#file(number).then((file) => {
+    // Register the callback synchronously, so that it runs before that of any later `#close` of this file.
+    return this.#getOrOpen(number).then((file) => {
       file.retain();
       return file;
     });
   }
 
-  /** Marks the segments whose open file was deleted or replaced, and returns the newly found ones. */
+  /**
+   * Sets `isLost` on the segments whose open file was deleted or replaced. Returns those that were not marked before.
+   */
   async findLost(): Promise<readonly Segment[]> {
     const found: Segment[] = [];
     for (const [number, opening] of new Map(this.#open)) {
@@ -219,7 +248,10 @@ class Segments {
     return found;
   }
 
-  /** Closes the file of a lost segment, so that readers open whatever has its name now. */
+  /**
+   * Stops trying to rescue a lost segment, after compaction could not copy all its blobs. Closes the file, so that
+   * readers open whichever file has its name now.
+   */
   giveUp(segment: Segment): void {
     if (segment.isLost === true) this.#close(segment.name.number);
     segment.isLost = false;
@@ -238,7 +270,7 @@ class Segments {
     for (const number of this.#open.keys()) this.#close(number);
   }
 
-  #file(number: number): Promise<StoreFile> {
+  #getOrOpen(number: number): Promise<StoreFile> {
     let opening = this.#open.get(number);
     if (opening === undefined) {
       const segment = this.#known.get(number);
@@ -246,10 +278,11 @@ class Segments {
       opening = this.#folder.open(formatSegmentName(segment.name), 'existing');
       opening.catch(() => this.#open.delete(number));
     } else this.#open.delete(number);
-    this.#open.set(number, opening); // the last of the map is the one used last
+    this.#open.set(number, opening); // Inserting it again marks it as the most recently used.
     for (const old of this.#open.size > openMax ? this.#open.keys() : []) {
       if (this.#open.size <= openMax) break;
       const { isSealed = true, isLost = false } = this.#known.get(old) ?? {};
+      // An unsealed file is still being written, and a lost file could not be opened again.
       if (isSealed && !isLost) this.#close(old);
     }
     return opening;
@@ -262,17 +295,22 @@ class Segments {
   }
 }
 
-/** Until a segment is sealed, 64 bytes of memory are needed for each of its records. */
+/** A segment is also full at this many records, because each takes 64 bytes of memory until the segment is sealed. */
 const recordsMax = 32_768;
-/** How full a segment is when the next one is created. */
+/** The next segment is created when the current one is this full, so that it is ready in time. */
 const prepareNextAt = 0.75;
 
-/** One log of records. It has a current segment, and prepares the next one when that is nearly full. */
+/**
+ * A series of segments with the same record layout. Records go to the current segment. When that is nearly full, the
+ * lane creates the next one in the background. When it is full, the lane switches over and seals the old one.
+ */
 export class Lane {
   readonly #state: StoreState;
   readonly #layout: RecordLayout;
   #current: SegmentWriter | undefined;
+  /** The creation of the next segment, once it has begun. */
   #next: Promise<SegmentWriter> | undefined;
+  /** The result of `#next`, once it has resolved. */
   #ready: SegmentWriter | undefined;
   readonly #sealing = new Set<Promise<void>>();
 
@@ -287,8 +325,9 @@ export class Lane {
   }
 
   /**
-   * Resolves when the record is on disk. `buffers`: the buffers of the payload, with one frame in each.
-   * @throws the error of the system
+   * Appends a record, and resolves with its location once it is on disk.
+   * @param buffers the aligned buffers that contain `payload`, with one frame (1 MiB) in each. They allow direct I/O.
+   * @throws a system error, or DFS_STORE_FAILED
    */
   async append(
     header: RecordHeader,
@@ -306,7 +345,7 @@ export class Lane {
     return { segment: writer.number, offset, recordBytes: size };
   }
 
-  /** Resolves when all records are on disk and the current segment is sealed. */
+  /** Seals the lane's segments, after their pending records are on disk. */
   async close(): Promise<void> {
     const next = await this.#next?.catch(() => undefined);
     if (this.#current !== undefined) await this.#seal(this.#current);
@@ -318,31 +357,35 @@ export class Lane {
     return this.#current?.number === segment;
   }
 
-  /** Continues in a new segment if its own are lost, and seals these. @throws the error of the system */
+  /** Calls `leave` for the segments whose file was deleted or replaced. */
   async leaveLost(): Promise<void> {
     await this.leave(({ isLost }) => isLost === true);
   }
 
-  /** Seals those of its segments that match, and continues in a new one. @throws the error of the system */
+  /**
+   * Switches to new segments until neither the current nor the prepared one matches. Resolves when the old ones are
+   * sealed, so that compaction can rewrite them.
+   * @throws a system error
+   */
   async leave(matches: (segment: Segment) => boolean): Promise<void> {
-    const isLeft = (writer: SegmentWriter | undefined): boolean => {
+    const mustLeave = (writer: SegmentWriter | undefined): boolean => {
       const segment = writer && this.#state.segments.get(writer.number);
       return segment !== undefined && matches(segment);
     };
-    // The prepared segment may be lost, too.
-    while (isLeft(this.#current) || isLeft(this.#ready)) {
+    while (mustLeave(this.#current) || mustLeave(this.#ready)) {
       this.#prepareNext();
       const next = await this.#next;
-      if (next !== undefined && next === this.#ready) this.#continueIn(next);
+      if (next !== undefined && next === this.#ready) this.#switchTo(next);
     }
     await Promise.all(this.#sealing);
   }
 
-  /** Rejects all waiting records. */
+  /** Rejects the records that are waiting in the current segment. */
   fail(error: unknown): void {
     this.#current?.fail(error);
   }
 
+  /** Returns the writer for a record of this size. Prepares or switches to the next segment if that is due. */
   #writerFor(bytes: number): SegmentWriter {
     const { smallSegmentBytes, bulkSegmentBytes } = this.#state.config;
     const segmentBytes = this.#layout === 'packed' ? smallSegmentBytes : bulkSegmentBytes;
@@ -350,11 +393,11 @@ export class Lane {
     const fullness = Math.max((writer.tail + bytes) / segmentBytes, writer.entries.count / recordsMax);
     if (fullness > prepareNextAt) this.#prepareNext();
     // If the next segment is not ready, this one grows beyond its size, so that no writer has to wait.
-    if (fullness > 1 && this.#ready !== undefined) this.#continueIn(this.#ready);
+    if (fullness > 1 && this.#ready !== undefined) this.#switchTo(this.#ready);
     return this.#current as SegmentWriter;
   }
 
-  #continueIn(next: SegmentWriter): void {
+  #switchTo(next: SegmentWriter): void {
     const sealing = this.#seal(this.#current as SegmentWriter);
     this.#current = next;
     this.#ready = undefined;
@@ -368,8 +411,13 @@ export class Lane {
     const next = this.#create();
     this.#next = next;
     next.then(
-      (writer) => (this.#ready = writer),
-      () => (this.#next = undefined), // the disk is full, so the current segment grows
+      (writer) => {
+        this.#ready = writer;
+      },
+      () => {
+        // For example, the disk is full. The current segment keeps growing, and the next append tries again.
+        this.#next = undefined;
+      },
     );
   }
 
@@ -388,7 +436,7 @@ export class Lane {
     try {
       await writer.seal(++this.#state.sequence);
     } catch (cause) {
-      // If the disk is full, the file gets no seal. A compaction or the next start then reads all of it.
+      // On a full disk, the file stays without a seal. Compaction and recovery then have to scan all of it.
       if (!isFull(cause)) return void this.#state.fail(cause);
     }
 
@@ -402,31 +450,42 @@ export class Lane {
 
 const zeros = new Uint8Array(262_144);
 
+/** An encoded record that is waiting to be written or synced. */
 interface Item {
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
   readonly offset: number;
-  /** The parts start and end at block boundaries, in memory and in the file. */
+  /** Whether the parts start and end at block boundaries, in memory and in the file, as direct I/O requires. */
   readonly isAligned: boolean;
   readonly done: (error?: unknown) => void;
 }
 
 /**
- * Appends records to one file. Records that arrive in one turn of the event loop, or during the previous sync, are
- * written and synced together (group commit: DeWitt et al. 1984 §2.3).
+ * Appends records to one segment. Records that arrive in the same turn of the event loop, or during the previous write,
+ * are written and synced together (group commit: DeWitt et al. 1984 §2.3).
+ *
+ * A record gets its offset immediately, and waits in `#pending`. Where the file supports it, a single synchronous write
+ * (O_DSYNC) makes a batch durable. Otherwise, the batch is written normally, and waits in `#written` for an fsync.
+ *
+ * In the packed layout, the writer also fills the file with zeros ahead of the records, because a sync is faster if it
+ * does not have to store a new file size.
  */
 class SegmentWriter {
   readonly number: number;
   readonly entries = new SealTable();
   readonly #state: StoreState;
   readonly #layout: RecordLayout;
-  /** Starts the CRC of each header. */
+  /** Seeds the CRC of each header. See `encodeHeader`. */
   readonly #salt: number;
   readonly #file: StoreFile;
   /** The offset of the next record. */
   tail = 0;
+  /** The offset up to which the file has been filled with zeros. */
   #zeroedTo = 0;
-  /** Zeros that are being written, from this offset on. Records must not be written there before this has ended. */
+  /**
+   * The write of zeros that is in flight. A batch that reaches past `from` must wait for it, or the zeros could
+   * overwrite the records.
+   */
   #zeroing: { readonly from: number; readonly done: Promise<void> } | undefined;
   #pending: Item[] = [];
   #written: Item[] = [];
@@ -444,14 +503,14 @@ class SegmentWriter {
     this.#file = file;
   }
 
-  /** Only segments for small records are filled with zeros in advance. */
+  /** How far ahead of the records the file is filled with zeros. */
   get #aheadBytes(): number {
     return this.#layout === 'packed' ? this.#state.config.aheadBytes : 0;
   }
 
-  /** Writes the first zeros in advance. */
+  /** Writes the first zeros, before the segment takes records. */
   async prepare(): Promise<void> {
-    if (this.#aheadBytes > 0) await this.#zero(this.#aheadBytes);
+    if (this.#aheadBytes > 0) await this.#writeZeros(this.#aheadBytes);
   }
 
   /** Adds a record. Returns its offset, and a promise that resolves when it is on disk. */
@@ -475,7 +534,7 @@ class SegmentWriter {
     return { offset, durable };
   }
 
-  /** Writes the seal as the last record, after all others are on disk. */
+  /** Waits until all records are on disk, and then appends the seal and the trailer that points to it. */
   async seal(sequence: number): Promise<void> {
     await this.idle();
     this.#file.closeDirect();
@@ -487,6 +546,7 @@ class SegmentWriter {
     const end = align(exact, 8);
     const trailer = encodeTrailer(offset);
     await this.#file.write([header, index, zeros.subarray(0, end - exact), trailer], offset);
+    // Cut off the unused zeros, because recovery looks for the trailer at the very end of the file.
     await this.#file.truncate(offset + end + trailer.length);
     await this.#file.sync();
   }
@@ -498,13 +558,13 @@ class SegmentWriter {
     }
   }
 
-  /** Rejects all waiting records. Nothing more is written. */
+  /** Rejects the records that are waiting for a write or an fsync. */
   fail(error: unknown): void {
     const items = [...this.#pending, ...this.#written];
     this.#pending = [];
     this.#written = [];
     for (const { done } of items) done(error);
-    this.#settle();
+    this.#wakeIdleWaiters();
   }
 
   #schedule(): void {
@@ -537,7 +597,7 @@ class SegmentWriter {
         this.#written.push(...batch);
       }
     } catch (cause) {
-      // The records after it fail as well, because a gap would look like the end of the segment.
+      // The pending records fail as well. Their offsets lie after the failed batch, so writing them would leave a gap.
       const lost = [...batch, ...this.#pending];
       this.#pending = [];
       this.tail = first.offset;
@@ -546,10 +606,11 @@ class SegmentWriter {
     this.#isWriting = false;
     if (this.#pending.length > 0) this.#schedule();
     void this.#sync();
-    this.#writeAhead();
-    this.#settle();
+    this.#zeroAhead();
+    this.#wakeIdleWaiters();
   }
 
+  /** Takes as many pending records as fit into `batchBytesMax`, but at least one. */
   #takeBatch(): Item[] {
     let bytes = 0;
     let count = 0;
@@ -561,6 +622,7 @@ class SegmentWriter {
     return this.#pending.splice(0, count);
   }
 
+  /** Syncs the file until `#written` is empty, one fsync at a time. A failed fsync stops the whole store. */
   async #sync(): Promise<void> {
     if (this.#isSyncing) return;
     this.#isSyncing = true;
@@ -577,25 +639,25 @@ class SegmentWriter {
       for (const { done } of batch) done();
     }
     this.#isSyncing = false;
-    this.#settle();
+    this.#wakeIdleWaiters();
   }
 
-  /** Writes zeros after the last record, because a sync is faster if the file does not grow. */
-  #writeAhead(): void {
+  /** Writes more zeros in the background, once no more than half of `#aheadBytes` is left after the last record. */
+  #zeroAhead(): void {
     const aheadBytes = this.#aheadBytes;
     if (aheadBytes === 0 || this.#isZeroing || this.tail + aheadBytes / 2 < this.#zeroedTo) return;
     this.#isZeroing = true;
-    void this.#zero(this.tail + aheadBytes).finally(() => {
+    void this.#writeZeros(this.tail + aheadBytes).finally(() => {
       this.#isZeroing = false;
-      this.#settle();
+      this.#wakeIdleWaiters();
     });
   }
 
-  async #zero(to: number): Promise<void> {
+  async #writeZeros(to: number): Promise<void> {
     try {
       let at = Math.max(this.#zeroedTo, this.tail);
       while (at < to) {
-        // Records may have been written meanwhile. They must not be overwritten with zeros.
+        // Skip the space that records have taken in the meantime, so that they are not overwritten.
         at = Math.max(at, this.tail);
         const count = Math.min(zeros.length, to - at);
         if (count <= 0) break;
@@ -606,25 +668,27 @@ class SegmentWriter {
       }
       this.#zeroedTo = Math.max(this.#zeroedTo, at);
     } catch {
-      // The disk is full. The next record reports it.
+      // The zeros are only an optimization. If the disk is full, the write of a record will report that.
     }
     this.#zeroing = undefined;
-    // Uses the queue of the records' syncs. Of two concurrent fsyncs, only one would report a failure, and the other
-    // would seem to have succeeded.
+    // Sync the zeros by queueing an empty item, instead of calling fsync here. Of two concurrent fsyncs, only one would
+    // report a failure, and the other would seem to have succeeded.
     await new Promise<unknown>((done) => {
       this.#written.push({ parts: [], bytes: 0, offset: 0, isAligned: false, done });
       void this.#sync();
     });
   }
 
-  #settle(): void {
+  #wakeIdleWaiters(): void {
     const waiting = this.#whenIdle;
     this.#whenIdle = [];
     for (const resolve of waiting) resolve();
   }
 }
 
-/** A record with the padding of its layout. */
+/**
+ * Returns the parts of a record to write, with the padding that its layout needs. `bytes` is the record's total size.
+ */
 function padded(header: Buffer, payload: readonly Uint8Array[], layout: RecordLayout, bytes: number): Uint8Array[] {
   const gap = layout === 'packed' ? 0 : align(header.length, blockBytes) - header.length;
   const rest = bytes - gap - header.length - payload.reduce((sum, part) => sum + part.length, 0);
@@ -632,7 +696,10 @@ function padded(header: Buffer, payload: readonly Uint8Array[], layout: RecordLa
   return parts.filter(({ length }) => length > 0);
 }
 
-/** A record whose content is in buffers, one frame in each. The padding is written into the buffers. */
+/**
+ * Like `padded`, for direct I/O. To avoid copying the content, it writes the header into the spare block at the start
+ * of the first buffer, and the padding after the content of the last buffer.
+ */
 function inBlocks(header: Buffer, buffers: readonly FrameBuffer[], payloadBytes: number): readonly Uint8Array[] {
   return buffers.map(({ head, content, all }, index) => {
     const bytes = Math.min(frameBytes, payloadBytes - index * frameBytes);
