@@ -137,7 +137,7 @@ const movingHint =
 type Signal = AbortSignal | undefined;
 
 /**
- * Stores and reads files. Unless a method says otherwise, it fails with DFS_REQUEST_INVALID if an option is invalid,
+ * Stores and reads files. Unless documented otherwise, a call fails with DFS_REQUEST_INVALID if an option is invalid,
  * with DFS_ABORTED if its `signal` aborts, and with DFS_TIMEOUT after its `timeoutMs`.
  */
 export class DfsClient implements Closable, Listenable<DfsClientEvent> {
@@ -219,7 +219,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
    * version of a file. Resolves when the version is committed, with a majority of its replicas on disk. Readers do not
    * see the version before it is committed.
    *
-   * Bytes of more than 64 KiB are not copied, so do not change them until the put has ended. A stream that has already
+   * A buffer of more than 64 KiB is not copied, so do not change it until the put has ended. A stream that has already
    * been read is refused. If the put fails, its stream stays open and paused. The exception is a Node.js stream whose
    * put is aborted through `signal`: it is destroyed, unless it is the request of an HTTP server.
    * @throws GrpError DFS_NAME_INVALID, DFS_CONFLICT, DFS_NO_SERVERS, DFS_NO_QUORUM, DFS_META_UNREACHABLE, DFS_FULL,
@@ -296,7 +296,7 @@ export class DfsClient implements Closable, Listenable<DfsClientEvent> {
     return { name, ...done, replicas: holders };
   }
 
-  /** Returns the content to send inline, or undefined if it is too large or the leader has recently refused that. */
+  /** Returns the content to send inline, or undefined if it is too large or inline puts are paused after a refusal. */
   #inlineOf(bytes: Uint8Array | undefined): { readonly content: Uint8Array; readonly sha256: string } | undefined {
     if (bytes === undefined || bytes.length > inlineBytesMax) return undefined;
     if (this.#context.clock.now() < this.#inlinePausedUntil) return undefined;

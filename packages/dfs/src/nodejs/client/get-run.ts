@@ -1,10 +1,10 @@
-// Does the I/O of one get. `GetMachine` (client/get-machine.ts) decides what to look up, which server to read from and
-// when to give up. `GetRun` performs these effects, feeds the results back, and pushes the content into a stream for
-// the "consumer". `DfsClient` creates a run for each `get`, and for each `read` that finds no shortcut.
+// Does the I/O of one get. `GetMachine` (src/client/get-machine.ts) decides what to look up, which server to read from
+// and when to give up. `GetRun` performs the machine's effects, feeds the results back, and pushes the content into a
+// stream for the consumer. `DfsClient` creates a run for each `get`, and for each `read` that finds no shortcut.
 //
 // The run itself is responsible for three things:
-// - Backpressure. A server sends one window of content in frames of 1 MiB, and then only as much as it is given
-//   "credit" for. The run withholds credit while the stream's buffer is full.
+// - Backpressure. A server sends content in frames of 1 MiB. After the first "window" (`windowBytes`), it sends only as
+//   much as it is given "credit" for. The run withholds credit while the stream's buffer is full.
 // - Deletions during the get. It asks the servers to keep the content of a long or slow get (see keep-blobs.ts).
 // - Files that are stored in parts. It reads each part with a nested `GetRun` (see parts.ts).
 import { createHash, hash, type Hash } from 'node:crypto';
@@ -200,7 +200,7 @@ export class GetRun {
     void keepBlobs(this.#context, [found], this.#over.signal);
   }
 
-  /** Passes the content of a file in parts to the consumer. Stops if the stream ends or is destroyed. */
+  /** Passes the content of a multipart file to the consumer. Stops if the stream ends or is destroyed. */
   async #supplyParts(found: GetFound): Promise<void> {
     this.#over?.abort();
     this.#over = new AbortController();

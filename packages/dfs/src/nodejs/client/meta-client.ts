@@ -1,15 +1,15 @@
 // Sends a client's requests to the metadata service, the replicated log that holds names and versions. `DfsClient` and
 // its puts and gets share one `MetaClient`.
 //
-// A request goes to the presumed leader first. If that node refuses, fails or is slow, `callServers` from @grp/core
-// tries the other nodes, possibly while the first attempt is still in flight. An attempt that gets no usable reply ends
-// in a `Setback`. There are three ways to send a request:
-// - `ask` returns the first reply, or undefined after `requestMs`.
+// A request goes first to the presumed leader, or to the node in this process if there is one. If that node refuses,
+// fails or is slow, `callServers` from @grp/core tries the other nodes, possibly while the first attempt is still in
+// flight. An attempt that gets no usable reply ends in a `Setback`. There are three ways to send a request:
+// - `ask` returns the first usable reply, or undefined after `requestMs`.
 // - `askWhileMoving` waits longer if bytes are still moving on a slow link. Puts and gets use it.
 // - `expect` also retries after transient failures, and turns final failures into errors.
 //
 // Repeating a write is safe, because the store recognizes its request id. The store remembers only recent ids, so a
-// removal or small put also carries a log position from before its first attempt. See client/positions.ts.
+// removal or small put also carries a log position from before its first attempt. See src/client/positions.ts.
 import {
   callServers,
   FailoverBackoff,

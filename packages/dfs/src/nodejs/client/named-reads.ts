@@ -22,12 +22,15 @@ import type { ClientContext, MetaClient } from './meta-client.ts';
 
 /** The limit on concurrent named reads, each of which needs its own connection. Further reads use a normal get. */
 const runningMax = 8;
-/** After a server has failed, or has not sent a file of a suitable size, the shortcut is skipped for this long. */
+/**
+ * After a named read has ended without content, the shortcut is skipped for this long. This does not apply if the file
+ * did not exist or had an unsuitable size, because the server is then not the cause.
+ */
 const pauseMs = 1_000;
 /** The other holders take turns checking their replicas (see `#checkAnother`). Each turn lasts this long. */
 const checkTurnMs = 10_000;
 
-/** A read that asks for the lookup and the file at once. */
+/** A read that asks for the lookup and the file in a single request. */
 interface NamedRead {
   readonly lookup: RequestOf<'lookup'>;
   /** Whether to verify the SHA-256 in addition to the frame's CRC. */

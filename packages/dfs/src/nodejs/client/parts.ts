@@ -1,4 +1,4 @@
-// Reads a file that is stored in parts, such as the result of an S3 multipart upload. Each part is a file of its own.
+// Reads a multipart file, such as the result of an S3 multipart upload. Each part is stored as a file of its own.
 // The parts' names share a prefix, and the content is their concatenation in the order of their names.
 //
 // `GetRun` calls `readParts` when a lookup has found such a version. It lists the parts that overlap the requested
@@ -90,7 +90,7 @@ export interface PartsOptions {
 }
 
 /**
- * Yields the content of a range of a file in parts. If the range is long or spans several parts, it first asks the
+ * Yields the content of a range of a multipart file. If the range is long or spans several parts, it first asks the
  * servers to keep those parts readable until `signal` aborts.
  * @param open starts the get of one part
  * @throws GrpError DFS_NOT_FOUND if the version was deleted, and the errors of the parts' gets
@@ -122,7 +122,8 @@ export async function* readParts(
     // Read a short last part right now. So far it may exist only in the metadata log, where no file server can keep it.
     const short = (pieces.at(-1)?.manifest.bytes ?? Infinity) <= inlineBytesMax ? gets.pop() : undefined;
     if (short !== undefined) tail = await open(short).toArray();
-    // The version may have been deleted before the servers began to keep its parts. If it still exists now, it was not.
+    // Rule out a race with a deletion. If the version still exists now, no server was told to delete a part before it
+    // began to keep that part.
     await meta.expect('found', { kind: 'lookup', name, version, readsParts: true }, signal);
   }
 

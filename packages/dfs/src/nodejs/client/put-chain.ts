@@ -1,6 +1,6 @@
-// Connects `ChainMachine` (client/chain-machine.ts) to the connections of one put. In a chain, the client sends a large
-// file only to the first server, and each server relays it to the next. `PutRun` reports what happens on its streams,
-// one per remote server, and this class links and unlinks them as the machine decides.
+// Runs `ChainMachine` (src/client/chain-machine.ts) for one put. In a chain, the client sends a large file only to the
+// first server, and each server relays it to the next. `PutRun` reports what happens on its streams, one per remote
+// server, and this class links and unlinks them as the machine decides.
 import { drive, type Driver } from '@grp/core';
 import { ChainMachine, type ChainEffect, type ChainInput } from '../../client/chain-machine.ts';
 import type { OutgoingPut } from '../net/outgoing-put.ts';

@@ -1,6 +1,6 @@
-// Does the I/O of one put. `PutMachine` (client/put-machine.ts) chooses the servers, decides how far the source may be
-// read, and commits the version. `PutRun` performs these effects and feeds the results back. `DfsClient.put` creates
-// one run per call.
+// Does the I/O of one put. `PutMachine` (src/client/put-machine.ts) decides which servers to use, how far the source
+// may be read, and when to commit the version. `PutRun` performs the machine's effects and feeds the results back.
+// `DfsClient.put` creates one run per call.
 //
 // The content comes from a `PutSource` in frames of 1 MiB, and is stored as a "blob" with a random id. The run copies
 // each frame once, computes its CRC, and writes it to one "stream" per server. For a large file, `PutChain` has the
@@ -262,7 +262,8 @@ export class PutRun {
   }
 
   /**
-   * Copies a frame and writes it to these streams. Sets `#isChanged` if its CRC differs from that at the put's start.
+   * Copies a frame and writes it to these streams. If its CRC shows that the program has changed it since the put
+   * began, sets `#isChanged` instead of writing it.
    */
   #send(streams: readonly Stream[], index: number, frame: SourceFrame): void {
     const keepsFrame = this.#firstFrames?.length === index;

@@ -7,8 +7,8 @@
 // Most of the code prevents a put from silently storing the wrong content:
 // - A stream that has already ended, or that a failed put has partly read, is refused.
 // - A stream may emit chunks or end while the put is still looking for servers. These events are saved for later.
-// - Memory is "lent" if the program may overwrite it. Lent chunks are copied before they have to wait, and changes to
-//   lent bytes are detected with CRCs.
+// - Memory is "lent" if the program may overwrite it. A lent chunk of a stream is copied unless it can be used
+//   immediately. A large lent buffer is not copied up front, so the put uses CRCs to detect changes to it.
 import { createHash, hash, type Hash } from 'node:crypto';
 import { Readable } from 'node:stream';
 import { crc32 } from 'node:zlib';
@@ -188,7 +188,7 @@ function bytesSource(content: Uint8Array, crcs: readonly number[] | undefined): 
       }
       if (isEnded || at < content.length) return;
       isEnded = true;
-      // Transferring an ArrayBuffer, for example to a worker, makes its length 0. That must not pass for the end.
+      // Transferring an ArrayBuffer, for example to a worker, sets its length to 0. Do not mistake that for the end.
       if (frames.length < (crcs?.length ?? 0) || at > content.length) {
         return events?.onFailed('its memory was transferred during the put');
       }
@@ -331,7 +331,7 @@ function frameCutter({ frees, isLent }: ChunkOwner, onFrame: SourceEvents['onFra
   let parts: Uint8Array[] = [];
   let bytes = 0;
   let isFirst = true;
-  /** A reusable buffer for those copies. The first frame does not use it, because most streams are much shorter. */
+  /** A reusable buffer for those copies. The first frame does not use it, because most streams are far below 1 MiB. */
   let memory: Uint8Array | undefined;
 
   const copyOf = (part: Uint8Array): Uint8Array => {

@@ -1,12 +1,11 @@
 // A client's cached "view": the list of file servers, with their state and free space. A put chooses its servers from
 // the view without asking the leader, and a get uses it to decide which server to read from.
 //
-// The view is refreshed in the background when a call finds it too old, when a commit shows that the servers have
-// changed, and periodically while the client is idle. Each refresh also tells `MetaClient` the nodes' current
-// addresses.
+// A call starts a background refresh if the view is too old, or if an earlier commit has shown that the servers have
+// changed. A timer does the same for an idle client. Each refresh also tells `MetaClient` the nodes' current addresses.
 //
-// A transfer notices a failed server before the metadata service does. So this class also remembers which servers have
-// recently failed or stalled for this client, and avoids them for a few seconds.
+// A transfer can notice a failed server before the metadata service does. So this class also remembers which servers
+// have recently failed or repeatedly stalled for this client, and avoids them for a few seconds.
 import { sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import type { FileServer, ServerId, ServerView } from '../../model.ts';
 import type { MetaClient } from './meta-client.ts';

@@ -62,8 +62,8 @@ export class WebChunks implements AsyncIterator<unknown> {
   }
 
   /**
-   * Locks the stream for good. The program still owns it, but a locked stream rejects `cancel`, so this overrides that
-   * method with one that goes through the reader.
+   * Locks the stream until `release`, which is called only if the put succeeds. The program still owns the stream, but
+   * a locked stream rejects `cancel`, so this overrides that method with one that goes through the reader.
    */
   #lock(): void {
     if (this.#stream.locked) return;

@@ -5,6 +5,7 @@
 // is much cheaper, but Node.js can request one only with a process-wide flag, which a library must not set. So this
 // class provokes one, by filling the rest of the young generation with arrays that it throws away. See
 // docs/adr/0030-the-lookup-brings-the-file.md.
+
 /** Other runtimes do not report their heap as Node.js does. */
 const isNode = !('bun' in process.versions || 'deno' in process.versions);
 const checkEveryBytes = 4_194_304;
