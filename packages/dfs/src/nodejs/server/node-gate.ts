@@ -1,14 +1,20 @@
+// Keeps a node's file store from talking to another cluster, such as a fork (a copy of the cluster) whose metadata
+// still has the original's addresses. Both sides of a connection say which cluster and store they belong to, and
+// net/cluster.ts compares them. This file supplies the node's side, and counts and logs the refused connections.
 import type { Logger } from '@grp/core';
 import type { ClusterGate, ClusterName } from '../net/cluster.ts';
 
-/** So many other clusters are named in the log, each once. */
+/** The most foreign clusters that are logged. Each is logged once. */
 const loggedMax = 64;
 
-/** Names the cluster and the store of this node on the connections of the file store, and counts those that are refused. */
+/** The `ClusterGate` that a node uses for all connections of its file store. */
 export class NodeGate implements ClusterGate {
   refusedCount = 0;
+  /** Returns this node's cluster, as it is sent to the other side. */
   readonly nameFor: () => ClusterName;
+  /** Returns the name of the store that this node's file server sends to clients. */
   readonly storeName: () => string;
+  /** Returns the store id that this node demands of the servers it calls, or undefined while the id is not final. */
   readonly ownStore: () => string | undefined;
   readonly #logger: Logger;
   readonly #logged = new Set<string>();
@@ -20,6 +26,7 @@ export class NodeGate implements ClusterGate {
     this.#logger = logger;
   }
 
+  /** Called when the other side has identified its cluster. `theirs` is undefined if it has named none. */
   onNamed(address: string, theirs: ClusterName | undefined, isRefused: boolean): void {
     if (!isRefused) return;
     this.refusedCount++;

@@ -1,3 +1,23 @@
+// Keeps a file server registered with the master, which runs on the leader of the metadata's replicated log.
+//
+//   server                            master
+//     join          ────────────────▶
+//                   ◀──────────────── joined (incarnation)
+//     hold-report   ────────────────▶                          one for each page of the server's blobs
+//                   ◀──────────────── unwanted (blobs to delete)
+//     heartbeat     ────────────────▶                          every second, also while the report runs
+//                   ◀──────────────── alive, or expelled
+//
+// The "incarnation" is the log position of the join. The server includes it in its acknowledgements, which are valid
+// only while it is current. The log forgets a server's replicas when the server joins, so the server then reports all
+// its blobs (contents of file versions). If the log has declared the server down, the master replies `expelled`, and
+// the server joins again.
+//
+// The server deletes only the blobs that the master names. It cannot know by itself whether other servers still have
+// their replicas, for example after a power failure.
+//
+// This file also reports corrupt replicas ("rot"), and announces the server's retirement, during which the master moves
+// its replicas to other servers. See rules 2 and 12 in PROTOCOL.md.
 import { plural, sleep, type Clock, type Logger, type Millis, type Random } from '@grp/core';
 import { sharedAbortController } from '@grp/core/compat';
 import type { MetaReply, MetaRequest } from '../../messages.ts';
@@ -5,79 +25,98 @@ import { blobIdFrom } from '../../model.ts';
 import type { BlobStore, StoredBlob } from '../store/blob-store.ts';
 import type { DamageWarning, UnnamedContent } from './unnamed-content.ts';
 
-/** The replicas that this server has found corrupt, also before its start. */
+/**
+ * The replicas that this server has found corrupt, including those found before a restart. Heartbeats repeat them, so
+ * that a new master learns of them. `CorruptReplicas` in @grp/dfs-server implements this.
+ */
 interface CorruptList {
+  /** The write of the list to disk, if one is in progress. */
   readonly saving: Promise<void> | undefined;
   add(blob: string): void;
   scrubbed(): void;
+  /** Drops the replicas that have since been deleted or replaced, and returns the remaining blob ids. */
   refresh(): readonly string[];
 }
 
-/** What a `Registration` runs on. */
+/** The settings and dependencies of a `Registration`. */
 export interface RegistrationOptions {
-  /** The node's name: that of the file server in the metadata. */
+  /** The node's name, which is also the file server's id in the metadata. */
   readonly node: string;
   /** The address for clients and other file servers. */
   readonly address: string;
   readonly zone: string;
   readonly store: BlobStore;
-  /** The digest of a blob in this node's replica of the metadata. */
+  /** Looks up a blob's SHA-256 in this node's replica of the metadata. */
   readonly sha256Of: (blob: string) => string | undefined;
-  /** Sends a request to the leader of the metadata. Never rejects. Undefined: no response. */
+  /**
+   * Sends a request to the leader of the metadata. Resolves with undefined if there is no response, and never rejects.
+   */
   readonly ask: (request: MetaRequest) => Promise<MetaReply | undefined>;
   readonly clock: Clock;
   readonly random: Random;
   readonly logger: Logger;
   readonly onJoined: () => void;
   readonly corrupt?: CorruptList;
+  /** Hides blobs from the reports if the master might delete them by mistake. */
   readonly unnamed?: UnnamedContent;
 }
 
-/** What servers of older releases cannot do. */
+/** Features that each heartbeat announces, because servers of older releases lack them. */
 const abilities = { storesInline: true, keepsDetails: true };
 const heartbeatMs = 1_000;
 const retryMs = 100;
 const retryMaxMs = 1_000;
-/** The node is not ready until it has joined. */
+/** The longest pause between attempts to join. It is short because the node is not ready until it has joined. */
 const joinRetryMaxMs = 250;
-/** A report of more blobs would keep the leader busy for too long. */
+/** The number of blobs in one page of a report. Larger pages would keep the leader busy for too long. */
 const pageBlobs = 1_000;
-/** A smaller blob has no file of its own, which could be missing. */
+/**
+ * The first report lists blobs up to this size without opening them. Such a blob normally has no file of its own that
+ * could have gone missing.
+ */
 const trustedBytesMax = 65_536;
 const removalsAtOnce = 64;
+/** Limits both the `rot-report`s in flight and the corrupt replicas that are counted for the warning. */
 const rotReportsMax = 1_000;
 const dayMs = 86_400_000;
 /**
- * Clients may send new content to a server for this long after it has begun to retire: two heartbeats until all nodes
- * know it, and 5 s until a client renews its view.
+ * Clients may send new content to a server for this long after it has begun to retire. It takes two heartbeats until
+ * all nodes know of the retirement, and 5 s until a client refreshes its list of servers.
  */
 const drainMs = 8_000;
-/** A new master hears of a server that retires with its next heartbeat. Until then, its responses do not name it. */
+/**
+ * How long another server is still treated as retiring after the master last said so. This bridges a change of leader:
+ * a new master learns of a retirement only from the retiring server's next heartbeat.
+ */
 const retiringKnownMs = 3 * heartbeatMs;
 
-/**
- * Registers a file server in the metadata. When it joins, the log gives it an incarnation, which it uses in
- * acknowledgements. It sends heartbeats. If the log declares it failed, it joins again. Then it reports the content that
- * it has, so that these replicas count again. It deletes only what the master tells it to: the server itself cannot
- * know whether the others still have their replicas, for example after a power failure.
- */
+/** Joins the file store, sends heartbeats and reports the stored blobs, from `start` until `stop`. */
 export class Registration {
   readonly #options: RegistrationOptions;
   readonly #stop = sharedAbortController();
-  readonly #rotten = new Set<string>();
-  /** All corrupt replicas since the start. The same one can be found several times until it is replaced. */
+  /** The blobs whose `rot-report` the master has not confirmed yet. */
+  readonly #rotInFlight = new Set<string>();
+  /**
+   * The replicas found corrupt since the process started. This is a set because the same replica can be found several
+   * times before it is replaced.
+   */
   readonly #damaged = new Set<string>();
   #lostFiles = 0;
+  /** When a corrupt replica or a lost file was last found. */
   #damagedAt: Millis = -Infinity;
   #incarnation = 0;
+  /** The latest log position that a reply to a join or a heartbeat has mentioned. */
   #epoch = 0;
-  /** The incarnation in which all content was reported. */
+  /** The last incarnation in which a report was completed. */
   #reportedIn = 0;
-  /** `idleBeats`: heartbeats in a row at which nothing was written. Undefined: this server does not retire. */
+  /**
+   * Set while this server is retiring. `idleBeats` counts the consecutive heartbeats at which no blob was being
+   * written.
+   */
   #retirement: { readonly since: Millis; idleBeats: number } | undefined;
-  /** When the master last named each server that retires. */
+  /** For each retiring server, when a reply to a heartbeat last listed it. */
   readonly #retiringAt = new Map<string, Millis>();
-  /** Since when the leader owes a response. */
+  /** When the first request since the leader's last response was sent. Undefined if there has been none. */
   #askedAt: Millis | undefined;
   /** How often the server has joined since the process started. */
   joinCount = 0;
@@ -87,12 +126,12 @@ export class Registration {
     this.#options = options;
   }
 
-  /** The current incarnation; 0: there is none, so acknowledgements do not count. */
+  /** The current incarnation, or 0 while the server is not joined. Acknowledgements with 0 are not valid. */
   get incarnation(): number {
     return this.#incarnation;
   }
 
-  /** The leader has not responded for longer than the time between two heartbeats. */
+  /** Whether requests have gone unanswered for longer than the interval between two heartbeats. */
   get isUnanswered(): boolean {
     return this.#askedAt !== undefined && this.#options.clock.now() - this.#askedAt > heartbeatMs;
   }
@@ -109,7 +148,7 @@ export class Registration {
     this.#incarnation = 0;
   }
 
-  /** Has the replicas of this server moved to others, or ends that. A restart ends it, too. */
+  /** Starts or cancels the retirement of this server. The retirement is not stored, so a restart also cancels it. */
   setRetiring(isRetiring: boolean): void {
     if (isRetiring === (this.#retirement !== undefined)) return;
     const { clock, logger } = this.#options;
@@ -117,35 +156,39 @@ export class Registration {
     logger.log('info', isRetiring ? 'dfs.retiring' : 'dfs.retiring-ended');
   }
 
-  /** All servers that retire. */
+  /** Returns the ids of the servers that the master has recently listed as retiring. */
   retiring(): readonly string[] {
     const now = this.#options.clock.now();
     for (const [id, at] of this.#retiringAt) if (now - at > retiringKnownMs) this.#retiringAt.delete(id);
     return [...this.#retiringAt.keys()];
   }
 
-  /** Reports a corrupt replica on this server to the metadata, which then creates a new replica. */
+  /** Reports a corrupt replica on this server to the master, which then has it replaced. */
   damaged(blob: string): void {
     this.#options.corrupt?.add(blob);
-    if (this.#rotten.has(blob) || this.#rotten.size >= rotReportsMax) return;
-    this.#rotten.add(blob);
+    if (this.#rotInFlight.has(blob) || this.#rotInFlight.size >= rotReportsMax) return;
+    this.#rotInFlight.add(blob);
     if (this.#damaged.size < rotReportsMax) this.#damaged.add(blob);
     this.#damagedAt = this.#options.clock.now();
-    void this.#reportRot(blob).finally(() => this.#rotten.delete(blob));
+    void this.#reportRot(blob).finally(() => this.#rotInFlight.delete(blob));
   }
 
-  /** A scrub has read all replicas. */
+  /** Call this when a scrub, the periodic check of the disk, has read all replicas. */
   scrubbed(): void {
     this.#options.corrupt?.scrubbed();
   }
 
-  /** So many files were removed or replaced since the start. */
+  /**
+   * Records how many of the blob store's open files have been removed or replaced in total since the process started.
+   */
   filesLost(count: number): void {
     this.#lostFiles = count;
     this.#damagedAt = this.#options.clock.now();
   }
 
-  /** Corruption found in the last day, because the disk may be about to fail. */
+  /**
+   * Returns a warning if corruption or lost files were found in the last day, because the disk may be about to fail.
+   */
   warning(): DamageWarning | undefined {
     if (this.#options.clock.now() - this.#damagedAt > dayMs) return undefined;
     const { size } = this.#damaged;
@@ -158,8 +201,9 @@ export class Registration {
   }
 
   /**
-   * Reports all stored content now. Content that is not needed is deleted, and missing replicas are created again. Resolves
-   * when the log knows all replicas, or when the server has to join again.
+   * Reports all stored blobs to the master, which has unneeded blobs deleted and missing replicas created again. Runs
+   * after each join and each scrub. Resolves when the master has accepted the last page, or earlier if the server is
+   * not joined, is expelled or stops.
    */
   async report(): Promise<void> {
     const { store, logger } = this.#options;
@@ -170,7 +214,10 @@ export class Registration {
       const page = store.list(pageBlobs, after);
       const last = page.at(-1)?.blob;
       const isLast = page.length < pageBlobs;
-      const blobs = await this.#described(await this.#reportable(page, asOf), asOf === incarnation);
+      const isFirstReport = asOf === incarnation;
+      const blobs = await this.#describe(await this.#selectReportable(page, asOf), isFirstReport);
+      // The page covers the ids with `after` < id ≤ `through`. If the master expects a blob in this range that is not
+      // listed, it treats that replica as missing.
       const range = { ...(after !== '' && { after }), ...(!isLast && last !== undefined && { through: last }) };
       if (!(await this.#reportPage({ incarnation, asOf, ...range, blobs }))) return;
       reported += blobs.length;
@@ -188,19 +235,27 @@ export class Registration {
     return reply;
   }
 
-  async #reportable(page: readonly StoredBlob[], asOf: number): Promise<readonly StoredBlob[]> {
+  /**
+   * Returns the blobs of a page that may be reported. If `UnnamedContent` is hiding blobs, this waits until the node's
+   * replica of the metadata has reached the position `asOf`.
+   */
+  async #selectReportable(page: readonly StoredBlob[], asOf: number): Promise<readonly StoredBlob[]> {
     const { unnamed, clock } = this.#options;
     const { signal } = this.#stop;
     if (unnamed === undefined) return page;
     for (;;) {
       const blobs = unnamed.reportable(page, asOf);
-      // After a stop, no page is sent.
+      // The empty list is harmless, because `#reportPage` sends nothing after a stop.
       if (blobs !== undefined || signal.aborted) return blobs ?? [];
       await sleep(clock, retryMs, signal);
     }
   }
 
-  /** Repeated until the master has responded: replicas that it does not know do not count. False: the incarnation is over. */
+  /**
+   * Sends one page, and deletes the blobs that the reply lists as unwanted. Retries until the master accepts the page,
+   * because the store cannot rely on replicas that the master does not know of. Returns false if the incarnation has
+   * ended or the server stops.
+   */
   async #reportPage(page: Omit<Extract<MetaRequest, { kind: 'hold-report' }>, 'kind' | 'node'>): Promise<boolean> {
     const { node, clock } = this.#options;
     const { signal } = this.#stop;
@@ -230,12 +285,13 @@ export class Registration {
       logger.log('info', 'dfs.joined', { incarnation, kept: store.status().blobs });
       onJoined();
       const reporting = this.report();
-      await this.#beat(incarnation);
+      await this.#sendHeartbeats(incarnation);
       this.#incarnation = 0;
       await reporting;
     }
   }
 
+  /** Retries until the server has joined, and returns its incarnation. Returns undefined if it is stopped first. */
   async #join(): Promise<number | undefined> {
     const { node, address, zone, store, random, clock } = this.#options;
     const { signal } = this.#stop;
@@ -249,8 +305,8 @@ export class Registration {
     return undefined;
   }
 
-  /** Sends heartbeats until the log declares this server failed. */
-  async #beat(incarnation: number): Promise<void> {
+  /** Sends heartbeats until the server is expelled or stopped. */
+  async #sendHeartbeats(incarnation: number): Promise<void> {
     const { node, store, clock, logger } = this.#options;
     const { signal } = this.#stop;
     while (!signal.aborted) {
@@ -264,7 +320,7 @@ export class Registration {
         freeBytes,
         ...abilities,
         ...(blobs.length > 0 && { corrupt: { blobs } }),
-        ...this.#stage(),
+        ...this.#advanceRetirement(),
       });
       if (reply?.kind === 'alive') {
         this.#epoch = Math.max(this.#epoch, reply.epoch);
@@ -275,8 +331,14 @@ export class Registration {
     }
   }
 
-  /** What a heartbeat says about the retirement. Puts that have begun can finish before the server is closed. */
-  #stage(): { readonly isRetiring?: boolean; readonly isClosed?: boolean } {
+  /**
+   * Updates the state of the retirement, and returns its fields for the next heartbeat. Call it once per heartbeat.
+   *
+   * The leader ignores the acknowledgements of a server that has said `isClosed`. So that running puts can finish, the
+   * server says it only after `drainMs` and two consecutive heartbeats without a write. It must also have reported all
+   * its blobs, so that the master knows what to move.
+   */
+  #advanceRetirement(): { readonly isRetiring?: boolean; readonly isClosed?: boolean } {
     const { store, clock } = this.#options;
     const retirement = this.#retirement;
     if (retirement === undefined) return {};
@@ -300,32 +362,35 @@ export class Registration {
   }
 
   /**
-   * @param isFirst the server has just joined. Then it does not read the small blobs that the metadata knows, because a disk
-   * needs minutes or hours for a million of them. Readers and the regular check find corrupt ones
+   * Builds the entries of a report. It opens each blob to get the SHA-256 from its header, but does not verify the
+   * content.
+   * @param isFirstReport the server has just joined. The SHA-256 of a small blob is then taken from the metadata if
+   * possible, because a disk needs minutes or hours to open a million blobs. Readers and the scrub find corrupt blobs
+   * later.
    */
-  async #described(page: readonly StoredBlob[], isFirst: boolean) {
+  async #describe(page: readonly StoredBlob[], isFirstReport: boolean) {
     const { store, sha256Of } = this.#options;
     const held: { blob: string; epoch: number; bytes: number; sha256: string }[] = [];
     for (const stored of page) {
       const { blob } = stored;
-      const known = isFirst && stored.bytes <= trustedBytesMax ? sha256Of(blob) : undefined;
+      const known = isFirstReport && stored.bytes <= trustedBytesMax ? sha256Of(blob) : undefined;
       if (known !== undefined) {
         held.push({ blob, epoch: stored.epoch, bytes: stored.bytes, sha256: known });
         continue;
       }
       try {
-        const reader = await store.open(blob, isFirst);
+        const reader = await store.open(blob, isFirstReport);
         const { epoch, bytes, sha256 } = reader;
         reader.close();
         held.push({ blob, epoch, bytes, sha256 });
       } catch {
-        // The blob was deleted meanwhile or cannot be read. It is not in the report, so it counts as missing.
+        // The blob has just been deleted or cannot be read. Leaving it out tells the master that it is missing.
       }
     }
     return held;
   }
 
-  /** A blob that cannot be deleted, because the disk is full, is in the next report again. */
+  /** Ignores errors. A blob that cannot be deleted, for example on a full disk, appears in the next report again. */
   async #remove(blobs: readonly string[], upToEpoch: number): Promise<void> {
     const { store } = this.#options;
     const remove = (blob: string): Promise<boolean> => store.remove(blob, upToEpoch).catch(() => false);

@@ -1,8 +1,23 @@
-// Keeps content for which the metadata has no name, if the metadata may not be the one that has named it.
+// Prevents the master from deleting a server's content when the disk and the metadata do not belong together.
 //
-// Invariant: the master hears of a blob without a name only if the directory of the content has served no other store, and no
-// names are lost, or if a person has given that content up. For example, the disk of store A is attached to a server of
-// store B. The master of B would have every blob on it deleted.
+// A blob is "unnamed" if no file version in the metadata refers to it. Normally that makes it garbage, and the master
+// has it deleted after the server reports it. But the metadata may have been lost, or the disk of file store A may have
+// been attached to a server of store B. The master would then have good data deleted. In such cases, `Registration`
+// leaves unnamed blobs out of its reports, and the node shows a warning.
+//
+// Two small files carry the decision across restarts:
+// - The "record" is in the content directory, so it moves with the disk. It says which store the content belongs to.
+// - The "mark" (`dfs-names-lost` in the node's data directory) is written when content is being kept. An operator
+//   deletes it to give that content up.
+//
+// `UnnamedContent` has three phases:
+// - `undecided`: the server has not joined yet, or does not know its store. Unnamed blobs are hidden. The first check
+//   after that calls `mustKeep` to choose one of the other phases.
+// - `keeping`: unnamed blobs are hidden, until every blob has a name or the operator deletes the mark.
+// - `collecting`: all blobs are reported, so garbage is collected. This phase lasts until the process ends.
+//
+// Invariant: the master hears of an unnamed blob only if the content directory has served no other store and no names
+// have been lost, or if an operator has given that content up.
 import { causeText, isRecord, type Logger } from '@grp/core';
 import { isFinalName, isExpectedStore, type StoreName } from '@grp/core/internal';
 import type { DfsMeta } from '../../meta/meta.ts';
@@ -14,64 +29,78 @@ export interface DamageWarning {
   readonly reason: string;
 }
 
-/** A short text on a disk. */
+/** A small text file that is read and written as a whole. */
 export interface SmallFile {
-  /** For messages. */
+  /** Used only in warnings and log messages. */
   readonly path: string;
-  /** Undefined: there is no such file. */
+  /** Resolves with undefined if the file does not exist. */
   read(): Promise<string | undefined>;
-  /** Replaces it atomically and durably. */
+  /** Replaces the file atomically and durably. */
   write(text: string): Promise<void>;
-  /** A missing file is no error. */
+  /** Succeeds even if the file does not exist. */
   remove(): Promise<void>;
 }
 
-/** Whose content a directory has. */
+/** The record, which says which file store the content of a directory belongs to. */
 interface StoreRecord {
-  /** The id of the store. Absent: the directory is new or of an earlier release, or `renewStoreRecord` has removed the file. */
+  /**
+   * The id of the store. It is absent if the directory is new or comes from an earlier release, or if
+   * `renewStoreRecord` in @grp/host has removed the record so that a new store can adopt the content.
+   */
   readonly store?: string | undefined;
-  /** The store and the server that have written a mark for this directory. It may have content of both stores. */
+  /**
+   * The store name and server id of the server that has written a mark for this directory. If set, the directory may
+   * hold content of both that server's store and `store`.
+   */
   readonly markedBy?: string | undefined;
 }
 
 interface UnnamedPorts {
-  /** A `StoreRecord` as JSON. It lies in the directory of the content, and moves with its disk. */
+  /** Holds a `StoreRecord` as JSON. */
   readonly record: SmallFile;
-  /** A person deletes it to give the content up. After its heading, it has the ids of some blobs without a name. */
+  /** Holds `heading`, and then the ids of some unnamed blobs, one per line. */
   readonly mark: SmallFile;
-  /** The store of this node's metadata. Empty: it has none yet. */
+  /** Returns the name of the file store that this node's metadata belongs to, or '' if it has none yet. */
   readonly storeName: () => StoreName;
-  /** The id of this node's metadata server. A new data directory has a new one. */
+  /** Returns the id of this node's metadata server. A new data directory gets a new id. */
   readonly serverId: () => string | undefined;
   readonly store: Pick<BlobStore, 'list' | 'find'>;
   readonly meta: Pick<DfsMeta, 'state'>;
   readonly logger: Logger;
 }
 
-/** All that decides about content without a name. */
+/** The inputs of `mustKeep`. */
 interface Findings {
   readonly record: StoreRecord;
   readonly storeName: StoreName;
   /** What this server writes as `markedBy`. */
   readonly self: string;
   readonly hasMark: boolean;
-  /** The content is older than the log of the metadata, or the mark says that it was at an earlier start. */
+  /**
+   * Whether the content predates the metadata's log (see `joined`), or a mark from an earlier start lists a blob that
+   * is still here and unnamed.
+   */
   readonly isOlder: boolean;
 }
 
 const sampleMax = 100;
 const pageBlobs = 1_000;
-/** One check looks at no more pages, so that a large store does not block the process. */
+/** The most pages of blobs that one check searches, so that a large store does not block the event loop. */
 const pagesPerCheck = 20;
 const heading = 'The metadata has no names for this content, and maybe more. Delete this file to give it up.';
+/** Stands in for a record that cannot be read or parsed. It matches no store, so the content is kept. */
 const unreadable: StoreRecord = { store: 'unknown' };
 
+/** Decides, once per start, whether unnamed content must be kept. */
 function mustKeep({ record, storeName, self, hasMark, isOlder }: Findings): boolean {
+  // This server has written a mark. If the mark is gone, an operator has given the content up.
   if (record.markedBy === self) return hasMark;
-  // For example, the metadata was lost, and an old copy of it is back. That lacks the newer names.
+  // Keep content that another server has marked, even if `record.store` matches. For example, the metadata was lost,
+  // and later an old copy of it was put back. That copy has the right store id, but lacks the newer names.
   if (record.markedBy !== undefined || isOlder) return true;
+  // Earlier releases wrote a mark but no record.
   if (record.store === undefined) return hasMark;
-  // A mark is left from another disk, if there is one.
+  // If there is a mark, it was written for another disk, so only the store id matters.
   return !isExpectedStore(storeName, record.store);
 }
 
@@ -87,25 +116,26 @@ function parseRecord(text: string | undefined): StoreRecord {
   }
 }
 
-/**
- * Compares the record of the content with the store of the metadata. After a mismatch or a loss of names, the node warns and
- * collects no garbage, until all content has a name or a person deletes the mark.
- */
+/** Decides which blobs a file server may report, and maintains the record and the mark. */
 export class UnnamedContent {
   readonly #ports: UnnamedPorts;
-  /** As on the disk. */
+  /** The record as it was last read or written. */
   #record: StoreRecord = {};
   #hasMark = false;
-  /** Some blobs from before the start, until the first join. */
+  /** A sample of the blobs that were on the disk at startup. The first join uses and clears it. */
   #before: readonly StoredBlob[];
   #isOlder = false;
-  /** `undecided`: this server has no store yet. `collecting` is final. */
   #phase: 'undecided' | 'keeping' | 'collecting' = 'undecided';
-  /** A replica of the metadata that is behind this position lacks names which the leader has. */
+  /**
+   * The log position of the last join, or 0 before the first. Until the local metadata has reached this position, it
+   * may lack names that the leader has.
+   */
   #joinedAt = 0;
-  /** The search for content without a name has passed all blobs up to this one. */
+  /** Where `#verifyAllNamed` resumes. All blobs up to this id had a name when it passed them. */
   #namedThrough = '';
+  /** Whether the search has found an unnamed blob, which turns the warning on. */
   #hasUnnamed = false;
+  /** Whether a check has failed. Only the first failure is logged. */
   #hasFailed = false;
   #checking: Promise<void> | undefined;
 
@@ -114,12 +144,18 @@ export class UnnamedContent {
     this.#before = ports.store.list(sampleMax);
   }
 
-  /** Whether content without a name must stay. */
+  /** Whether unnamed content must be kept. This is also true while the decision is pending. */
   get isKeeping(): boolean {
     return this.#phase !== 'collecting';
   }
 
-  /** Incarnations and epochs are positions in the log. So its own log gives a server an incarnation above all its epochs. */
+  /**
+   * Call this after each join, before reporting any blob.
+   *
+   * The first call also detects content that predates the log. Incarnations and the epochs of blobs are both log
+   * positions, so a log that ordered these blobs would give the server an incarnation above all their epochs. If a
+   * sampled blob has a later epoch and none of the sample has a name, the content comes from another log.
+   */
   async joined(incarnation: number): Promise<void> {
     const before = this.#before;
     this.#before = [];
@@ -129,7 +165,7 @@ export class UnnamedContent {
     await this.check();
   }
 
-  /** Decides, and brings the files up to date. Call it regularly after a join. Never rejects. */
+  /** Advances the phase, and updates the record and the mark. Call it regularly after a join. It never rejects. */
   check(): Promise<void> {
     this.#checking ??= this.#check()
       .catch((cause: unknown) => this.#noteProblem(cause))
@@ -150,8 +186,9 @@ export class UnnamedContent {
   }
 
   /**
-   * The blobs that the master may hear of, because it has all without a name deleted.
-   * @param asOf the position of the report. Undefined is returned until this node's metadata has reached it
+   * Returns the blobs of `page` that may be reported to the master.
+   * @param asOf the log position of the report. While content is being kept, the result is undefined until the local
+   * metadata has reached this position. Otherwise, a blob with a recent name would be left out and seem to be missing.
    */
   reportable(page: readonly StoredBlob[], asOf: number): readonly StoredBlob[] | undefined {
     if (!this.isKeeping || page.length === 0) return page;
@@ -172,21 +209,23 @@ export class UnnamedContent {
       this.#phase = mustKeep(findings) ? 'keeping' : 'collecting';
     }
     if (this.#phase === 'keeping') await this.#keep(self);
-    if (this.#phase === 'collecting') await this.#renew(storeName);
+    if (this.#phase === 'collecting') await this.#adoptDirectory(storeName);
   }
 
+  /** Ends the phase `keeping` if possible. Otherwise, makes sure that the mark and the record are written. */
   async #keep(self: string): Promise<void> {
     const { mark, store } = this.#ports;
     const isMarked = this.#record.markedBy === self;
     const isGivenUp = isMarked && !(await isPresent(mark));
-    if (isGivenUp || this.#isAllNamed()) {
+    if (isGivenUp || this.#verifyAllNamed()) {
       this.#phase = 'collecting';
       this.#hasUnnamed = false;
       return;
     }
     if (isMarked) return;
 
-    // The mark comes first. A record that names this server without a mark says that the content was given up.
+    // Write the mark before the record. After a crash in between, a record that names this server but has no mark would
+    // mean that the operator has given the content up.
     const sample = store.list(sampleMax).flatMap(({ blob }) => (this.#isNamed(blob) ? [] : blob));
     if (!(await this.#isContentInMark())) await mark.write([heading, ...sample, ''].join('\n'));
     this.#hasMark = true;
@@ -194,8 +233,9 @@ export class UnnamedContent {
   }
 
   /**
-   * Whether the mark lists a blob of this directory that has no name. Such a mark stays in force and unchanged, whatever the
-   * record says. Example: 0.7.0 has written it, and needs its ids again after a rollback.
+   * Whether the mark lists a blob that is in this directory and still unnamed. Such a mark applies whatever the record
+   * says, and must not be rewritten. For example, release 0.7.0 may have written it, and would need the same ids again
+   * after a rollback.
    */
   async #isContentInMark(): Promise<boolean> {
     const { mark, store } = this.#ports;
@@ -203,12 +243,15 @@ export class UnnamedContent {
       const blobs = (await mark.read())?.split('\n').slice(1, -1) ?? [];
       return blobs.some((blob) => store.find(blob) !== undefined && !this.#isNamed(blob));
     } catch {
-      return false; // the mark is unreadable, or a line is no id, so the record decides
+      return false; // the mark is unreadable or has a line that is not a blob id, so the record decides
     }
   }
 
-  /** The directory belongs to this store alone. */
-  async #renew(storeName: StoreName): Promise<void> {
+  /**
+   * Removes the mark, and records that the directory belongs to this store alone. A store name that is still
+   * provisional is not recorded, because it may change.
+   */
+  async #adoptDirectory(storeName: StoreName): Promise<void> {
     if (this.#hasMark) await this.#ports.mark.remove();
     this.#hasMark = false;
     const { store, markedBy } = this.#record;
@@ -221,8 +264,11 @@ export class UnnamedContent {
     this.#record = record;
   }
 
-  /** Continues the search for a blob without a name, and warns when it finds one. */
-  #isAllNamed(): boolean {
+  /**
+   * Continues the search for an unnamed blob, and logs a warning when it first finds one. Returns true only if the
+   * search has reached the end without finding any, which can take several calls.
+   */
+  #verifyAllNamed(): boolean {
     const { store, meta, logger } = this.#ports;
     if (meta.state.position < this.#joinedAt) return false;
 
@@ -247,7 +293,7 @@ export class UnnamedContent {
     return this.#ports.meta.state.blobs.copiesOf(blob) !== undefined;
   }
 
-  /** The next check tries again. */
+  /** Logs the first failed check. The next check tries again. */
   #noteProblem(cause: unknown): void {
     const { record, mark, logger } = this.#ports;
     const fields = { file: mark.path, record: record.path, problem: causeText(cause) };
@@ -256,6 +302,7 @@ export class UnnamedContent {
   }
 }
 
+/** A file that cannot be read is treated as present, so that a read error does not give content up. */
 function isPresent(file: SmallFile): Promise<boolean> {
   return file.read().then(
     (text) => text !== undefined,

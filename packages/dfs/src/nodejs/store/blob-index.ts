@@ -1,3 +1,10 @@
+// The blob store's in-memory index, which maps the id of each stored blob to its record in a segment (a log file). The
+// index is not saved: recovery.ts rebuilds it from the segments at startup.
+//
+// A server can hold millions of blobs, so the entries are packed into typed arrays, at 64 bytes each. An object per
+// entry would take twice the space. The first ten bits of an id select one of 1,024 buckets, and each bucket is a
+// sorted array. Ids are random, so the buckets fill evenly. The order also lets reports and scrubs list the blobs page
+// by page.
 import { checkValue, is } from '@grp/core/edge';
 import { hexAt, wordsOf } from '../../meta/tables.ts';
 
@@ -11,36 +18,46 @@ export interface Location {
   readonly recordBytes: number;
 }
 
-/** The location of a blob, and properties that are needed often. */
+/** An index entry: the location of a blob's record, and the header fields that are needed without reading the disk. */
 export interface Located extends Location {
+  /** The record's sequence number. Of all records of a blob, the one with the highest number is valid. */
   readonly sequence: number;
+  /** The position of the metadata's log at which the put or copy of this blob was ordered. */
   readonly epoch: number;
   readonly bytes: number;
-  /** The number of its own file. Undefined: the content is in the segment. */
+  /** The number of the blob's own file, or undefined if the content is in the segment. */
   readonly file: number | undefined;
 }
 
 const bucketCount = 1_024;
-/** Of one record: the id in four words, four numbers, and four words. A word has 32 bits, a number two words. */
+/**
+ * The size of one entry in 32-bit words. The layout is:
+ * - Words 0 to 3: the blob id.
+ * - Words 4 to 11: four 64-bit floats. `field` has their offsets, counted in floats.
+ * - Words 12 to 15: four integers. `wordField` has their offsets, counted in words.
+ *
+ * Segment and file numbers can exceed 32 bits, so the word `high` holds bits 32 to 47 of both: those of the file in its
+ * upper half, and those of the segment in its lower half.
+ */
 const recordWords = 16;
 const idWords = 4;
 const field = { sequence: 2, epoch: 3, bytes: 4, offset: 5 } as const;
 const wordField = { segment: 12, recordBytes: 13, file: 14, high: 15 } as const;
-/** The numbers of segments and files have twelve digits. `high` has bits 32 to 47 of both. */
 const wordSize = 2 ** 32;
+/** The file number that stands for undefined. */
 const noFile = 2 ** 48 - 1;
 const firstCapacity = 8;
 
-/** A blob id in words. They have the same order as the hexadecimal digits. */
+/** A blob id as four 32-bit words. Ids sort in the same order in this form as in hexadecimal. */
 type Words = readonly [number, number, number, number];
 
-/** Records in the order of their ids, one after another in one piece of memory: an object for each would take twice the space. */
+/** A growable array of entries, sorted by id. `#words` and `#numbers` are two views of the same memory. */
 class Bucket {
   count = 0;
   #words = new Uint32Array(firstCapacity * recordWords);
   #numbers = new Float64Array(this.#words.buffer);
 
-  /** The position of the id, or where it would be. */
+  /** Returns the position of the id, or the position at which it would have to be inserted. */
   find(id: Words): { readonly at: number; readonly isThere: boolean } {
     let [low, high] = [0, this.count];
     while (low < high) {
@@ -119,19 +136,18 @@ class Bucket {
 
 /** All stored blobs, in the order of their ids. */
 export class BlobIndex {
-  /** By the first ten bits of the id. */
   readonly #buckets: (Bucket | undefined)[] = Array.from({ length: bucketCount });
   count = 0;
-  /** Segments with older records of a blob. There are few of them. */
+  /** For each blob that has any, the other segments that still hold an outdated record of it. See `shadow`. */
   readonly #shadows = new Map<string, Set<number>>();
   /** The total size of all blobs. */
   bytes = 0;
-  /** The blob that was asked for last. Most callers ask for the same one again. */
+  /** The id that was parsed last, cached because consecutive calls usually concern the same blob. */
   #last: { readonly blob: string; readonly id: Words } | undefined;
 
   get(blob: string): Located | undefined {
     const id = this.#parseId(blob);
-    const bucket = this.#buckets[numberOf(id)];
+    const bucket = this.#buckets[bucketNumberOf(id)];
     if (bucket === undefined) return undefined;
     const { at, isThere } = bucket.find(id);
     return isThere ? bucket.located(at) : undefined;
@@ -139,13 +155,14 @@ export class BlobIndex {
 
   has(blob: string): boolean {
     const id = this.#parseId(blob);
-    return this.#buckets[numberOf(id)]?.find(id).isThere === true;
+    return this.#buckets[bucketNumberOf(id)]?.find(id).isThere === true;
   }
 
-  /** Returns the previous entry with this id. */
+  /** Adds or replaces an entry, and returns the entry that it has replaced. */
   set(blob: string, located: Located): Located | undefined {
     const id = this.#parseId(blob);
-    const bucket = (this.#buckets[numberOf(id)] ??= new Bucket());
+    const bucket = this.#buckets[bucketNumberOf(id)] ?? new Bucket();
+    this.#buckets[bucketNumberOf(id)] = bucket;
     const { at, isThere } = bucket.find(id);
     const before = isThere ? bucket.located(at) : undefined;
     if (isThere) bucket.write(at, id, located);
@@ -157,7 +174,7 @@ export class BlobIndex {
 
   delete(blob: string): Located | undefined {
     const id = this.#parseId(blob);
-    const bucket = this.#buckets[numberOf(id)];
+    const bucket = this.#buckets[bucketNumberOf(id)];
     const position = bucket?.find(id);
     if (bucket === undefined || position?.isThere !== true) return undefined;
     const located = bucket.located(position.at);
@@ -168,7 +185,9 @@ export class BlobIndex {
   }
 
   /**
-   * Notes that this segment has an old record of the blob. It must not become valid when the newer record is deleted.
+   * Notes that `segment` holds a "shadow": an outdated record of a blob that has since been written again or moved.
+   * When the blob is removed, each such segment needs its own removal record. Otherwise, the old record would bring the
+   * blob back at a restart, once the newer record and its removal have been compacted away.
    */
   shadow(blob: string, segment: number): void {
     const known = this.#shadows.get(blob);
@@ -198,11 +217,11 @@ export class BlobIndex {
     }
   }
 
-  /** Ids after `after` in order, at most `limit`. Empty: from the first one. */
+  /** Returns up to `limit` ids that follow `after`, in ascending order. If `after` is empty, starts at the first id. */
   page(after: string, limit: number): readonly string[] {
     const found: string[] = [];
     const id = after === '' ? undefined : this.#parseId(after);
-    const first = id === undefined ? 0 : numberOf(id);
+    const first = id === undefined ? 0 : bucketNumberOf(id);
     for (let number = first; number < bucketCount && found.length < limit; number++) {
       const bucket = this.#buckets[number];
       if (bucket === undefined) continue;
@@ -222,6 +241,7 @@ export class BlobIndex {
   }
 }
 
-function numberOf([first]: Words): number {
+/** Returns the first ten bits of the id. */
+function bucketNumberOf([first]: Words): number {
   return first >>> 22;
 }

@@ -1,3 +1,10 @@
+// Reads one blob from the blob store, frame by frame. A frame is up to 1 MiB of content with its own CRC.
+//
+// `BlobStore.open` creates the reader. It first reads the header of the blob's record from its segment (a log file).
+// The header says where the content is: either behind the header, or, for a large blob, in a file of its own that ends
+// with the CRCs of its frames. The reader holds that file open, so a removal or a compaction does not disturb it.
+//
+// The parameter `isAwaited` means that a client is waiting, which allows a read on the main thread (see files.ts).
 import { GrpError } from '@grp/core';
 import { dfsError } from '../../errors.ts';
 import type { Located } from './blob-index.ts';
@@ -16,13 +23,13 @@ import {
 } from './record.ts';
 import type { StoreState } from './segments.ts';
 
-/** A frame as it is on the disk. The last reader must compare its content with the CRC. */
+/** A frame as it was read from the disk, with its stored CRC. Whoever finally uses the content must verify the CRC. */
 export interface StoredFrame {
   readonly crc: number;
   readonly bytes: Buffer;
 }
 
-/** This much is read together with the header, so that shorter blobs need only one read. */
+/** A blob up to this size is read together with its header, so that it needs only one read. */
 const firstReadBytesMax = 65_536;
 
 /** Reads one blob. It stays readable until `close`, even if it is removed meanwhile. */
@@ -44,7 +51,11 @@ export class BlobReader {
     this.#content = content;
   }
 
-  /** @throws GrpError DFS_BLOB_NOT_FOUND, DFS_BLOB_DAMAGED when its header or its CRCs are unreadable */
+  /**
+   * Opens the blob whose record is at `located`.
+   * @throws GrpError DFS_BLOB_DAMAGED if its header or its CRCs cannot be read, DFS_BUSY if the system is temporarily
+   * short of a resource such as file descriptors
+   */
   static async open(state: StoreState, blob: string, located: Located, isAwaited: boolean): Promise<BlobReader> {
     const damaged = (cause?: unknown): GrpError =>
       storeError('DFS_BLOB_DAMAGED', { context: { blob, frame: -1 }, cause });
@@ -73,9 +84,9 @@ export class BlobReader {
   }
 
   /**
-   * Reads a frame and its expected CRC without comparing them. Uses `into` if it is long enough.
+   * Reads a frame and its stored CRC, without verifying it. May read into `into`, if that buffer is long enough.
    * @param isAwaited see `StoreFile.read`
-   * @throws GrpError DFS_BLOB_DAMAGED if it cannot be read
+   * @throws GrpError DFS_BLOB_DAMAGED if the frame cannot be read, DFS_BUSY
    */
   async stored(index: number, into?: Buffer, isAwaited = false): Promise<StoredFrame> {
     const { crcs, file, from, first } = this.#content;
@@ -95,7 +106,7 @@ export class BlobReader {
     return { crc, bytes };
   }
 
-  /** Reads a frame and compares its CRC. @throws GrpError DFS_BLOB_DAMAGED */
+  /** Like `stored`, but also verifies the CRC. @throws GrpError DFS_BLOB_DAMAGED, DFS_BUSY */
   async verified(index: number, into?: Buffer, isAwaited = false): Promise<StoredFrame> {
     const frame = await this.stored(index, into, isAwaited);
     if (frameCrc(this.blob, index, [frame.bytes]) !== frame.crc) throw this.#damaged(index);
@@ -103,15 +114,18 @@ export class BlobReader {
   }
 
   /**
-   * Closes this reader, and returns a way to the same content that needs no record. A large blob holds no open file meanwhile,
-   * because an object can have 10,000 of them.
-   * @param onFree deletes the file of a large blob
+   * Turns this reader into a `RemovedBlob`, which keeps the content readable after the blob has left the index. The
+   * caller must not use or close the reader afterwards.
+   *
+   * For a blob in a segment, the segment's file stays open. The file of a large blob is closed and reopened on demand,
+   * because one S3 object can consist of 10,000 such blobs.
+   * @param onFree called when the content is no longer needed, to delete the file of a large blob
    */
   outlive(state: StoreState, onFree: () => Promise<void>): RemovedBlob {
     const header = this.#header;
     const content = this.#content;
     const isLarge = header.kind === recordKinds.large;
-    content.first = undefined; // a backup can keep very many short blobs
+    content.first = undefined; // drop the cached content, because a backup can keep very many short blobs
     if (isLarge) this.close();
     return {
       open: async () => {
@@ -119,7 +133,8 @@ export class BlobReader {
           content.file.retain();
           return new BlobReader(header, content);
         }
-        return openLarge(state, header, header.of, false).catch((cause: unknown) => {
+        const isAwaited = false;
+        return openLarge(state, header, header.of, isAwaited).catch((cause: unknown) => {
           throw storeError('DFS_BLOB_NOT_FOUND', { context: { blob: this.blob }, cause });
         });
       },
@@ -141,22 +156,27 @@ export class BlobReader {
   }
 }
 
-/** The content of a blob that the store no longer has. It does not survive a restart. */
+/** The content of a removed blob that a reader or a backup still needs. It does not survive a restart. */
 export interface RemovedBlob {
   open(): Promise<BlobReader>;
-  /** Frees its space. Open readers continue. */
+  /** Gives up the content, so that its disk space can be freed. Readers that are already open can continue. */
   free(): Promise<void>;
 }
 
+/** Where a blob's content is, and the CRCs of its frames. */
 interface Content {
   readonly crcs: ArrayLike<number>;
   readonly file: StoreFile;
+  /** The offset of the first frame in `file`. */
   readonly from: number;
-  /** The whole content of a short blob. */
+  /** The whole content, if it was short enough to be read together with the header. */
   first: Buffer | undefined;
 }
 
-/** The header of a blob's record, and the content with it if that is short. */
+/**
+ * Reads the header of a blob's record, together with the content if the blob is short. Returns undefined if the header
+ * is invalid or the segment no longer exists.
+ */
 async function readHead(state: StoreState, segment: StoreFile, located: Located, isAwaited: boolean) {
   const salt = state.segments.get(located.segment)?.name.salt;
   if (salt === undefined) return undefined;
@@ -171,6 +191,7 @@ async function readHead(state: StoreState, segment: StoreFile, located: Located,
   return { header, first: isAll ? bytes.subarray(from, from + header.payloadBytes) : undefined };
 }
 
+/** Opens the file of a large blob, and checks its table of CRCs against the checksum in the header. */
 async function openLarge(
   state: StoreState,
   header: FoundHeader,

@@ -1,3 +1,23 @@
+// Stores a file server's blobs, the immutable contents of file versions, in one directory.
+//
+// The store is log-structured. Each write or removal appends a record to a log file, called a "segment", so that many
+// small blobs can share one fsync. There are two logs, called "lanes": `bulk` takes blobs above `smallBlobBytesMax`,
+// and `small` takes all other records. A blob above `logBlobBytesMax` gets a file of its own in `large/`, and its
+// record only refers to that file. A full segment is "sealed", and is not appended to again. PROTOCOL.md has the
+// format.
+//
+// Each blob has an "epoch", the position of the metadata's log at which its put or copy was ordered. A removal can be
+// limited to an epoch, so that a delayed deletion does not remove a replica that was stored later.
+//
+// This file has the public API, and coordinates these parts:
+// - blob-writer.ts and blob-reader.ts transfer one blob, in frames of 1 MiB.
+// - segments.ts appends records, and has the `StoreState` that all parts share.
+// - blob-index.ts maps ids to records. recovery.ts rebuilds it at startup.
+// - compaction.ts frees the space of removed blobs, and free-space.ts keeps writes from filling the disk.
+// - kept-blobs.ts keeps removed blobs readable while a reader or a backup needs them.
+//
+// If the disk fails, the store stops for good: after a failed fsync, it cannot know what has reached the disk. A full
+// disk or a temporary shortage fails only the call that meets it. `StoreState.told` makes this distinction.
 import { access, constants } from 'node:fs/promises';
 import { resolve } from 'node:path';
 import { Events, GrpError, type Closable, type IterateOptions, type Listenable, type OpenOptions } from '@grp/core';
@@ -37,7 +57,7 @@ export interface OpenBlobStoreOptions extends OpenOptions {
   /** @deprecated It is called `dataDir`. */
   readonly dir?: string;
   readonly config?: Partial<StoreConfig>;
-  /** Locks the directory (default true). False when the caller holds the lock of a directory above. */
+  /** Whether to lock the directory (default true). Pass false if you already hold the lock of a parent directory. */
   readonly exclusive?: boolean;
 }
 
@@ -71,26 +91,32 @@ export interface StoredBlob {
 export interface StoreStatus {
   readonly blobs: number;
   readonly bytes: number;
-  /** Free space for blobs: that of the disk without the reserve. */
+  /** The free space for blobs, which is the free space of the disk minus `reserveBytes`. */
   readonly freeBytes: number;
   readonly segments: number;
+  /** How many segments have been rewritten since the store was opened. */
   readonly compactions: number;
-  /** Blobs being written. */
+  /** How many blobs are being written. */
   readonly writing: number;
-  /** How many corrupt places the last start has found. */
+  /** How many corrupt places were found in the segments when the store was opened. */
   readonly damagedAtStart: number;
-  /** How many files of segments were removed or replaced since the start. */
+  /** How many segment files `checkFiles` has found removed or replaced since the store was opened. */
   readonly lostFiles?: number;
+  /** The error message, if the disk has failed. */
   readonly failure: string | undefined;
 }
 
+/** This file exists while the store is being wiped, so that the next start can finish an interrupted wipe. */
 const wipeMarker = 'wiping';
 const openTriesMax = 5;
-const latelyMax = 256;
-/** Memory that a small blob needs besides its content. */
-const recentOverheadBytes = 512;
+const justWrittenMax = 256;
+/** The memory that an entry of the read cache is assumed to need besides its content. */
+const cacheOverheadBytes = 512;
 
-/** Opens a store and reads what is in it. @throws GrpError DISK_LOCKED, DFS_STORE_UNUSABLE, DFS_STORE_NEWER, CONFIG_INVALID */
+/**
+ * Opens the blob store in a directory, and loads the index of the blobs that are already there.
+ * @throws GrpError DISK_LOCKED, DFS_STORE_UNUSABLE, DFS_STORE_NEWER, CONFIG_INVALID
+ */
 export async function openBlobStore(given: OpenBlobStoreOptions): Promise<BlobStore> {
   const options = checkOptions('openBlobStore', given, storeChecks);
   const dataDir = options.dataDir ?? options.dir;
@@ -123,8 +149,8 @@ async function openFolder(folder: string, options: OpenBlobStoreOptions): Promis
 }
 
 /**
- * Stores blobs on a disk, each completely or not at all. Many small ones share a sync, and large ones have their own
- * files. After a failed sync, the store stops and acknowledges nothing more.
+ * Stores blobs on a disk. Each blob is stored completely or not at all. Small blobs share an fsync, and large blobs get
+ * their own files. After a failed fsync, the store stops and acknowledges nothing more.
  */
 export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   readonly #ended = withResolvers<Error | undefined>();
@@ -140,19 +166,23 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   readonly #compaction: Compaction;
   readonly #writers = new Set<BlobWriter>();
   readonly #kept = new KeptBlobs();
-  /** The blobs of at least one frame that were written last, the oldest first: see `writing`. */
-  readonly #lately = new Set<string>();
+  /** The blobs of at least one full frame whose writes ended most recently, oldest first. See `writing`. */
+  readonly #justWritten = new Set<string>();
   #wiping: Promise<void> | undefined;
   #damagedAtStart = 0;
   #lostFiles = 0;
-  #unnamed: readonly string[] = [];
-  /** The last call of `checkFiles`. */
+  /** The files of large blobs for which recovery found no record. See `removeUnnamed`. */
+  #filesWithoutRecord: readonly string[] = [];
+  /** Resolves when the latest call of `checkFiles` has ended. It never rejects. */
   #checking: Promise<void> = Promise.resolve();
   /** A check that has not begun yet. Further calls share it. */
   #nextCheck: Promise<void> | undefined;
-  /** Small blobs that were read last, the oldest first. */
-  readonly #recent = new Map<string, { readonly sequence: number; readonly content: Uint8Array }>();
-  #recentBytes = 0;
+  /**
+   * The blobs that `readSmall` has cached, in the order in which they were added. An entry is stale if its `sequence`
+   * differs from the one in the index.
+   */
+  readonly #readCache = new Map<string, { readonly sequence: number; readonly content: Uint8Array }>();
+  #readCacheBytes = 0;
 
   /** Use `openBlobStore`. */
   constructor(state: StoreState, unlock: () => Promise<void>, report: Report = warn) {
@@ -171,7 +201,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     };
   }
 
-  /** The events from now on. The iteration ends when the store does. */
+  /** Iterates over the events from now on. The iteration ends when the store is closed or fails. */
   events(options?: IterateOptions): AsyncIterableIterator<BlobStoreEvent> {
     return this.#events.iterate(options);
   }
@@ -180,19 +210,19 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     return this.#state.folder.path;
   }
 
-  /** Called once if the disk has failed. */
+  /** Sets a listener that is called once if the disk fails, or immediately if it has already failed. */
   set onFailed(listener: (error: Error) => void) {
     checkValue('store.onFailed', 'the listener', listener, is.function);
     this.#onFailed = guarded(this.#report, 'onFailed', listener);
     if (this.#state.failure !== undefined) this.#onFailed(this.#state.failure);
   }
 
-  /** Reads the directory. Called once, by `openBlobStore`. */
+  /** Rebuilds the index from the directory, and prepares the store for writing. Only `openBlobStore` calls this. */
   async recover(): Promise<void> {
     const state = this.#state;
     if ((await state.folder.list()).includes(wipeMarker)) await this.#removeAll();
     const { removals, damagedCount, unnamed } = await recover(state);
-    this.#unnamed = unnamed;
+    this.#filesWithoutRecord = unnamed;
     if (unnamed.length > 0) {
       const hint = 'A file *.log may be corrupt or missing. These files stay until every stored file has its replicas.';
       const files = unnamed.slice(0, 10).join(' ');
@@ -243,30 +273,35 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 
   /**
-   * Resolves when the writing of this blob has ended: with true if it is stored. Undefined: nobody writes it. The first call
-   * also finds a long blob that was written shortly before.
+   * Waits for a running write of this blob, and resolves with whether it has stored the blob. Returns undefined if
+   * there is no such write. A file server uses this to avoid fetching a blob that a client is already sending.
+   *
+   * A recently ended write of at least one full frame (1 MiB) is also found, but only once.
    */
   writing(blob: string): Promise<boolean> | undefined {
     const stored = (): boolean => {
-      this.#lately.delete(blob);
+      this.#justWritten.delete(blob);
       return this.has(blob);
     };
     for (const writer of this.#writers) {
       if (writer.blob === blob) return writer.ended.then((isDone) => stored() && isDone);
     }
-    return this.#lately.has(blob) ? Promise.resolve(stored()) : undefined;
+    return this.#justWritten.has(blob) ? Promise.resolve(stored()) : undefined;
   }
 
   /**
-   * If these blobs are removed, `open` still finds them, and their space stays in use, until the returned function is called or
-   * the store is closed. Call it once.
+   * Keeps these blobs readable even if they are removed: `open` still finds them, and their space stays in use. Returns
+   * a function that releases them, which must be called only once. Closing the store also releases them.
    */
   keep(blobs: readonly string[]): () => void {
     checkValue('store.keep', 'blobs', blobs, is.listOf(is.string));
     return this.#kept.keep([...blobs]);
   }
 
-  /** As `keep`, for all blobs that were stored in `epoch` or before, until `countMax` removed ones are kept. */
+  /**
+   * Like `keep`, but for all blobs that were stored in `epoch` or before. Once `countMax` removed blobs are being kept,
+   * this call protects no further ones.
+   */
   keepAll(epoch: number, countMax: number): () => void {
     checkValue('store.keepAll', 'epoch', epoch, isEpoch);
     checkValue('store.keepAll', 'countMax', countMax, isCount);
@@ -284,8 +319,8 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
 
   /**
    * Opens a blob for reading. Call `close` on the result.
-   * @param isAwaited a client waits for it, so it is read on the main thread. That is faster, but blocks the thread if
-   * the disk hangs.
+   * @param isAwaited pass true if a client is waiting for the blob. It may then be read on the main thread, which is
+   * faster, but blocks the event loop if the disk hangs.
    * @throws GrpError DFS_BLOB_NOT_FOUND, DFS_BLOB_DAMAGED, DFS_STORE_FAILED
    */
   async open(blob: string, isAwaited = false): Promise<BlobReader> {
@@ -298,7 +333,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
       try {
         return await BlobReader.open(this.#state, blob, located, isAwaited);
       } catch (cause) {
-        // A compaction may have moved it meanwhile.
+        // A compaction may have moved the record during the read. If so, try again at the new location.
         const now = this.#state.index.get(blob);
         const isMoved = now?.segment !== located.segment || now.offset !== located.offset;
         if (tries === openTriesMax || !isMoved) throw cause;
@@ -306,15 +341,19 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     }
   }
 
-  /** Reads a blob of one frame, from memory if it was read shortly before. @throws GrpError as `open` */
+  /**
+   * Returns the verified content of a blob that fits into one frame (1 MiB). Recently read blobs come from a cache.
+   * @throws GrpError the same errors as `open`
+   */
   async readSmall(blob: string): Promise<Uint8Array> {
     const sequence = this.#state.index.get(blob)?.sequence;
-    const known = this.#recent.get(blob);
+    const known = this.#readCache.get(blob);
     if (known !== undefined && known.sequence === sequence) return known.content;
-    const reader = await this.open(blob, true);
+    const isAwaited = true;
+    const reader = await this.open(blob, isAwaited);
     try {
-      const { bytes: content } = await reader.verified(0, undefined, true);
-      if (sequence !== undefined) this.#remember(blob, { sequence, content });
+      const { bytes: content } = await reader.verified(0, undefined, isAwaited);
+      if (sequence !== undefined) this.#addToCache(blob, { sequence, content });
       return content;
     } finally {
       reader.close();
@@ -322,8 +361,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 
   /**
-   * Removes a blob that was stored in the epoch `upToEpoch` or before. False: there is none. It disappears for readers
-   * at once, unless a write of it has to finish first. Resolves when the removal is durable.
+   * Removes a blob if it was stored in the epoch `upToEpoch` or before. Resolves with true once the removal is durable,
+   * or with false if there is no such blob. The blob disappears for new readers before the removal is durable, but a
+   * write of the same blob that is already appending its record finishes first.
    * @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED
    */
   async remove(blob: string, upToEpoch: number = Number.MAX_SAFE_INTEGER): Promise<boolean> {
@@ -335,13 +375,15 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     const state = this.#state;
     state.openLanes();
     const stored = this.find(blob);
+    // If the content must stay readable (see `keep`), open it while the index still has it.
     const reader = stored && this.#kept.wants(stored) ? await this.open(blob).catch(() => undefined) : undefined;
     const located = state.index.get(blob);
     if (located === undefined || located.epoch > upToEpoch) {
       reader?.close();
       return false;
     }
-    // The file of a large blob is deleted when its removal is on disk, and no reader needs it.
+    // The file of a large blob is deleted when both of its users are done: this removal, once it is durable, and
+    // `#kept`, if it keeps the content.
     let users = 1;
     const freeFile = async (): Promise<void> => {
       if (--users === 0 && located.file !== undefined) {
@@ -355,13 +397,16 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     }
     state.index.delete(blob);
     state.segments.account(located.segment, { live: -located.recordBytes });
+    // A removal record is kept only as long as the segment that it names. So append one for each segment that has a
+    // record of the blob, including outdated records ("shadows").
     const others = state.index.takeShadows(blob).filter((segment) => state.segments.get(segment) !== undefined);
     const { epoch } = located;
     const holding = [located.segment, ...others];
     try {
       await Promise.all(holding.map((segment) => state.appendRemoval({ blob, epoch }, segment)));
     } catch (cause) {
-      // Without the removal record, the blob would return at the next start. So it stays, unless a compaction has deleted it.
+      // Without the removal record, the blob would come back at the next start. So put it back into the index, unless a
+      // compaction has deleted its segment in the meantime.
       if (state.segments.get(located.segment) !== undefined) {
         state.index.set(blob, located);
         state.segments.account(located.segment, { live: located.recordBytes });
@@ -375,7 +420,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     return true;
   }
 
-  /** Lists blobs in the order of their ids, after `after` (default: from the first). */
+  /**
+   * Lists up to `limit` blobs in the order of their ids, starting after the id `after` (default: at the first blob).
+   */
   list(limit: number, after = ''): readonly StoredBlob[] {
     checkValue('store.list', 'limit', limit, isCount);
     checkValue('store.list', 'after', after, is.string);
@@ -384,8 +431,9 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   }
 
   /**
-   * Looks for open files that somebody has removed or replaced, and copies their records into new ones. Afterwards, everything
-   * that can be read survives a restart. If the whole directory was removed or replaced, the store fails.
+   * Checks whether somebody has removed or replaced segment files that the store has open. Such a file can still be
+   * read, but would be gone after a restart, so its records are copied to new segments. If the whole directory was
+   * removed or replaced, the store fails.
    * @throws GrpError DFS_DISK_FULL, DFS_BUSY, DFS_STORE_FAILED, DFS_STORE_CLOSED
    */
   checkFiles(): Promise<void> {
@@ -399,14 +447,17 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     return check;
   }
 
-  /** Deletes the files of large blobs whose record the start has not found. Call it when no content is missing. */
+  /**
+   * Deletes the files of large blobs for which no record was found when the store was opened. Their records may have
+   * been lost with a corrupt segment, so call this only when you know that no content is missing.
+   */
   async removeUnnamed(): Promise<void> {
-    const files = this.#unnamed;
-    this.#unnamed = [];
+    const files = this.#filesWithoutRecord;
+    this.#filesWithoutRecord = [];
     for (const file of files) await this.#state.folder.remove(file).catch(() => {}); // the next start finds it again
   }
 
-  /** Removes all blobs, also unfinished ones. Resolves when none of them can return, even after a restart. */
+  /** Removes all blobs, including unfinished ones. Resolves when none of them can come back, even after a restart. */
   wipe(): Promise<void> {
     this.#wiping ??= this.#wipe().finally(() => {
       this.#wiping = undefined;
@@ -433,6 +484,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#ended.resolve(error);
   }
 
+  /** Implements `checkFiles`. The lanes stop appending to lost segments, and the compaction then rewrites them. */
   async #copyLost(): Promise<void> {
     const state = this.#state;
     const { small, bulk } = state.openLanes();
@@ -473,20 +525,23 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   #onWritten(writer: BlobWriter): void {
     this.#writers.delete(writer);
     if (writer.bytes < frameBytes) return;
-    this.#lately.add(writer.blob);
-    if (this.#lately.size > latelyMax) this.#lately.delete(this.#lately.values().next().value as string);
+    this.#justWritten.add(writer.blob);
+    if (this.#justWritten.size > justWrittenMax) {
+      this.#justWritten.delete(this.#justWritten.values().next().value as string);
+    }
   }
 
-  #remember(blob: string, read: { readonly sequence: number; readonly content: Uint8Array }): void {
+  /** Adds a blob to the read cache, and evicts the oldest entries until the cache fits into `recentBytesMax`. */
+  #addToCache(blob: string, read: { readonly sequence: number; readonly content: Uint8Array }): void {
     const forget = (one: string): void => {
-      const content = this.#recent.get(one)?.content;
-      if (this.#recent.delete(one)) this.#recentBytes -= recentOverheadBytes + (content?.length ?? 0);
+      const content = this.#readCache.get(one)?.content;
+      if (this.#readCache.delete(one)) this.#readCacheBytes -= cacheOverheadBytes + (content?.length ?? 0);
     };
     forget(blob);
-    this.#recent.set(blob, read);
-    this.#recentBytes += recentOverheadBytes + read.content.length;
-    for (const oldest of this.#recent.keys()) {
-      if (this.#recentBytes <= this.#state.config.recentBytesMax) return;
+    this.#readCache.set(blob, read);
+    this.#readCacheBytes += cacheOverheadBytes + read.content.length;
+    for (const oldest of this.#readCache.keys()) {
+      if (this.#readCacheBytes <= this.#state.config.recentBytesMax) return;
       forget(oldest);
     }
   }
@@ -494,6 +549,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
   async #wipe(): Promise<void> {
     const state = this.#state;
     const lanes = state.openLanes();
+    // A writer that is already finishing cannot be aborted. It fails when it sees the new generation.
     state.generation++;
     await Promise.all([...this.#writers].map((writer) => writer.abort()));
     await this.#kept.clear();
@@ -513,6 +569,7 @@ export class BlobStore implements Closable, Listenable<BlobStoreEvent> {
     this.#state.logger.log('info', 'dfs.store-wiped', { folder: state.folder.path });
   }
 
+  /** Deletes all segments and large blobs. The wipe marker goes last, once the other deletions are durable. */
   async #removeAll(): Promise<void> {
     const { folder, index, segments } = this.#state;
     index.clear();

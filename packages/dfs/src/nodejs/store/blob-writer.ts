@@ -1,3 +1,15 @@
+// Writes one blob to the blob store. `BlobStore.create` returns a `BlobWriter`. The caller passes it the content in
+// frames of 1 MiB, and then calls `finish` or `abort`.
+//
+// The content takes one of two paths:
+// - Up to `logBlobBytesMax`, the frames stay in memory. `finish` appends them to a segment (a log file) as one record.
+// - Beyond that size, or after `spill`, a `LargeFileWriter` streams them to a file of their own. `finish` syncs that
+//   file, and only then appends a record that refers to it.
+//
+// On both paths, the blob exists only once its record is on disk, so a crash cannot leave half a blob.
+//
+// A writer is `open` until `finish` makes it `finishing`, and `done` when `finish` ends or after `abort`. Until then it
+// holds a claim on disk space (see free-space.ts).
 import { crc32 } from 'node:zlib';
 import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
@@ -13,7 +25,7 @@ import type { StoreState } from './segments.ts';
 /** What the header of a record says about the content. */
 type RecordContent = Pick<RecordHeader, 'kind' | 'sha256' | 'table'> & { readonly of?: number };
 
-/** The blob that a writer stores, and the room that it has for it. */
+/** The blob that a writer stores, and the disk space that is claimed for it. */
 interface NewBlob {
   readonly blob: string;
   readonly epoch: number;
@@ -21,25 +33,27 @@ interface NewBlob {
 }
 
 /**
- * Writes a blob. Up to `logBlobBytesMax`, it stays in memory until it is finished. A larger one is written to its own
- * file.
+ * Writes a blob. A blob of up to `logBlobBytesMax` stays in memory until it is finished. A larger blob is written to
+ * its own file as it arrives.
  */
 export class BlobWriter {
   readonly blob: string;
   readonly epoch: number;
   readonly #state: StoreState;
+  /** The store's generation when the write began. It differs from the current one if the store has been wiped since. */
   readonly #generation: number;
   readonly #claim: Claim;
   readonly #onDone: (writer: BlobWriter) => void;
+  /** The frames that are in memory and have not been passed to `#large`. */
   readonly #frames: Frame[] = [];
   #large: LargeFileWriter | undefined;
-  /** The number of bytes so far. */
+  /** The number of bytes that `write` has accepted so far. */
   bytes = 0;
   #phase: 'open' | 'finishing' | 'done' = 'open';
-  /** Set when a frame has found no room. It rejects as soon as the earlier frames are deleted. */
+  /** Set when a frame did not fit on the disk. It rejects with `DFS_DISK_FULL` once the earlier frames are deleted. */
   #refusal: Promise<never> | undefined;
   readonly #end = withResolvers<boolean>();
-  /** Resolves with true when the blob is stored, and with false when it is given up. */
+  /** Resolves with true when the blob is stored, or with false if the write is aborted or `finish` fails. */
   readonly ended = this.#end.promise;
 
   constructor(state: StoreState, { blob, epoch, claim }: NewBlob, onDone: (writer: BlobWriter) => void) {
@@ -51,20 +65,20 @@ export class BlobWriter {
     this.#onDone = onDone;
   }
 
-  /** The blob is too long for the log, so its content is in a file. */
+  /** Whether the content goes to a file of its own, because the blob is large or `spill` was called. */
   get isInFile(): boolean {
     return this.#large !== undefined;
   }
 
   /**
-   * Resolves when the next frame may be written. If the frame would take the disk's reserve, the whole blob is deleted,
-   * and this call and all later ones fail with `DFS_DISK_FULL`.
+   * Adds a frame, and resolves when the caller may write the next one. If the frame would use the disk's reserve, the
+   * whole blob is deleted, and this call and all later calls fail with `DFS_DISK_FULL`.
    * @throws GrpError DFS_DISK_FULL, DFS_STORE_FAILED, DFS_BLOB_ABORTED
    */
   async write(frame: Frame): Promise<void> {
     try {
       if (this.#refusal === undefined) {
-        this.#check('open');
+        this.#assertPhase('open');
         if (!this.#claim.accept(frame.bytes)) this.#refusal = this.#refuse();
       }
       if (this.#refusal !== undefined) await this.#refusal;
@@ -78,8 +92,9 @@ export class BlobWriter {
   }
 
   /**
-   * Moves the content from memory to a file, even if the blob is short. Resolves when the memory is free.
-   * @throws as `write`
+   * Moves the content from memory to a file of its own, even if the blob is short. Later frames go to the same file.
+   * Resolves when the memory of the frames is free.
+   * @throws GrpError the same errors as `write`
    */
   async spill(): Promise<void> {
     if (this.#phase !== 'open') return;
@@ -95,19 +110,21 @@ export class BlobWriter {
   }
 
   /**
-   * Resolves when the blob is on disk and can be read. `sha256`: the hash of the whole content, from the sender.
-   * @throws GrpError as `write`
+   * Completes the blob, and resolves when it is durable and can be read.
+   * @param sha256 the sender's hash of the whole content. It is stored without being verified.
+   * @throws GrpError the same errors as `write`
    */
   async finish(sha256: string): Promise<void> {
     if (this.#refusal !== undefined) await this.#refusal;
-    this.#check('open');
+    this.#assertPhase('open');
     this.#phase = 'finishing';
     try {
       if (this.#large === undefined) await this.#finishInLog(sha256);
       else await this.#finishFile(this.#large, sha256);
       this.#end.resolve(true);
     } catch (cause) {
-      // After a disk failure, it is not known whether the record exists. If it does, its file must exist as well.
+      // Delete the file, unless the disk has failed. In that case the record may have reached the disk, and would need
+      // its file at the next start.
       if (this.#state.failure === undefined) await this.#large?.abort();
       throw cause;
     } finally {
@@ -115,11 +132,11 @@ export class BlobWriter {
       this.#claim.release();
       this.#freeFrames();
       this.#onDone(this);
-      this.#end.resolve(false);
+      this.#end.resolve(false); // has no effect after a success
     }
   }
 
-  /** Deletes what was written. Does nothing after `finish`. */
+  /** Deletes what has been written. Does nothing once `finish` has been called. */
   async abort(): Promise<void> {
     if (this.#phase !== 'open') return;
     this.#phase = 'done';
@@ -130,7 +147,7 @@ export class BlobWriter {
     await this.#large?.abort();
   }
 
-  /** Deletes the blob before it reports the error, so that the caller's next write finds the room again. */
+  /** Deletes the blob before it reports the error, so that the space is free again for the caller's next write. */
   async #refuse(): Promise<never> {
     await this.abort();
     throw dfsError('DFS_DISK_FULL', { context: { folder: this.#state.folder.path } });
@@ -144,8 +161,9 @@ export class BlobWriter {
     const content = { kind: recordKinds.blob, sha256, table: this.#frames.map(({ crc }) => crc) };
     const buffers = this.#frames.flatMap(({ buffer }) => buffer ?? []);
     const payload = this.#frames.flatMap(({ parts }) => parts);
+    // The record can bypass the page cache only if every frame is in an aligned buffer.
     const whole = buffers.length === this.#frames.length ? buffers : undefined;
-    await this.#state.inTurn(this.blob, () => this.#record(content, payload, whole));
+    await this.#state.inTurn(this.blob, () => this.#appendRecord(content, payload, whole));
     this.#claim.written(this.bytes);
   }
 
@@ -157,26 +175,30 @@ export class BlobWriter {
       throw this.#state.told(cause);
     }
     const content = { kind: recordKinds.large, sha256, table: [tableCrc], of: large.number };
-    await this.#state.inTurn(this.blob, () => this.#record(content, []));
+    await this.#state.inTurn(this.blob, () => this.#appendRecord(content, []));
   }
 
-  #header(given: RecordContent): RecordHeader {
+  #nextHeader(given: RecordContent): RecordHeader {
     const { kind } = given;
     const payloadBytes = kind === recordKinds.blob ? this.bytes : 0;
     const sequence = ++this.#state.sequence;
-    // A late put of an earlier order must not lower the epoch; otherwise a late removal could delete a good replica.
+    // If the blob is already stored with a higher epoch, keep that epoch. Otherwise, a delayed put could lower it, and
+    // a delayed removal for the lower epoch could then delete a good replica.
     const epoch = Math.max(this.epoch, this.#state.index.get(this.blob)?.epoch ?? 0);
     return { of: 0, ...given, sequence, epoch, blob: this.blob, bytes: this.bytes, payloadBytes };
   }
 
-  async #record(
+  /**
+   * Appends the blob's record and updates the index. Must run inside `inTurn`, which serializes the changes of a blob.
+   */
+  async #appendRecord(
     content: RecordContent,
     payload: readonly Uint8Array[],
     buffers?: readonly FrameBuffer[],
   ): Promise<void> {
-    this.#check('finishing');
+    this.#assertPhase('finishing');
     const { small, bulk } = this.#state.openLanes();
-    const header = this.#header(content);
+    const header = this.#nextHeader(content);
     const lane = header.payloadBytes <= this.#state.config.smallBlobBytesMax ? small : bulk;
 
     let location: Location;
@@ -185,12 +207,12 @@ export class BlobWriter {
     } catch (cause) {
       throw this.#state.told(cause);
     }
-    this.#check('finishing'); // if the store was wiped meanwhile, the record is gone, too
+    this.#assertPhase('finishing'); // if the store was wiped meanwhile, the record is gone, too
     const replaced = noteStored(this.#state, header, location);
     if (replaced !== undefined) await this.#state.folder.remove(largeName(replaced)).catch(() => {});
   }
 
-  #check(phase: 'open' | 'finishing'): void {
+  #assertPhase(phase: 'open' | 'finishing'): void {
     const { failure, generation } = this.#state;
     if (failure !== undefined) throw failure;
     const reason = generation === this.#generation ? 'it is finished' : 'the store was wiped';
@@ -201,8 +223,8 @@ export class BlobWriter {
 }
 
 /**
- * The record of a blob is on disk. Adds it to the index, and counts the replaced record as garbage. Returns the number of a file
- * that is no longer needed.
+ * Adds a durable record to the index, and counts the record that it replaces as garbage. If the replaced record had a
+ * file of its own, returns the number of that file, which the caller must delete.
  */
 function noteStored({ index, segments }: StoreState, header: RecordHeader, location: Location): number | undefined {
   const { kind, blob, sequence, epoch, bytes, of } = header;
@@ -215,18 +237,20 @@ function noteStored({ index, segments }: StoreState, header: RecordHeader, locat
   return before.file;
 }
 
-/** Writes a large blob to its file. The blob exists only when a record names the file. */
+/** Writes the file of a large blob: the content, followed by a table with the CRC of each frame. */
 class LargeFileWriter {
   readonly number: number;
   readonly #state: StoreState;
   readonly #opening: Promise<StoreFile>;
+  /** The last queued `#flush`. Flushes run one at a time, and after one has failed, all later ones fail too. */
   #chain: Promise<void> = Promise.resolve();
+  /** The running background fsync. If it fails, it stays here so that `finish` throws its error. */
   #syncing: Promise<void> | undefined;
   #isGone = false;
   #bytes = 0;
   #unsyncedBytes = 0;
   readonly #crcs: number[] = [];
-  /** Frames that wait for the write before them. */
+  /** The frames that the next `#flush` will write. */
   readonly #waiting: Frame[] = [];
 
   constructor(state: StoreState) {
@@ -236,11 +260,15 @@ class LargeFileWriter {
     this.#opening.catch(() => {});
   }
 
-  /** Resolves when the memory of the frame is free. @throws the error of the system. Call `abort` then */
+  /**
+   * Queues a frame. Resolves when it is written, though not yet synced, so that its memory can be reused.
+   * @throws the system's error, after which the caller must call `abort`
+   */
   write(frame: Frame): Promise<void> {
     this.#crcs.push(frame.crc);
-    // Each call of the system takes a turn of the event loop. With one frame in each, a busy process would write to its own disk
-    // much more slowly than it sends to other servers.
+    // Frames that arrive during a write share the next one, because each system call takes a turn of the event loop.
+    // With one frame per call, a busy process would write to its own disk much more slowly than it sends to other
+    // servers.
     if (this.#waiting.push(frame) === 1) {
       this.#chain = this.#chain.then(() => this.#flush());
       this.#chain.catch(() => {});
@@ -251,6 +279,8 @@ class LargeFileWriter {
   async #flush(): Promise<void> {
     const file = await this.#opening;
     const frames = this.#waiting.splice(0);
+    // Full frames in aligned buffers are written directly, bypassing the page cache. From the first other frame on, or
+    // if direct writes are not possible, the frames go through the cache.
     const whole: Uint8Array[] = [];
     for (const { buffer, bytes } of frames) {
       if (buffer === undefined || bytes < frameBytes) break;
@@ -267,7 +297,7 @@ class LargeFileWriter {
     }
   }
 
-  /** Resolves with the CRC of the table when the whole file is on disk. */
+  /** Appends the table of CRCs, and syncs and closes the file. Resolves with the CRC of that table. */
   async finish(): Promise<number> {
     await this.#chain;
     await this.#syncing;
@@ -297,6 +327,7 @@ class LargeFileWriter {
     return file;
   }
 
+  /** Syncs what has been written so far while further frames arrive, so that the final fsync in `finish` is short. */
   #syncInBackground(file: StoreFile): void {
     this.#unsyncedBytes = 0;
     const syncing = file.sync();

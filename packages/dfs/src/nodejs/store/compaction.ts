@@ -1,3 +1,17 @@
+// Frees the disk space of removed blobs.
+//
+// The blob store only appends to its log files, the "segments", so the record of a removed or replaced blob stays
+// behind as garbage. When a segment has enough garbage (see `#isDue`), the compaction rewrites it: it appends the
+// records that are still needed to the current segments, points the index at the copies, and deletes the old file. It
+// also rewrites "lost" segments, whose file somebody has removed or replaced while it was open. Only sealed segments,
+// which are no longer appended to, are rewritten. Reads, writes and removals continue meanwhile.
+//
+// Two things make this hard:
+// - A rewrite needs space before it frees any. It may therefore borrow from the reserve, the part of the disk that puts
+//   cannot use (see free-space.ts).
+// - A removed blob must not come back at a restart, when the record with the highest sequence number wins. A removal
+//   record names one segment, and is dropped once that segment is gone. So every other segment with a record of the
+//   blob needs its own removal record. See `OutdatedCopy` and `#disown`.
 import { unlessMissing } from '@grp/core';
 import { isFull } from './errors.ts';
 import type { Borrower, Loan } from './free-space.ts';
@@ -6,7 +20,10 @@ import { recordKinds } from './record.ts';
 import { readRecords, reportUnreadable, salvage, type FoundRecord } from './recovery.ts';
 import type { Segment, StoreState } from './segments.ts';
 
-/** A record that no longer counts: its blob has moved, or was removed or replaced while it was copied. */
+/**
+ * A record of `blob` in `segment` that the index does not point to. It is either the original of a record that was
+ * moved, or the new copy of a blob that was removed or replaced while it was being copied.
+ */
 interface OutdatedCopy {
   readonly blob: string;
   readonly epoch: number;
@@ -15,25 +32,33 @@ interface OutdatedCopy {
 
 /** The share of the reserve that a rewrite may borrow. The rest stays for the metadata's log. */
 const loanShare = 15 / 16;
-/** While space is short, this share of garbage is enough. Each byte that it frees then costs at most nine that are copied. */
+/**
+ * While space is short, this percentage of garbage is enough for a rewrite. Freeing one byte then costs at most nine
+ * copied bytes.
+ */
 const shortGarbagePercent = 10;
-/** After a failure, only a removal or a seal starts another attempt earlier. */
+/** How long `poll` waits after a failed rewrite. Other triggers, such as a removal or a seal, do not wait. */
 const backoffMs = 60_000;
 
-/** Rewrites segments that are lost or mostly deleted, one at a time. */
+/** Rewrites segments that are lost or have enough garbage, one at a time and in the background. */
 export class Compaction implements Borrower {
   readonly #state: StoreState;
   readonly #kept: KeptBlobs;
+  /** The outdated records that have not been disowned yet, and whose segment still exists. */
   readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
   #failedAt = -Infinity;
-  /** The number of the oldest segment, as of the last search. Only a rewrite deletes segments, and a search follows it. */
+  /**
+   * The number of the oldest segment, cached by `#pickSegment`, which runs again after each rewrite has deleted a
+   * segment.
+   */
   #oldest = 0;
   isStopped = false;
-  /** Why the last attempt has failed. */
+  /** The error of the last rewrite that failed. */
   problem: Error | undefined;
   /** How many segments were rewritten so far. */
   doneCount = 0;
+  /** The space that the running rewrite has borrowed. Undefined between rewrites. */
   loan: Loan | undefined;
 
   constructor(state: StoreState, kept: KeptBlobs) {
@@ -41,18 +66,19 @@ export class Compaction implements Borrower {
     this.#kept = kept;
   }
 
-  /** Looks for segments to rewrite, unless it does so already. */
+  /** Starts rewriting in the background if a segment needs it, unless the compaction is stopped or already running. */
   start(): void {
     if (this.isStopped || this.#running !== undefined) return;
-    if (this.#next() === undefined) return;
+    if (this.#pickSegment() === undefined) return;
     this.#running = this.#run().finally(() => {
       this.#running = undefined;
     });
   }
 
   /**
-   * Call it after a blob was removed from this segment. A removal makes no other segment due, so this checks only that
-   * one, and its cost does not depend on the size of the store. It also repeats an attempt that has failed.
+   * Call this after a blob was removed from the segment `number`. It checks only that segment, so that the cost of a
+   * removal does not grow with the size of the store. If the last rewrite failed, it also retries, because the removal
+   * may have made room.
    */
   onRemoved(number: number): void {
     const segment = this.#state.segments.get(number);
@@ -61,27 +87,30 @@ export class Compaction implements Borrower {
     if (hasFailed || (segment !== undefined && this.#isDue(segment))) this.start();
   }
 
-  /** Call it when the free space was measured. */
+  /** Called after each regular measurement of the free space, which can make a segment due. */
   poll(): void {
     if (this.#state.folder.now() - this.#failedAt >= backoffMs) this.start();
   }
 
   /**
-   * The free space of the disk. The copies of a rewrite count as free while they fit into the reserve.
+   * Returns the free space as it would be without the copies of the running rewrite, as far as they fit into the
+   * reserve.
    *
-   * Invariant: such copies do not make the server look full. Example: 100 MiB are left for puts, and a rewrite copies 150 MiB.
-   * The server still reports 100 MiB.
+   * Invariant: such copies do not make the server look full. For example, if 100 MiB are left for puts and a rewrite
+   * copies 150 MiB, the server still reports 100 MiB. This does not apply while removed blobs are kept, because the
+   * rewrite may then not give the space back (see `#isDue`).
    */
   freeBytesWithout(loan: Loan | undefined, measuredBytes: number): number {
     if (loan === undefined || this.#kept.hasRemoved) return measuredBytes;
     const lentBytes = Math.min(loan.bytes, Math.floor(this.#state.config.reserveBytes * loanShare));
-    // The segment may be deleted already.
+    // If the old segment has already been deleted, the measurement includes the freed space. So add the loan back only
+    // up to the free space at the start of the rewrite.
     return Math.max(measuredBytes, Math.min(measuredBytes + lentBytes, loan.freeBytes));
   }
 
   /**
-   * Records the removal of copies that a crash has left. On a full disk, the store starts without these records, and the next
-   * rewrite appends them before it deletes a segment.
+   * Appends the removal records that recovery found missing after a crash. If the disk is full, the store starts
+   * without them, and the next rewrite appends them before it deletes a segment.
    */
   async disownAll(copies: readonly OutdatedCopy[]): Promise<void> {
     for (const copy of copies) this.#outdated.add(copy);
@@ -105,8 +134,10 @@ export class Compaction implements Borrower {
     this.isStopped = false;
   }
 
-  /** Searches all segments for a lost one, or else for the one with the least to copy among those that are due. */
-  #next(): Segment | undefined {
+  /**
+   * Returns the next segment to rewrite: a lost one if there is any, or else the due segment with the least to copy.
+   */
+  #pickSegment(): Segment | undefined {
     const { segments, failure, lanes } = this.#state;
     if (failure !== undefined || lanes === undefined) return undefined;
     const all = segments.all();
@@ -118,25 +149,27 @@ export class Compaction implements Borrower {
   }
 
   /**
-   * Whether a segment has enough garbage to be rewritten now.
+   * Whether a segment should be rewritten now.
    *
-   * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise it would free nothing, and take the last space
-   * of the metadata's log. Example: with 50 MiB free, a segment with 100 MiB of blobs waits, and one without blobs goes.
-   * While a backup keeps removed blobs, a rewrite may free nothing. It then waits for `garbagePercent`, and does not use
-   * the reserve.
+   * Invariant: a rewrite begins only if its copies fit on the disk. Otherwise, it would free nothing, and would take
+   * the last space from the metadata's log. For example, with 50 MiB free, a segment with 100 MiB of live blobs has to
+   * wait, but a segment without live blobs is deleted.
+   *
+   * While a backup keeps removed blobs (`hasRemoved`), their segment files stay open, so deleting a segment may free
+   * nothing. A rewrite then waits for the full `garbagePercent`, and does not use the reserve.
    */
   #isDue({ name, isSealed, totalBytes, liveBytes, removalBytes }: Segment): boolean {
     const { config, lanes, index, space } = this.#state;
     const { diskFreeBytes } = space;
-    // Records that remove blobs of other segments are needed as long as older segments exist.
+    // Removal records refer to older segments, so they are counted as garbage only in the oldest segment.
     const garbage = totalBytes - liveBytes - (name.number === this.#oldest ? 0 : removalBytes);
     if (garbage <= 0 || lanes === undefined) return false;
 
-    // Space is short a little before the master takes this server for full.
+    // The margin makes space count as short a little before the master considers this server full.
     const { hasRemoved } = this.#kept;
     const isShort = !hasRemoved && diskFreeBytes - config.reserveBytes < config.bulkSegmentBytes + index.bytes / 16;
     const percent = isShort ? Math.min(shortGarbagePercent, config.garbagePercent) : config.garbagePercent;
-    // Running writes will take the room that they have claimed, but none of the reserve.
+    // Running writes will use the space that they have claimed, but never the reserve.
     const claimedBytes = Math.min(space.claimedBytes, Math.max(0, diskFreeBytes - config.reserveBytes));
     const roomBytes = Math.max(
       0,
@@ -144,13 +177,14 @@ export class Compaction implements Borrower {
     );
     if (garbage * 100 < totalBytes * percent || liveBytes > roomBytes) return false;
 
-    // A new segment costs fsyncs, and its zeros take space.
+    // A segment that is still being filled is sealed early only if space is short and the gain is worth it. Its
+    // successor costs fsyncs, and may be preallocated with `aheadBytes` of zeros.
     const isCurrent = lanes.small.isCurrent(name.number) || lanes.bulk.isCurrent(name.number);
     return isSealed || (isShort && isCurrent && garbage >= config.aheadBytes);
   }
 
   async #run(): Promise<void> {
-    for (let segment = this.#next(); segment !== undefined && !this.isStopped; segment = this.#next()) {
+    for (let segment = this.#pickSegment(); segment !== undefined && !this.isStopped; segment = this.#pickSegment()) {
       try {
         if (!segment.isSealed) {
           await this.#seal(segment);
@@ -170,17 +204,18 @@ export class Compaction implements Borrower {
     }
   }
 
-  /** A full disk gets no more blobs, so its current segments would never end by themselves. */
+  /** Seals a segment early. A full disk receives no more blobs, so its current segments would never fill up. */
   async #seal(segment: Segment): Promise<void> {
     const { small, bulk } = this.#state.openLanes();
     await Promise.all([small, bulk].map((lane) => lane.leave((one) => one === segment)));
   }
 
+  /** Copies the needed records out of a segment, and deletes the segment unless some blob could not be copied. */
   async #rewrite(segment: Segment): Promise<void> {
     const { segments, folder } = this.#state;
     const { number, salt } = segment.name;
     const moves: Promise<void>[] = [];
-    // If the file is missing, its blobs count as corrupt.
+    // If the file is missing, nothing is copied. Its blobs stay in the index, and readers find them corrupt.
     const file = await segments.retain(number).catch(unlessMissing);
     try {
       const salvaged = file && (await salvage(file));
@@ -197,14 +232,17 @@ export class Compaction implements Borrower {
     }
     if (this.isStopped && segments.get(number) === undefined) return;
     if (segment.liveBytes > 0) {
-      // Corrupt blobs stay in the old segment. A client that reads them gets an error.
+      // Some blobs were unreadable, so the segment stays, and a client that reads them gets an error. Reset its garbage
+      // to zero, so that it is not picked again immediately.
       segment.totalBytes = segment.liveBytes;
-      segment.removalBytes = 0; // they were copied
+      segment.removalBytes = 0; // the removal records that are still needed have been copied
       segments.giveUp(segment);
       return;
     }
-    // Invariant: no removal record is deleted while another segment has an unmarked record of its blob. Example: a segment
-    // stays for one unreadable blob. Another blob was moved out of it, and is removed later.
+    // Invariant: a removal record is not deleted while another segment has a record of its blob that has not been
+    // disowned. For example, segment 1 stays because of one unreadable blob, after blob B was moved from it to segment
+    // 2. Later B is removed. Once segment 2 and the removal record are gone, the original in segment 1 would bring B
+    // back.
     const others = [...this.#outdated].filter((copy) => copy.segment !== number);
     await Promise.all(others.map((copy) => this.#disown(copy)));
     await segments.remove(number);
@@ -212,10 +250,14 @@ export class Compaction implements Borrower {
     await folder.sync();
   }
 
+  /**
+   * Copies one record to a current segment, if it is still needed. The copy keeps the sequence number of the original.
+   */
   async #move(segment: Segment, { header, offset, payload }: FoundRecord): Promise<void> {
     const state = this.#state;
     const { number } = segment.name;
     if (header.kind === recordKinds.removed) {
+      // A removal record is needed only while the segment that it names (`of`) exists.
       if (header.of === number || state.segments.get(header.of) === undefined) return;
       const { segment: to, recordBytes: size } = await state.openLanes().small.append(header, []);
       state.segments.account(to, { total: size, removal: size });
@@ -229,12 +271,13 @@ export class Compaction implements Borrower {
     const { small, bulk } = state.openLanes();
     const lane = header.payloadBytes <= state.config.smallBlobBytesMax ? small : bulk;
     if (this.loan !== undefined) this.loan.bytes += header.payloadBytes;
-    // Copied with its checksums, even if it is corrupt. The corruption is found when a client reads it.
+    // The content is copied with its CRCs and is not verified. If it is corrupt, a later read detects that.
     const content = header.payloadBytes > 0 ? await payload() : Buffer.alloc(0);
-    if (content === undefined) return; // it stays, because the disk may read it later
+    if (content === undefined) return; // leave an unreadable blob in place, because a later read may succeed
     const location = await lane.append(header, content.length > 0 ? [content] : []);
     state.segments.account(location.segment, { total: location.recordBytes });
     const located = state.index.get(header.blob);
+    // If the blob was removed or replaced during the append, the new copy is already outdated.
     if (!isHere() || located === undefined) {
       const copy = { blob: header.blob, epoch: header.epoch, segment: location.segment };
       this.#outdated.add(copy);
@@ -246,7 +289,11 @@ export class Compaction implements Borrower {
     state.segments.account(number, { live: -located.recordBytes });
   }
 
-  /** Without a removal record, the copy would return when the original segment is deleted. */
+  /**
+   * Makes sure that an outdated record cannot bring its blob back at a restart. If the blob has been removed, this
+   * appends a removal record for the copy's segment. If the blob still exists, the index notes that segment, so that a
+   * later removal covers it too.
+   */
   async #disown(copy: OutdatedCopy): Promise<void> {
     const state = this.#state;
     await state.inTurn(copy.blob, async () => {

@@ -1,8 +1,8 @@
 import { defineErrors, GrpError, systemErrorCode } from '@grp/core';
 
 /**
- * The errors of the blob store. `DFS_DISK_FULL` and `DFS_STORE_UNUSABLE` are in the table of the package. Codes never
- * change. The exit code and the HTTP status follow from the kind.
+ * The errors of the blob store, apart from `DFS_DISK_FULL` and `DFS_STORE_UNUSABLE`, which are in src/errors.ts. Codes
+ * never change. The `kind` determines the exit code and the HTTP status.
  */
 export const storeError = defineErrors({
   DFS_STORE_FAILED: {
@@ -25,7 +25,7 @@ export const storeError = defineErrors({
   DFS_BLOB_ABORTED: { kind: 'failure', message: 'The blob $blob is incomplete and was deleted: $reason.' },
 });
 
-/** The system's code of an error, such as `ENOSPC`. */
+/** Returns the system's code for an error, such as `ENOSPC`, or the error as text if it has no code. */
 export function codeOf(cause: unknown): string {
   return systemErrorCode(cause) ?? String(cause);
 }
@@ -41,7 +41,10 @@ export function isTransient(cause: unknown): boolean {
   return ['EMFILE', 'ENFILE', 'ENOMEM', 'EAGAIN'].includes(codeOf(cause));
 }
 
-/** Whether a read has failed because of the place that it reads: a bad sector, or a wrong checksum of the file system. */
+/**
+ * Whether a read has failed because that part of the file is damaged, for example by a bad sector or a checksum error
+ * in the file system. Other parts of the file may still be readable.
+ */
 export function isUnreadable(cause: unknown): boolean {
   return ['EIO', 'ENODATA', 'EILSEQ'].includes(codeOf(cause));
 }

@@ -1,3 +1,12 @@
+// The blob store's interface to the file system, and its implementation for Node.js. The store uses only `StoreFolder`
+// and `StoreFile`, so that tests can run it on a simulated disk.
+//
+// The implementation has two optimizations:
+// - A new file can get a second descriptor for faster writes. With `O_DIRECT`, writes bypass the page cache (see
+//   docs/adr/0012-direct-writes-of-large-files.md). With `O_DSYNC`, one call both writes and syncs.
+// - A read that a client waits for may run synchronously on the main thread. The data is usually in the page cache, and
+//   then a trip through the thread pool takes ten times as long as the read. If such a read turns out to be slow, reads
+//   go to the thread pool for a while. See `tryReadSync`.
 import { randomInt } from 'node:crypto';
 import fs from 'node:fs';
 import { mkdir, readdir, stat, unlink } from 'node:fs/promises';
@@ -9,20 +18,23 @@ import { diskSpace } from '@grp/storage/internal';
 import { syncFolder } from '@grp/storage/node';
 import { codeOf } from './errors.ts';
 
-/** What a store needs of its system: `systemFolder` for a real directory. Tests run the same store on a simulated disk. */
+/** The store's directory, along with its clock and its source of randomness. `systemFolder` returns a real one. */
 export interface StoreFolder {
-  /** For messages. */
+  /** Used in errors and log messages. */
   readonly path: string;
   /**
-   * Opens a file by its name in the directory. `direct` and `direct-synced`: a new one, also for `writeDirect`. `synced`: a new
-   * one, with `writeDurably` if the system has that.
+   * Opens a file by its name in the directory. Every mode except `existing` creates the file, and fails if it exists.
+   * - `new`: for ordinary writes.
+   * - `synced`: also offers `writeDurably`, if the system supports it.
+   * - `direct`: also allows `writeDirect`.
+   * - `direct-synced`: like `direct`, and each direct write is durable without a `sync`.
    */
   open(name: string, how: 'existing' | 'new' | 'synced' | 'direct' | 'direct-synced'): Promise<StoreFile>;
-  /** The names in the directory, or in a subdirectory. */
+  /** Lists the names in the directory, or in its subdirectory `below`. */
   list(below?: string): Promise<readonly string[]>;
-  /** Removes a file. Those who use it can still read it. */
+  /** Removes a file. Whoever has it open can still read it. */
   remove(name: string): Promise<void>;
-  /** Afterwards, created and removed names survive a power failure. */
+  /** Syncs the directory, or its subdirectory `below`, so that creations and removals survive a power failure. */
   sync(below?: string): Promise<void>;
   freeBytes(): Promise<number>;
   now(): Millis;
@@ -32,36 +44,39 @@ export interface StoreFolder {
   randomU32(): number;
 }
 
-/** A file of the store, for reading and writing at any offset. Throws the errors of the system. */
+/** An open file, which can be read and written at any offset. Its methods throw the system's errors unchanged. */
 export interface StoreFile {
   readonly path: string;
   /**
-   * Whether somebody has removed or replaced it. It can still be read and written then, but is gone after a restart.
-   * @throws ESTALE if that has happened to the whole directory, which may now belong to another process
+   * Whether somebody has removed or replaced the file. It can then still be read and written, but is gone after a
+   * restart.
+   * @throws ESTALE if the whole directory was removed or replaced, in which case it may now belong to another process
    */
   isLost?(): Promise<boolean>;
-  /** Adds a user. The file stays open until each user has called `release`. */
+  /** Adds a reference. The file starts with one reference, and is closed when `release` has dropped the last one. */
   retain(): void;
   release(): void;
   /** Writes all parts, one after another, from `offset` on. */
   write(parts: readonly Uint8Array[], offset: number): Promise<void>;
-  /** Like `write` and a `sync` of these bytes, but it waits for another thread only once. */
+  /** Like `write` followed by a `sync` of these bytes, but with only one trip through the thread pool. */
   writeDurably?(parts: readonly Uint8Array[], offset: number): Promise<void>;
   /**
-   * Like `write`, but without the system's cache. A file that is `direct-synced` needs no `sync` for it. Offsets in the
-   * file and in memory and all lengths must be multiples of `blockBytes`. False: not possible here, so use `write` and
-   * `sync`.
+   * Like `write`, but bypasses the page cache. File offsets, memory addresses and lengths must be multiples of
+   * `blockBytes`. The data still needs a `sync`, unless the file was opened as `direct-synced`. Resolves with false if
+   * a direct write is not possible, in which case the caller must use `write` and `sync`.
    */
   writeDirect(parts: readonly Uint8Array[], offset: number): Promise<boolean>;
-  /** Ends the use of `writeDirect` and `writeDurably`. */
+  /**
+   * Closes the extra descriptors. `writeDirect` then returns false, and `writeDurably` falls back to write and sync.
+   */
   closeDirect(): void;
   /**
-   * Fills `buffer` from `offset` on, and returns the number of bytes.
-   * @param isAwaited a client waits for them, and the system probably has them in memory. Only such a read can run on the main
-   * thread, and so block the process if the disk hangs
+   * Fills `buffer` from `offset` on. Returns the number of bytes read, which is smaller at the end of the file.
+   * @param isAwaited a client is waiting for the data, which is probably in the page cache. Only such a read may run on
+   * the main thread, where it blocks the process if the disk hangs.
    */
   read(buffer: Uint8Array, offset: number, isAwaited?: boolean): Promise<number>;
-  /** After it, content and size survive a power failure. */
+  /** Makes the file's content and size survive a power failure. */
   sync(): Promise<void>;
   size(): Promise<number>;
   truncate(bytes: number): Promise<void>;
@@ -74,24 +89,24 @@ const fdatasync = promisify(fs.fdatasync);
 const fstat = promisify(fs.fstat);
 const ftruncate = promisify(fs.ftruncate);
 
+/** The most buffers that are passed to one `writev` call. */
 const vectorsMax = 1_024;
-/**
- * For a client, less is read on the main thread, because the system usually has it in memory, and then another thread takes ten times as
- * long. After a read that had to wait for the disk, other threads do it for a while, and longer if the next one waits again.
- */
-const threadReadBytesMin = 131_072;
-/** The same holds for the frames of gets, up to this much in one turn of the event loop: about half a millisecond. */
+/** Reads of at least this size, such as the frames of a get, are "long". `turnBytesMax` limits them. */
+const longReadBytesMin = 131_072;
+/** The most bytes of long reads on the main thread in one turn of the event loop. They take about 0.5 ms. */
 const turnBytesMax = 4_194_304;
+/** A synchronous read that takes longer than this has probably waited for the disk. */
 const slowReadMs = 1;
 const pauseMinMs = 5;
 const pauseMaxMs = 1_000;
 
-/** A directory of this system. */
+/** Returns the `StoreFolder` for a directory of the real file system. */
 export function systemFolder(path: string): StoreFolder {
   const newPace = (): ReadPace => ({ pauseMs: pauseMinMs, waitsUntil: 0 });
   const paces: ReadPaces = { short: newPace(), long: newPace(), turnBytes: 0 };
   const { O_RDWR, O_WRONLY, O_CREAT, O_EXCL, O_DIRECT, O_DSYNC } = fs.constants;
   const rootInode = readInode(path).catch(() => undefined);
+  // Throws if `path` no longer refers to the directory that the store has opened.
   const checkRoot = async (): Promise<void> => {
     if ((await readInode(path)) !== (await rootInode)) {
       throw Object.assign(new Error(`${path} was removed or replaced`), { code: 'ESTALE' });
@@ -112,9 +127,9 @@ export function systemFolder(path: string): StoreFolder {
       const descriptor = await (how === 'existing' ? open(file, O_RDWR) : create(file));
       const isDirect = how.startsWith('direct') && O_DIRECT !== undefined && O_DSYNC !== undefined;
       const flags = O_WRONLY | O_DIRECT | (how === 'direct-synced' ? O_DSYNC : 0);
-      // Some file systems, such as those in memory, refuse direct writes. Then all writes use the cache.
+      // Some file systems, such as in-memory ones, refuse `O_DIRECT`. All writes then go through the page cache.
       const direct = isDirect ? await open(file, flags).catch(() => undefined) : undefined;
-      // On other systems, the flag is weaker than a sync.
+      // Outside Linux, `O_DSYNC` guarantees less than a sync does.
       const isSynced = how === 'synced' && process.platform === 'linux';
       const synced = isSynced ? await open(file, O_WRONLY | O_DSYNC).catch(() => undefined) : undefined;
       const isLost = async (): Promise<boolean> => {
@@ -134,27 +149,33 @@ export function systemFolder(path: string): StoreFolder {
   };
 }
 
-/** Undefined: nothing has this path. */
+/** Returns undefined if the path does not exist. */
 async function readInode(path: string): Promise<bigint | undefined> {
   return (await stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 
-/** Until when other threads read, and for how long after the next slow read. */
+/** The exponential backoff that keeps reads off the main thread after a slow read. */
 interface ReadPace {
+  /** The length of the last pause. A slow read doubles it, up to `pauseMaxMs`, and a fast read resets it. */
   pauseMs: Millis;
+  /** Until this time, reads go to the thread pool. */
   waitsUntil: Millis;
 }
 
+/** Short and long reads back off separately. All files of a directory share this state. */
 interface ReadPaces {
   readonly short: ReadPace;
   readonly long: ReadPace;
-  /** The long reads of the main thread in this turn of the event loop. */
+  /** The bytes of the long reads that the main thread has done in this turn of the event loop. */
   turnBytes: number;
 }
 
-/** Reads on the main thread. Undefined: another thread has to do it. */
-function readHere(descriptor: number, buffer: Uint8Array, offset: number, paces: ReadPaces): number | undefined {
-  const isLong = buffer.length >= threadReadBytesMin;
+/**
+ * Reads on the main thread, and returns the number of bytes read. Returns undefined without reading during a backoff,
+ * or if the read would exceed `turnBytesMax`. The caller must then use the thread pool.
+ */
+function tryReadSync(descriptor: number, buffer: Uint8Array, offset: number, paces: ReadPaces): number | undefined {
+  const isLong = buffer.length >= longReadBytesMin;
   const pace = isLong ? paces.long : paces.short;
   const startedAt = performance.now();
   if (startedAt < pace.waitsUntil || (isLong && paces.turnBytes + buffer.length > turnBytesMax)) return undefined;
@@ -169,7 +190,10 @@ function readHere(descriptor: number, buffer: Uint8Array, offset: number, paces:
   return got;
 }
 
-/** @param opened `direct` and `synced`: the same file, for direct and for durable writes */
+/**
+ * Wraps the descriptors of an open file.
+ * @param opened `direct` and `synced` are further descriptors of the same file, for `writeDirect` and `writeDurably`
+ */
 function systemFile(
   path: string,
   opened: { readonly descriptor: number; readonly direct: number | undefined; readonly synced: number | undefined },
@@ -204,14 +228,14 @@ function systemFile(
         return true;
       } catch (cause) {
         if (codeOf(cause) !== 'EINVAL') throw cause;
-        closeDirect(); // the disk needs another block size, or the memory does not start at a page boundary
+        closeDirect(); // the disk needs a different block size, or the memory does not start at a page boundary
         return false;
       }
     },
     closeDirect,
     async read(buffer, offset, isAwaited = false) {
-      const isShort = buffer.length < threadReadBytesMin;
-      const got = isAwaited ? readHere(descriptor, buffer, offset, paces) : undefined;
+      const isShort = buffer.length < longReadBytesMin;
+      const got = isAwaited ? tryReadSync(descriptor, buffer, offset, paces) : undefined;
       if (isShort && got !== undefined) return got;
       let done = got ?? 0;
       while (done < buffer.length) {
@@ -227,17 +251,21 @@ function systemFile(
   };
 }
 
-/** No write runs on the main thread. Even one that only copies into the system's memory waits if the disk hangs. */
+/**
+ * Writes all parts, continuing after partial writes. Unlike reads, writes never run on the main thread, because even a
+ * write to the page cache can block if the disk hangs.
+ */
 async function writeAll(descriptor: number, parts: readonly Uint8Array[], offset: number): Promise<void> {
   let at = offset;
   for (let left = parts; left.length > 0;) {
     const { bytesWritten: written } = await writev(descriptor, left.slice(0, vectorsMax), at);
     at += written;
-    left = after(left, written);
+    left = dropWritten(left, written);
   }
 }
 
-function after(parts: readonly Uint8Array[], written: number): readonly Uint8Array[] {
+/** Returns what is left of `parts` after their first `written` bytes. */
+function dropWritten(parts: readonly Uint8Array[], written: number): readonly Uint8Array[] {
   let skip = written;
   for (const [index, part] of parts.entries()) {
     if (skip < part.length) return [part.subarray(skip), ...parts.slice(index + 1)];

@@ -1,3 +1,10 @@
+// Memory and checksums for frames, the pieces of 1 MiB in which a blob's content is sent and stored.
+//
+// `FrameBuffers` is a pool of page-aligned buffers. A frame that is received into such a buffer can be written to disk
+// directly, bypassing the page cache (see docs/adr/0012-direct-writes-of-large-files.md). The pool allocates and frees
+// its memory in "arenas" of eight buffers.
+//
+// The functions at the end compute the CRC of a frame. The same CRC protects the frame on the wire and on disk.
 import { crc32 } from 'node:zlib';
 import { invariant } from '@grp/core';
 import { frameBytes } from './config.ts';
@@ -6,11 +13,11 @@ import { frameBytes } from './config.ts';
 export const blockBytes = 4_096;
 
 const buffersPerArena = 8;
-/** Enough for two transfers. */
+/** The pool frees an unused arena only while it has more free buffers than this, which is enough for two transfers. */
 const keptMax = 16;
 const wasmPageBytes = 65_536;
 
-/** Memory for one frame, and for the header of a record before it. */
+/** Memory for one frame, preceded by one block for a record header, so that both can be written in one piece. */
 export interface FrameBuffer {
   /** The block before the content. */
   readonly head: Buffer;
@@ -19,30 +26,30 @@ export interface FrameBuffer {
   readonly all: Buffer;
 }
 
-/** A part of a blob, with `frameBytes` of content. Only the last one may be shorter. */
+/** A piece of a blob, with `frameBytes` of content. Only the blob's last frame may be shorter. */
 export interface Frame {
   /** The result of `frameCrc`. */
   readonly crc: number;
   readonly parts: readonly Uint8Array[];
   readonly bytes: number;
-  /** The buffer with all `parts`, if they are in one. Then the frame can be written directly. */
+  /** The pooled buffer that holds all `parts`, if there is one. Only such a frame can be written directly. */
   readonly buffer?: FrameBuffer | undefined;
   /** Called once, when the store no longer needs the memory. */
   readonly onFree?: (() => void) | undefined;
 }
 
-/** Reuses buffers, because allocating memory of this size costs more than filling it. */
+/** A pool of frame buffers. It exists because allocating a buffer of this size costs more than filling it. */
 export class FrameBuffers {
   readonly #arenas = new Set<{ readonly free: FrameBuffer[] }>();
   readonly #arenaOf = new WeakMap<FrameBuffer, { readonly free: FrameBuffer[] }>();
   #freeCount = 0;
 
-  /** Buffers that were taken and not returned. */
+  /** The number of buffers that have been taken and not given back. */
   get takenCount(): number {
     return this.#arenas.size * buffersPerArena - this.#freeCount;
   }
 
-  /** A buffer with a copy of these parts. */
+  /** Takes a buffer, and copies these parts into it. */
   copyOf(parts: readonly Uint8Array[]): FrameBuffer {
     const buffer = this.take();
     let at = 0;
@@ -64,7 +71,7 @@ export class FrameBuffers {
     return this.take();
   }
 
-  /** Returns a buffer that was taken here. Nobody may use it any more. */
+  /** Puts a buffer back into the pool, after which nobody may use it. Ignores a buffer that is not from this pool. */
   giveBack(buffer: FrameBuffer): void {
     const arena = this.#arenaOf.get(buffer);
     if (arena === undefined) return;
@@ -96,15 +103,15 @@ interface WithMemory {
   };
 }
 
-/** Memory that starts at a page boundary. In JavaScript, only WebAssembly memory does. */
+/** Allocates memory that starts at a page boundary. In JavaScript, only WebAssembly memory is sure to do so. */
 function alignedMemory(bytes: number): ArrayBuffer {
   const pages = Math.ceil(bytes / wasmPageBytes);
   try {
     const { WebAssembly: machine } = globalThis as unknown as WithMemory;
     return new machine.Memory({ initial: pages, maximum: pages }).buffer;
   } catch {
-    // Without WebAssembly (`--jitless`) or address space, normal memory is used, and written through the system's
-    // cache.
+    // Without WebAssembly (`--jitless`) or enough address space, use ordinary memory. If it is not aligned, direct
+    // writes fail, and the store falls back to the page cache.
     return new ArrayBuffer(bytes);
   }
 }
@@ -128,9 +135,10 @@ export function frameCrc(blob: string, index: number, parts: readonly Uint8Array
   return crc;
 }
 
-/** The same from the plain CRC-32 of the frame's content, without a further pass over it. */
+/** Returns the same value as `frameCrc`, computed from the plain CRC-32 of the content without reading it again. */
 export function frameCrcFrom(blob: string, index: number, { crc, bytes }: { crc: number; bytes: number }): number {
-  // A CRC is linear: the seed adds itself times x^(8 · bytes).
+  // A CRC is linear, so the seeded CRC is the plain CRC XOR seed · x^(8 · bytes). The loop computes that product by
+  // repeated squaring, starting with `power` = x^8.
   let seed = frameSeed(blob, index);
   for (let left = bytes, power = 0x80_00_00; left > 0; left >>>= 1, power = product(power, power)) {
     if (left & 1) seed = product(seed, power);
@@ -138,7 +146,7 @@ export function frameCrcFrom(blob: string, index: number, { crc, bytes }: { crc:
   return (seed ^ crc) >>> 0;
 }
 
-/** Multiplies two polynomials modulo that of CRC-32. The highest bit stands for x^0. */
+/** Multiplies two polynomials modulo the CRC-32 polynomial. The highest bit stands for x^0. */
 function product(one: number, other: number): number {
   let sum = 0;
   for (let bits = one | 0, term = other; bits !== 0; bits <<= 1, term = (term >>> 1) ^ (term & 1 ? 0xed_b8_83_20 : 0)) {
@@ -147,12 +155,12 @@ function product(one: number, other: number): number {
   return sum;
 }
 
-/** How many frames a blob of this size has. An empty one has none. */
+/** Returns the number of frames in a blob of this size. An empty blob has none. */
 export function frameCount(bytes: number): number {
   return Math.ceil(bytes / frameBytes);
 }
 
-/** The bytes of one frame of a blob. */
+/** Returns the length of frame `index` in a blob of `bytes` bytes, or 0 if the blob has no such frame. */
 export function frameLength(bytes: number, index: number): number {
   return Math.max(0, Math.min(frameBytes, bytes - index * frameBytes));
 }

@@ -25,7 +25,7 @@ export interface Loan {
 /** The compaction, which is the only writer of content that may borrow from the reserve. */
 export interface Borrower {
   readonly loan: Loan | undefined;
-  /** Adds the borrowed bytes back to a measurement. */
+  /** Adds the borrowed bytes back to a measurement, so that a rewrite does not make the server look full. */
   freeBytesWithout(loan: Loan | undefined, measuredBytes: number): number;
   /** Called after each regular measurement. */
   poll(): void;
@@ -80,6 +80,8 @@ export class FreeSpace {
     this.refresh();
     if (this.#unclaimedBytes() <= announcedBytes) return undefined;
     this.claimedBytes += announcedBytes;
+    // `heldBytes` is this claim's share of `claimedBytes`. `expectedBytes` have been announced but have not arrived
+    // yet.
     let heldBytes = announcedBytes;
     let expectedBytes = announcedBytes;
     return {
@@ -137,14 +139,17 @@ export class FreeSpace {
     await (this.#nextMeasuring ?? this.#measuring);
   }
 
-  /** A write that was in flight during the measurement may be counted twice, which errs in favour of the reserve. */
+  /**
+   * Returns the space that is left for new claims. A write that was in flight during the measurement may be counted
+   * twice, which errs in favour of the reserve.
+   */
   #unclaimedBytes(): number {
     return this.freeBytes - (this.#writtenBytes - this.#writtenBeforeBytes) - this.claimedBytes;
   }
 
   async #measureNow(): Promise<void> {
     const { borrower } = this;
-    const loanBefore = borrower?.loan; // it can end during the measurement
+    const loanBefore = borrower?.loan; // the loan can end during the measurement
     const writtenBytes = this.#writtenBytes;
     this.diskFreeBytes = await this.#folder.freeBytes().catch(() => 0);
     this.grossBytes = this.diskFreeBytes + writtenBytes;
