@@ -62,8 +62,9 @@ export class TransferBudget {
 /**
  * Converts received content to a `Frame` that the store can hold on to. `index` is the frame's number in its blob.
  *
- * Content that arrived in a pooled buffer takes over that buffer. The short last frame of a longer blob is copied into
- * one, so that the store can write it directly, like the frames before it. The frame's `onFree` returns the buffer.
+ * If the content arrived in a pooled buffer, the frame keeps that buffer until its `onFree`. The short last frame of a
+ * longer blob is copied into a pooled buffer too, because the store appends a blob to its log with direct I/O only if
+ * all its frames are in such buffers.
  */
 export function storable(
   { crc, parts, bytes, keep }: Pick<Frame, 'crc' | 'parts' | 'bytes'> & Pick<WireFrame, 'keep'>,

@@ -23,7 +23,10 @@ export const transferConfig = defineConfig(
      * server responds on other connections.
      */
     dialMs: setting(2_000, 'ms', [10, 60_000]),
-    /** How long to wait for the response to a request that transfers no content, such as a lookup. */
+    /**
+     * How long to wait for the response to a request that transfers no content, such as a lookup. The default is twice
+     * the time that a server waits for the metadata log (`requestTimeoutMs`).
+     */
     requestMs: setting(10_000, 'ms', [10, 3_600_000]),
     /** How long the connection of a finished large transfer stays open for reuse. */
     idleMs: setting(30_000, 'ms', [10, 3_600_000]),

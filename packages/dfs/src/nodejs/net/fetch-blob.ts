@@ -1,5 +1,5 @@
-// Executes a copy order on the file server that is to receive the new replica. The master, which repairs and balances
-// replicas from the leader of the metadata, sends these orders.
+// Executes a copy order on the file server that is to receive the new replica. These orders come from the master,
+// which runs on the metadata's leader, and repairs and balances replicas.
 //
 // `ServerConnection` first calls `awaitPut`, in case a client is writing the same blob here anyway. If not, `fetchBlob`
 // reads the blob from the source server with an ordinary get, and writes it to the local store.

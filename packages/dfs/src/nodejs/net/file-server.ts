@@ -51,7 +51,7 @@ export interface FileServerOptions extends OpenOptions {
   /** The id under which this server is registered in the metadata. */
   readonly node: string;
   readonly store: BlobStore;
-  /** Used to accept connections and to connect to other servers. Closing the server does not close them. */
+  /** Used to accept connections and to connect to other servers. The server's `close` leaves this object open. */
   readonly streams: Streams;
   /**
    * Returns the server's incarnation, which is the log position of its latest join. It returns 0 before the first join,

@@ -1,8 +1,8 @@
 // Parses the incoming bytes of a connection into frames (see frames.ts). Each `Session` has one `FrameReader`.
 //
-// Most of the code is there to avoid copying file content. The content of a long data frame is collected in one piece
-// of memory, which `#prepare` chooses as soon as the frame's header has arrived. The bytes get there in one of two
-// ways:
+// Most of the code is there to avoid copying file content. The content of a long data frame (`bufferedBytesMin` or
+// more) is collected in one piece of memory, which `#prepare` chooses as soon as the frame's header has arrived. The
+// bytes get there in one of two ways:
 //
 // - An outgoing TCP stream calls `nextMemory` before each read, so the kernel writes the content straight to its place.
 // - Other streams allocate their own chunks. The reader copies the content out of a chunk, and then frees the chunk.
@@ -117,7 +117,7 @@ export class FrameReader {
     return this.#bodyFilled === 0 ? undefined : { request: this.#request };
   }
 
-  /** Returns the buffer of an incomplete frame to the pool. Call it when the stream has ended. */
+  /** Gives the buffer of an incomplete frame back to the pool. Call it when the stream has ended. */
   end(): void {
     if (this.#buffer !== undefined) this.#options.buffers?.giveBack(this.#buffer);
     this.#buffer = undefined;

@@ -218,7 +218,7 @@ export function encodeDataHead(crc: number, index: number): Uint8Array {
 export const headerBytes = 12;
 /**
  * The version in the hello of a side that sends no cluster name. Such a side must not announce `namingVersion` or
- * later, because the other side would wait for the name.
+ * later, because the other side would wait for the name. A peer with a newer version must fall back to this one.
  */
 export const protocolVersion = 3;
 /** The first version in which servers understand `relay`. */

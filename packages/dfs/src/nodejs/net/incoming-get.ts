@@ -1,5 +1,5 @@
 // The receiving side of a get, which reads a range of one blob from one file server. Clients use it to read files
-// (client/get-run.ts), and servers use it to copy replicas (fetch-blob.ts). `GetTransfer` is the sending side.
+// (../client/get-run.ts), and servers use it to copy replicas (fetch-blob.ts). `GetTransfer` is the sending side.
 //
 //     receiver                                server
 //        | -- get (blob, range, window) -------> |
@@ -47,8 +47,9 @@ export interface IncomingGetEvents {
   /** All requested content has arrived. */
   onEnd(): void;
   /**
-   * The get has failed. `isDamaged` is true if the replica is corrupt or a remote server does not have it. `error` is
-   * the error that the server reported. It is undefined after a lost connection, an invalid response or a wrong CRC.
+   * The get has failed. `isDamaged` is true if the replica is corrupt, a frame has a wrong CRC, or a remote server does
+   * not have the blob. `error` is the error that the server reported. It is undefined after a lost connection, an
+   * invalid response or a wrong CRC.
    */
   onFailed(problem: string, how: { readonly isDamaged: boolean; readonly error: GrpError | undefined }): void;
 }
@@ -125,8 +126,8 @@ export class IncomingGet {
     this.#request = this.#connection.begin({
       onFrame: (frame) => this.#onFrame(frame),
       seedOf: (index) => frameSeed(order.blob, index),
-      // The shared connection stays open after a cancel, so the rest of a frame would still be written to the caller's
-      // memory.
+      // Don't use the caller's memory on the shared connection. That connection stays open after a cancel, so the rest
+      // of a frame would still be written there.
       memoryOf: isSmall ? undefined : events.memoryOf,
       onProgress: () => this.#onProgress(),
       onGone: (problem) => this.#fail(problem, { isDamaged: false, error: undefined }),

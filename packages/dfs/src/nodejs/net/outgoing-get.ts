@@ -26,8 +26,8 @@ export interface ReadFrame {
 }
 
 /**
- * Waits for room in the memory budget, and then reads the blob from offset `at` up to `end` or the end of that frame,
- * whichever comes first.
+ * Waits for room in the memory budget, and then reads the blob from offset `at` up to `end`. It stops earlier at the
+ * end of the frame that contains `at`.
  * @throws GrpError
  */
 export async function readFrame(
@@ -68,7 +68,7 @@ export function sendFrame({ count }: ServerParts, session: Session, request: num
   session.send(kinds.data, request, [encodeDataHead(crc, index), content], onFree, roomBytes);
 }
 
-/** For this long after a named get, only the same client receives content with its lookups. */
+/** After one client's named get has received content, those of other clients receive none for this long. */
 const exclusiveMs = 100;
 
 /**

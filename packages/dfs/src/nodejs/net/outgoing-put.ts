@@ -1,5 +1,5 @@
 // The sending side of a put, which writes one blob to one file server. A client opens one put for each replica
-// (client/put-run.ts). `PutTransfer` is the receiving side.
+// (../client/put-run.ts). `PutTransfer` is the receiving side.
 //
 //     sender                                  server
 //        | -- put (blob, epoch, size) ---------> |
@@ -181,7 +181,7 @@ export class OutgoingPut {
   /** Ends the transfer. The server deletes what it has received. */
   cancel(): void {
     if (this.#isOver) return;
-    // Closing the connection also drops the content in flight, which would delay the next transfer on it.
+    // Content in flight would delay the next transfer on this connection, so close it instead of reusing it.
     if (this.#isDedicated && this.#sentBytes > this.#takenBytes) this.#connection.discard();
     else this.#connection.session.send(kinds.cancel, this.#request);
     this.#endRequest();

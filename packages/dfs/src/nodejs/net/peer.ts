@@ -44,9 +44,7 @@ export interface Heard {
   seedOf?(index: number): number | undefined;
   /** See `FrameReaderOptions.memoryOf`. */
   readonly memoryOf?: ((bytes: number) => Uint8Array | undefined) | undefined;
-  /**
-   * Called while a frame of this request, or a frame that it waits behind, is being transferred in either direction.
-   */
+  /** Called while a frame of this request, or a frame that it waits behind, makes progress in either direction. */
   readonly onProgress?: (() => void) | undefined;
   /** The connection has ended or failed. */
   onGone(problem: string): void;
@@ -492,9 +490,7 @@ export class Peer {
     return this.#clock.wakeAt(this.#clock.now() + ms, callback);
   }
 
-  /**
-   * Keeps a dedicated connection for reuse after its transfer has ended, and closes it if it is unused for `idleMs`.
-   */
+  /** Keeps the connection of a finished transfer for reuse, and closes it if it stays unused for `idleMs`. */
   #keepForReuse(connection: Connection): void {
     if (connection.isGone) return;
     const cancel = this.#after(this.#options.config.idleMs, () => {
@@ -517,12 +513,12 @@ function kindOf(code: string): GrpError['kind'] {
   return code === 'DFS_CORRUPT' || code === 'DFS_BLOB_DAMAGED' ? 'violated' : 'failure';
 }
 
-/** The timeout of a copy order. The master tries another server much earlier, but still records a late copy. */
+/** The timeout of a copy order. The master usually tries another server earlier, but still records a late copy. */
 const copyMs = 600_000;
 
 /**
- * Returns the functions with which the master has file servers copy, verify and delete replicas. The orders travel over
- * the same port as client requests. A failed order is reported in the result, and does not reject.
+ * Returns the functions that send the master's orders to file servers: copy, verify or delete replicas. The orders
+ * travel over the same port as client requests. The functions report a failure in their result instead of rejecting.
  */
 export function fileServerOrders(peers: Peers): FileServerOrders {
   checkValue('fileServerOrders', 'peers', peers, is.objectWith('at'));

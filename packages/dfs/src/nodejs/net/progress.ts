@@ -1,5 +1,5 @@
-// Progress-based timeouts, which tell a slow link from a silent server. A frame holds up to 1 MiB, which takes 8 s at 1
-// Mbit/s, so a timeout that only saw complete frames would give up on a healthy server.
+// Progress-based timeouts, which tell a slow link from a silent server. A frame holds up to 1 MiB, which takes 8 s at
+// 1 Mbit/s, so a timeout that only saw complete frames would give up on a healthy server.
 //
 // Invariant: a server is not treated as silent while bytes of the awaited frame, or of a frame ahead of it, keep
 // arriving. Only the receiving process can observe this, because the kernel also accepts bytes for a frozen process. A
@@ -7,8 +7,9 @@
 import type { Cancel, Clock, Millis } from '@grp/core';
 
 /**
- * The `ProgressRule` for frames: at least 1 kB/s is progress, and it is reported every 25 to 500 ms. The rate is low
- * because all replicas of all puts share the link. On a fast link, a frame is complete before the first report.
+ * The `ProgressRule` for frames: a frame makes progress if it arrives at 1 kB/s or more. This threshold is low because
+ * all replicas of all puts share the link. Progress is reported every 25 to 500 ms, so on a fast link a frame is
+ * complete before the first report.
  */
 export const frameProgress = { bytesMin: 0, bytesPerMsMin: 1, reportMsMin: 25, reportMsMax: 500 } as const;
 const graceMsMax: Millis = 10_000;

@@ -52,7 +52,10 @@ export class Readers {
     return { kind: 'done' };
   }
 
-  /** Starts or renews a backup's lease on all blobs stored up to the log position `epoch`. No epoch releases it. */
+  /**
+   * Starts or renews a backup's lease on all blobs stored up to the log position `epoch`. A request without an epoch
+   * releases the lease.
+   */
   keepAll({ reader, epoch }: RequestOf<'keep-all'>): MetaReply {
     const endBefore = this.#backups.get(reader);
     if (epoch !== undefined && endBefore === undefined && this.#backups.size >= backupsMax) {

@@ -41,9 +41,7 @@ export class Relay {
     this.#connection.session.send(kinds.relay, this.#request, [bodies.relay.encode(order)]);
   }
 
-  /**
-   * Forwards a frame, or gives up the relay if memory is short. In either case, the frame's `onFree` is called once.
-   */
+  /** Forwards a frame, or stops the relay if memory is short. Either way, the frame's `onFree` is called once. */
   data({ crc, parts, bytes, onFree }: Frame, index: number): void {
     const { budget, count } = this.#parts;
     if (!budget.mayRelay(bytes)) this.#stop('busy');

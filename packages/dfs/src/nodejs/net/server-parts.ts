@@ -20,9 +20,7 @@ export interface ServerParts {
   readonly fetching: Map<string, Promise<number>>;
   /** The puts that hold content in memory. When the budget is spent, `spill` makes them move it to the disk. */
   readonly retaining: Set<{ spill(): void }>;
-  /**
-   * Adds to a counter of `FileServerStatus`. Never derive a name from a peer's input, or the counters could pile up.
-   */
+  /** Adds to a counter of `FileServerStatus`. Never take a name from a peer's input, or counters could pile up. */
   readonly count: (name: string, by?: number) => void;
   /** Returns the log position of the server's latest join, or 0 if it has not joined yet. */
   readonly incarnation: () => number;

@@ -6,8 +6,8 @@
 // - `GetTransfer` sends a range of a blob, as fast as the receiver's credits allow. incoming-get.ts shows the flow.
 // - `FeedTransfer` receives the content of a put from another server, and hands it to the `PutTransfer`.
 //
-// Feeds exist for chains (docs/adr/0025-servers-pass-large-files-on.md). A client opens a put at every server, but
-// sends a large blob only to the first. Each server forwards it to the next through a `Relay`:
+// Feeds exist for chains (docs/adr/0025-servers-pass-large-files-on.md). A client opens a put for each replica, but
+// sends a large blob only to the first server. Each server forwards it to the next through a `Relay`:
 //
 //     client --> PutTransfer --> Relay --> FeedTransfer --> PutTransfer --> Relay --> ...
 //                (first server)            (second server)
@@ -261,8 +261,8 @@ export class PutTransfer extends Transfer<PutOrder> {
     retaining.add(this);
     this.#write(writer.write(content), bytes, memoryBytes);
     if (!budget.isSpent) return undefined;
-    // A short blob stays in memory until it is complete. If incomplete blobs filled the budget while the server stopped
-    // reading, none of them could ever complete. So move them to the disk before pausing.
+    // A short blob (up to `logBlobBytesMax`) stays in memory until it is complete. If such blobs filled the budget and
+    // the server stopped reading, none of them could ever complete. So move them to the disk before pausing.
     for (const transfer of retaining) transfer.spill();
     from.heedBudget();
     return undefined;
