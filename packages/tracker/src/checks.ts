@@ -1,4 +1,5 @@
-// Checks of what a program passes to a tracker or a client.
+// Validates the options and commands that an application passes to a tracker or a client. Commands are checked against
+// the same shapes as on the wire (wire/messages.ts), so an invalid command fails before it is sent.
 import { checkOptions, checkValue, is, openChecks, secret, type Check } from '@grp/core/edge';
 import { trackerError } from './errors.ts';
 import { isWrong, readShape, type Shape } from './wire/fields.ts';
@@ -14,12 +15,17 @@ export const commonChecks = {
   onError: openChecks.onError,
 };
 
-/** The names and values of settings are checked by their table. */
+/** Only checks that `config` is an object. The tables in config.ts check the names and values of the settings. */
 export const configCheck: Check = is.recordOf(is.anything);
 
+/** Errors must not show the values of these fields, and a misspelling of their names is refused, not ignored. */
 const secretFields: ReadonlySet<string> = new Set(['key', 'token', 'ownerToken', 'nickToken']);
 
-/** A copy of the fields that a command has, and of the options in `more`. @throws GrpError OPTION_UNKNOWN */
+/**
+ * Returns a copy of `given` with only the fields of the command `name` and the extra options that `more` describes. The
+ * values of the extra options are checked here. Those of the command's fields are left to `buildCommand`.
+ * @throws GrpError OPTION_UNKNOWN
+ */
 export function fieldsOf(
   call: string,
   name: CommandName,
@@ -29,14 +35,16 @@ export function fieldsOf(
   const shape: Shape = commandShapes[name];
   const checks = { ...more };
   for (const field in shape) checks[field] = secretFields.has(field) ? secret(is.anything) : is.anything;
+  // People tend to call a group's key `password`, so point them to the right name.
   const meant = 'key' in shape ? { password: 'key' } : {};
   const fields = checkOptions<object>(call, given, checks, { meant });
   return Object.fromEntries(Object.entries(fields).filter(([field]) => Object.hasOwn(checks, field)));
 }
 
 /**
- * Makes a command from a copy of its fields. It refuses a wrong field with the same code as a tracker.
- * @param call the function as a program writes it
+ * Validates `fields` and builds a command from a copy of them. An invalid field gives the same error code as it would
+ * at the tracker.
+ * @param call the name of the public method for error messages, such as `client.request`
  * @throws GrpError TRACKER_COMMAND_UNKNOWN, TRACKER_COMMAND_INVALID, TRACKER_METRICS_INVALID, OPTION_UNKNOWN
  */
 export function buildCommand(call: string, name: CommandName, fields: object | undefined): Command {

@@ -1,10 +1,11 @@
+// Byte-level helpers for the tokens and signatures that the tracker and its clients exchange.
 import type { Random } from '@grp/core';
 import { ByteWriter, fromBase64, utf8 } from '@grp/core/wire';
 import type { TrackerCrypto } from './ports.ts';
 
 export { fromBase64, toBase64 } from '@grp/core/wire';
 
-/** Random bytes. For secrets, use a cryptographic source, such as `systemRandom`. */
+/** Returns `count` random bytes. For secrets, pass a cryptographically secure source, such as `systemRandom`. */
 export function randomBytes(random: Random, count: number): Uint8Array {
   const bytes = new Uint8Array(count);
   for (let at = 0; at < count; at += 4) {
@@ -15,7 +16,8 @@ export function randomBytes(random: Random, count: number): Uint8Array {
 }
 
 /**
- * The bytes to sign: a domain that is different for each kind of message, a zero byte, and each part after its length.
+ * Builds the bytes to sign: the domain, a zero byte, and then each part prefixed with its length. Each kind of message
+ * has its own domain, so that a signature for one kind cannot be reused for another.
  */
 export function statement(domain: string, parts: readonly (string | Uint8Array)[]): Uint8Array {
   const writer = new ByteWriter().raw(utf8(`${domain}\0`));
@@ -27,13 +29,13 @@ export function statement(domain: string, parts: readonly (string | Uint8Array)[
 }
 
 export function sameBytes(one: Uint8Array, other: Uint8Array): boolean {
-  // All bytes are compared, so that the time does not depend on the secret.
+  // Don't stop at the first difference, so that the running time reveals nothing about a secret.
   let difference = one.length ^ other.length;
   for (let at = 0; at < one.length; at++) difference |= (one[at] ?? 0) ^ (other[at] ?? 0);
   return difference === 0;
 }
 
-/** Whether the signature, in base64url, is that of this key. Never throws. */
+/** Whether `signature` is a valid signature of `message` by `key`. Both are in base64url. Never throws. */
 export function isSigned(crypto: TrackerCrypto, key: string, message: Uint8Array, signature: string): boolean {
   const publicKey = fromBase64(key);
   const bytes = fromBase64(signature);

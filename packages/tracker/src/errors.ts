@@ -1,3 +1,8 @@
+// The error codes of the tracker and its client, and the conversion of errors to and from the wire format.
+//
+// In a message, `$name` is replaced with the value of `name` in the error's context. The tracker sends the whole error
+// with its texts, so a client can also report codes that it doesn't know. Messages say "channel" where the code says
+// "group".
 import { causeText, defineErrors, exitCodes, GrpError, sanitizeText, type ErrorKind, type LogFields } from '@grp/core';
 
 const table = {
@@ -182,22 +187,26 @@ const table = {
   },
 } as const;
 
-/** The error codes of tracker and client, also on the wire. */
+/** The error codes of the tracker and its client. The same codes are used on the wire. */
 export type TrackerErrorCode = keyof typeof table;
 
 const makeError = defineErrors<TrackerErrorCode>(table);
 
-/** Creates an error of this package. `context` has the values for its text. */
+/** Creates the error with this code. `context` supplies the values for the `$name` placeholders in its message. */
 export function trackerError(code: TrackerErrorCode, context: LogFields = {}, cause?: unknown): GrpError {
   return makeError(code, { context, cause });
 }
 
-/** The error that `onError` gets when a tracker or client stops by itself. */
+/** Creates the error that `onError` receives when a tracker or client stops because of a failure. */
 export function faultError(what: string, cause: Error): GrpError {
   return cause instanceof GrpError ? cause : trackerError('TRACKER_FAULT', { what, reason: causeText(cause) }, cause);
 }
 
-/** The first connection has failed. Nothing was sent, and the client has stopped. `ending`: of its last connection. */
+/**
+ * Creates the error for a client that could not get its first session in time. It has the code `TRACKER_LOST`, but the
+ * usual text would mislead, because no request is in doubt and the client does not keep trying.
+ * @param ending why the last connection closed, if one did
+ */
 export function unreachedError(address: string, timeoutMs: number, ending: string | undefined): GrpError {
   const why = ending === undefined ? '' : ` (connection: ${ending})`;
   return new GrpError({
@@ -209,7 +218,10 @@ export function unreachedError(address: string, timeoutMs: number, ending: strin
   });
 }
 
-/** The receiver of a relayed message is unknown or not connected. Unlike other commands, `relay` takes an id, not a nick. */
+/**
+ * Creates the error for a `relay` whose receiver is unknown or not connected. It has its own text because `relay` takes
+ * an id, whereas other commands take a nick.
+ */
 export function receiverError(group: string, id: string): GrpError {
   return new GrpError({
     code: 'TRACKER_MEMBER_UNKNOWN',
@@ -220,7 +232,7 @@ export function receiverError(group: string, id: string): GrpError {
   });
 }
 
-/** An error in a response of the tracker. */
+/** An error as the tracker sends it in a response. */
 export interface WireError {
   readonly code: string;
   readonly message: string;
@@ -234,7 +246,10 @@ export function toWire(error: GrpError): WireError {
   return { ...error.toJSON(), kind: error.kind, ...(typeof retryAfterMs === 'number' && { retryAfterMs }) };
 }
 
-/** Creates an error from a response of the tracker. Its texts are safe to print. Unknown kinds become `failure`. */
+/**
+ * Converts an error that the tracker has sent. The tracker is not trusted, so the texts are made safe to print, a
+ * malformed code becomes `TRACKER_FAILED`, and an unknown kind becomes `failure`.
+ */
 export function fromWire({ code, message, hint, kind, retryAfterMs }: WireError): GrpError {
   const isKind = (text: string | undefined): text is ErrorKind => text !== undefined && Object.hasOwn(exitCodes, text);
   return new GrpError({

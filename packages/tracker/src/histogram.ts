@@ -1,21 +1,23 @@
-/** Buckets per factor of two: neighbours are 9 % apart. */
+/** The number of buckets per doubling of the latency. Each bucket's bound is 9% above that of the previous bucket. */
 const perOctave = 8;
-/** The first bucket ends at one microsecond, the last one begins at about 17 minutes. */
+/** The upper bound of bucket 0. The last bucket takes all latencies above about 15 minutes. */
 const smallestMs = 0.001;
 const bucketCount = 30 * perOctave;
 
-/** The result of `LatencyHistogram.toJSON`: bucket and count, ascending, without empty buckets. */
+/** The result of `LatencyHistogram.toJSON`: each non-empty bucket with its count, in ascending order of buckets. */
 export type LatencyBuckets = readonly (readonly [bucket: number, count: number])[];
 
 /**
- * Counts latencies in logarithmic buckets, at most 240. So those of many members can be added up, and percentiles are
- * then correct to 5 %. The mean of the members' percentiles would be wrong.
+ * Counts latencies in up to 240 logarithmic buckets. Bucket b holds latencies of up to 0.001 ms × 2^(b/8).
+ *
+ * Members report histograms because percentiles cannot be combined by averaging them. Histograms can be added up, and
+ * the percentiles of the sum are accurate to 5%.
  */
 export class LatencyHistogram {
   readonly #counts = new Map<number, number>();
   #count = 0;
 
-  /** Creates a histogram from the result of `toJSON`, without impossible buckets. */
+  /** Creates a histogram from the result of `toJSON`. Invalid entries are ignored. */
   static from(buckets: LatencyBuckets): LatencyHistogram {
     const histogram = new LatencyHistogram();
     histogram.merge(buckets);
@@ -26,13 +28,14 @@ export class LatencyHistogram {
     return this.#count;
   }
 
-  /** @param ms values that are not numbers of at least 0 are ignored */
+  /** Counts one latency. Negative values and NaN are ignored. */
   record(ms: number): void {
     if (!(ms >= 0)) return;
     const bucket = Math.ceil(Math.log2(Math.max(ms, smallestMs) / smallestMs) * perOctave);
     this.#add(Math.min(bucket, bucketCount - 1), 1);
   }
 
+  /** Adds the counts of another histogram, given as the result of its `toJSON`. Invalid entries are ignored. */
   merge(buckets: LatencyBuckets): void {
     for (const [bucket, count] of buckets) {
       if (isBucket(bucket) && Number.isSafeInteger(count) && count > 0) this.#add(bucket, count);
@@ -40,7 +43,8 @@ export class LatencyHistogram {
   }
 
   /**
-   * The latency in ms below which the share `quantile` (0 to 1) of all values is; undefined if there are none.
+   * Estimates the latency, in ms, below which the fraction `quantile` (0 to 1) of the values lie. Returns undefined if
+   * the histogram is empty.
    * @example
    * const slowMs = histogram.quantile(0.99);
    */
@@ -49,6 +53,7 @@ export class LatencyHistogram {
     let seen = 0;
     for (const [bucket, count] of this.toJSON()) {
       seen += count;
+      // Use the geometric middle of the bucket as the estimate.
       if (seen >= wanted) return smallestMs * 2 ** ((bucket - 0.5) / perOctave);
     }
     return undefined;
@@ -59,13 +64,13 @@ export class LatencyHistogram {
   }
 
   #add(bucket: number, count: number): void {
-    // Above this, sums would not be exact. No real measurement gets so far.
+    // Cap the sums at the largest exact integer. Real measurements never get that high.
     this.#counts.set(bucket, Math.min((this.#counts.get(bucket) ?? 0) + count, Number.MAX_SAFE_INTEGER));
     this.#count = Math.min(this.#count + count, Number.MAX_SAFE_INTEGER);
   }
 }
 
-/** Whether this is the number of a bucket. */
+/** Whether `bucket` is a valid bucket index. */
 export function isBucket(bucket: number): boolean {
   return Number.isInteger(bucket) && bucket >= 0 && bucket < bucketCount;
 }

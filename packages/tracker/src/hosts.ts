@@ -1,9 +1,11 @@
+// Classifies IP addresses: which host an address belongs to for rate limits and bans, and which addresses a client may
+// advertise to other members.
 import { tryParseAddress, type Address } from '@grp/core';
 import { isLoopback } from '@grp/core/edge';
 
 /**
- * The host of an address, for limits and bans: an IPv4 address, or the first 64 bits of an IPv6 address, because one
- * customer usually has all addresses with these bits.
+ * Returns the host that limits and bans apply to. For IPv4, this is the IP address. For IPv6, it is the /64 prefix,
+ * such as `2001:db8:0:0::`, because one customer usually controls a whole /64.
  */
 export function hostOf(address: Address): string {
   const host = tryParseAddress(address)?.host ?? address;
@@ -11,7 +13,7 @@ export function hostOf(address: Address): string {
   return `${groupsOf(host).slice(0, 4).join(':')}::`;
 }
 
-/** The parts of an IPv6 address, without leading zeros. */
+/** Splits an IPv6 address at its colons. Expands `::`, and drops the zone (`%eth0`) and leading zeros. */
 function groupsOf(host: string): readonly string[] {
   const [head = '', tail] = (host.split('%', 1)[0] ?? host).toLowerCase().split('::');
   const left = head === '' ? [] : head.split(':');
@@ -20,13 +22,17 @@ function groupsOf(host: string): readonly string[] {
   return [...left, ...(tail === undefined ? [] : zeros), ...right].map((group) => group.replace(/^0+(?=.)/, ''));
 }
 
-/** As `hostOf`, for an entry `host:…` of a list in any spelling. Undefined for other entries. */
+/**
+ * Returns the host that an entry `host:ADDRESS` in a group's allow or deny list refers to, in the same form as
+ * `hostOf`, however the address is spelled. Returns undefined for other kinds of entry.
+ */
 export function hostOfPattern(pattern: string): string | undefined {
   if (!pattern.startsWith('host:')) return undefined;
   const typed = pattern.slice('host:'.length);
   const host = tryParseAddress(typed, 0)?.host ?? typed;
 
-  // IPv4 can be written as IPv6: `::ffff:10.0.0.1` or `::ffff:a00:1`.
+  // An IPv4 address can be written in IPv6 notation, as `::ffff:10.0.0.1` or `::ffff:a00:1`. Stripping the prefix
+  // leaves either the dotted address or two hexadecimal words.
   const plain = groupsOf(host)
     .join(':')
     .replace(/^(?:0:){5,6}ffff:/, '');
@@ -47,15 +53,15 @@ export function isPrivateHost(host: string): boolean {
   return host.includes(':') ? privateHosts6.test(host) : privateHosts.test(host);
 }
 
-/** For a result of `hostOf`, which keeps only the zeros of `::1`. */
+/** Whether a result of `hostOf` is a loopback address. `hostOf` turns `::1` into its prefix `0:0:0:0::`. */
 export function isTrackerHost(host: string): boolean {
   return isLoopback(host) || host === '0:0:0:0::';
 }
 
 /**
- * Whether a client that connects from `peer` may use this address in a group. It must be private or the client's own.
- * Otherwise, a client could direct a group's messages to somebody else. Host names are refused, because they can
- * change.
+ * Whether a client that connects from `peer` may advertise `address` to other members. The address must be private or
+ * on the same host as `peer`. Otherwise, a client could direct a group's traffic at a third party. Host names are
+ * refused, because what they resolve to can change.
  */
 export function isOwnAddress(address: Address, peer: Address): boolean {
   const parsed = tryParseAddress(address);

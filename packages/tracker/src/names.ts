@@ -1,4 +1,11 @@
-/** Code points of a nick or a group's name. */
+// Validates nicks and group names, and detects names that look alike.
+//
+// People recognize each other by name, so nobody should be able to register a name that looks like someone else's. Two
+// rules, based on UTS #39 (Unicode Security Mechanisms), make that hard:
+// - `checkName` refuses invisible characters and mixed scripts, such as a Cyrillic letter in a Latin name.
+// - `foldName` maps names that look alike to the same string, the "folded" name. The tracker and the client look up
+//   nicks and groups by their folded names.
+/** The maximum length of a nick or group name, in code points. */
 export const nameLengthMax = 32;
 
 /** Why a name is invalid: `shape` (length or characters) or `scripts` (a mixture of scripts that no language uses). */
@@ -6,22 +13,24 @@ export type NameProblem = 'shape' | 'scripts';
 
 /** A valid name. */
 export interface Name {
-  /** The name as it is shown, in the form NFC. */
+  /** The name for display, in Unicode normalization form NFC. */
   readonly name: string;
-  /** The form for comparisons. It is equal for names that look alike. */
+  /** The name for comparisons (see `foldName`). Names that look alike have the same folded form. */
   readonly folded: string;
 }
 
-// The first character is a letter or digit, so that no name looks like a flag. Invisible characters, bidirectional
-// controls and escape sequences are excluded.
+// A name starts with a letter or digit, so that it cannot look like a command-line flag. The pattern also excludes
+// bidirectional controls and escape sequences.
 const shape = /^[\p{L}\p{N}][\p{L}\p{M}\p{N}._-]*$/u;
-// Three marks on one letter would cover the lines above and below.
+// Three combining marks stacked on one letter would cover the lines above and below.
 const stacked = /\p{M}{3}/u;
+// Some invisible characters are classified as letters or marks, so `shape` alone would allow them.
 const hidden = /\p{Default_Ignorable_Code_Point}/u;
 
 /**
- * Checks a nick or the name of a group: letters, marks, digits, `.`, `_`, `-`, at most 32, in one script. An invalid
- * name is refused and never changed, so that all users see the same name.
+ * Validates a nick or group name, and returns either the name or the reason why it is invalid. A name consists of 1 to
+ * 32 letters, combining marks, digits, `.`, `_` and `-`, starts with a letter or digit, and is written in one script.
+ * An invalid name is refused instead of repaired, so that all users see the same name.
  */
 export function checkName(given: string): Name | NameProblem {
   if (given.length > nameLengthMax * 8) return 'shape';
@@ -37,22 +46,23 @@ export function checkName(given: string): Name | NameProblem {
 }
 
 /**
- * Returns the same text for names that look alike. It replaces compatibility forms (NFKC), case (ß becomes ss, and all
- * forms of sigma become one) and similar letters (as in UTS #39 §4, with a shorter table), but keeps accents. More
- * names are equal than with Unicode's skeleton: `Ian`, `lan` and `1an` are one name.
+ * Returns a string that is the same for names that look alike. It normalizes compatibility forms (NFKC), case (ß
+ * becomes ss, and all forms of sigma become one) and confusable letters (as in UTS #39 §4, with a shorter table), but
+ * keeps accents. It merges some names that Unicode's skeleton algorithm keeps apart: `Ian`, `lan` and `1an` are all the
+ * same name.
  */
 export function foldName(name: string): string {
   const caseless = name.normalize('NFKC').toLowerCase().toUpperCase().toLowerCase();
   let folded = '';
-  // Decomposed, so that the letter can be replaced while its accent stays.
+  // Decompose first, so that a base letter can be replaced while its accent stays.
   for (const letter of caseless.normalize('NFKD')) folded += confusables.get(letter) ?? letter;
   return folded.normalize('NFC');
 }
 
 /**
- * Letters that look like Latin ones after lower-casing, for the scripts that names may use. A name has only one script
- * (see `patterns`), so a short table is enough. The full table of UTS #39 has 6,300 entries, nearly all for scripts that
- * names must not use.
+ * For each Latin letter, the letters that look like it after lower-casing. A short table is enough, because `patterns`
+ * restricts which scripts a name may use and mix. The full table of UTS #39 has 6,300 entries, nearly all for scripts
+ * that are not allowed here.
  */
 const lookalikes: Readonly<Record<string, string>> = {
   a: 'аɑα',
@@ -83,7 +93,7 @@ const lookalikes: Readonly<Record<string, string>> = {
   z: 'ʐʑ',
 };
 
-/** Digits and letters of one script that look alike in many fonts. */
+/** ASCII letters and digits that many fonts make hard to tell apart, each with the spelling that it is folded to. */
 const shapes: Readonly<Record<string, string>> = {
   // Upper-case I, lower-case l and 1 look alike, and so do O and 0.
   i: 'l',
@@ -93,7 +103,7 @@ const shapes: Readonly<Record<string, string>> = {
   w: 'vv',
 };
 
-/** Maps each such letter to the one that it looks like. Keys are single lower-case code points. */
+/** Combines `lookalikes` and `shapes`. Maps a single lower-case code point to its folded spelling. */
 const confusables: ReadonlyMap<string, string> = new Map([
   ...Object.entries(lookalikes).flatMap(([latin, others]) =>
     Array.from(others, (other) => [other, shapes[latin] ?? latin] as const),
@@ -101,21 +111,24 @@ const confusables: ReadonlyMap<string, string> = new Map([
   ...Object.entries(shapes),
 ]);
 
-// Scripts in daily use (UAX #31, table 5), without those with many letters that look like Latin ones, such as Cherokee,
-// Lisu and Coptic.
+// The scripts that a name may use: those in everyday use (UAX #31, table 5). Scripts with many letters that look like
+// Latin ones, such as Cherokee, Lisu and Coptic, are left out.
 const scripts = [
   ...'Latin Cyrillic Greek Armenian Hebrew Arabic Georgian Devanagari Bengali Gurmukhi Gujarati Oriya'.split(' '),
   ...'Tamil Telugu Kannada Malayalam Sinhala Thai Lao Khmer Myanmar Tibetan Ethiopic Thaana'.split(' '),
 ];
 
-/** Writing systems of more than one script, each with Latin: UTS #39 §5.2, "highly restrictive". */
+/** The scripts that may be mixed, for Japanese, Chinese and Korean (UTS #39 §5.2, "highly restrictive"). */
 const mixtures = [
   ['Latin', 'Han', 'Hiragana', 'Katakana'],
   ['Latin', 'Han', 'Bopomofo'],
   ['Latin', 'Han', 'Hangul'],
 ];
 
-/** A name matches one of them: it has one script, or a mixture that a language uses. Digits and marks belong to every script. */
+/**
+ * One pattern for each allowed script or mixture. A valid name matches at least one. Every pattern also allows the
+ * characters that all scripts share, such as digits (Zyyy) and combining marks (Zinh).
+ */
 const patterns = [...scripts.map((script) => [script]), ...mixtures].map(
   (together) =>
     new RegExp(

@@ -3,6 +3,25 @@
  *
  * @module
  */
+// Lets the members of a group remove failed members while the tracker is unreachable.
+//
+// Normally the tracker issues each view, the numbered list of a group's members. Without it, the members of view b run
+// one instance of single-decree Paxos to agree on who is missing from view b + 1. Every member is an acceptor, and any
+// member can act as the proposer, which is said to "lead" a round:
+//
+//   leader                                other members
+//     | -- prepare {round} ---------------> |
+//     | <- promise {round, accepted?} ----- |   from a majority
+//     | -- accept {round, removed} -------> |
+//     | <- accepted {round, signature} ---- |   from a majority
+//     | -- decided {succession} ----------> |
+//     | <- learned ------------------------ |
+//
+// A member that has promised a higher round answers `prepare` or `accept` with `refuse`. Every message carries b as
+// `base`. The decision together with its signatures is called a "succession" (succession.ts).
+//
+// The machine does no I/O. Its host, such as group-session.ts in the messenger, supplies the views and the suspected
+// members, and carries the messages. See also "Views without the tracker" in PROTOCOL.md.
 import {
   Deadlines,
   fraction,
@@ -34,38 +53,43 @@ export { LatencyHistogram, type LatencyBuckets } from './histogram.ts';
 export { checkName, foldName, type Name, type NameProblem } from './names.ts';
 export type { Succession, SuccessionStatement, SuccessionView } from './succession.ts';
 
-/** An input of the machine. */
+/** An input of `AgreementMachine`. */
 export type AgreementInput =
   /** The current view, from the tracker or from an agreement. */
   | { readonly type: 'view'; readonly view: SuccessionView }
-  /** Whether the tracker can be reached. Agreements start only if it cannot. */
+  /** Whether the tracker is reachable. An agreement starts only while it is not. */
   | { readonly type: 'tracker'; readonly isThere: boolean }
-  /** All members that do not respond. Replaces the previous list. */
+  /** All members that are suspected to have failed. This replaces the previous list. */
   | { readonly type: 'suspects'; readonly members: readonly NodeId[] }
-  /** `from` is the sender that the transport has verified. */
+  /** A message from another member. The transport must have authenticated `from`. */
   | { readonly type: 'message'; readonly from: NodeId; readonly message: AgreementMessage };
 
-/** `idle`: there is nothing to decide. `blocked`: only a minority responds, so the view cannot change. */
+/**
+ * - `idle`: there is nothing to decide.
+ * - `agreeing`: this member is trying to remove the suspected members.
+ * - `blocked`: the members that still respond are not a majority, so the view cannot change.
+ */
 export type AgreementStatus = 'idle' | 'agreeing' | 'blocked';
 
-/** An effect of the machine. The host performs effects in order. */
+/** An action that `AgreementMachine` asks its host to perform. The host must perform effects in order. */
 export type AgreementEffect =
   | { readonly type: 'send'; readonly to: NodeId; readonly message: AgreementMessage }
-  /** Pass the succession to `TrackerClient.adopt`, and the new view to the machine. */
+  /** The members have agreed. Pass the succession to `TrackerClient.adopt`, and the resulting view to the machine. */
   | { readonly type: 'decided'; readonly succession: Succession }
   | { readonly type: 'status'; readonly status: AgreementStatus };
 
-/** The options of the machine. */
+/** The options of `AgreementMachine`. */
 export interface AgreementMachineOptions {
   readonly group: string;
   readonly self: NodeId;
   readonly signer: Signer;
   readonly crypto: TrackerCrypto;
   readonly random: Random;
-  /** Longest time for one round (default 500 ms). It must be some round trips. */
+  /** The time that one round is expected to take at most (default 500 ms). Allow for several network round trips. */
   readonly roundMs?: Millis;
 }
 
+/** A proposal that a member has accepted. */
 interface Accepted {
   readonly round: number;
   readonly removed: readonly NodeId[];
@@ -74,31 +98,37 @@ interface Accepted {
 /** A round that this member leads. */
 interface Lead {
   readonly round: number;
+  /** The members that have promised this round, each with the last proposal that it had accepted, if any. */
   readonly promises: Map<NodeId, Accepted | undefined>;
   /** Undefined until a majority has sent promises. */
   proposal: SuccessionStatement | undefined;
+  /** The signatures of the members that have accepted `proposal`. */
   readonly signatures: Map<NodeId, string>;
 }
 
-/** A decision is sent at most this many times to members that do not confirm it. */
+/** How many times a decision is sent to a member that does not acknowledge it. */
 const sendsMax = 20;
-/** Decisions that are kept for members that have missed them. */
+/** How many past decisions are kept for members that have missed them. */
 const historyMax = 8;
 const roundMsDefault = 500;
-/** Each failed attempt adds a round to the wait, up to this many. */
+/** Each failed attempt adds `roundMs` to the fixed part of the delay before the next attempt, up to this many times. */
 const backoffRoundsMax = 4;
 const messageBytesMax = 262_144;
 
 /**
- * Agrees with the other members of a view on the next view, while the tracker cannot be reached. It uses single-decree
- * Paxos (Lamport, "Paxos Made Simple", 2001) with one instance for each view. The members are the acceptors, and the
- * value is the list of removed members. Each acceptance is a signature, so a majority of them later proves the decision
- * to the tracker and others. Two successions of one view never differ, unless a member breaks the protocol. A crashed
- * member returns with a new id, so nothing must be stored on disk.
+ * Agrees with the other members of a view on the next view, while the tracker is unreachable.
+ *
+ * It runs one instance of single-decree Paxos (Lamport, "Paxos Made Simple", 2001) for each view. The members are the
+ * acceptors, and the value is the list of members to remove. Each member signs what it accepts, so a majority of
+ * signatures later proves the decision to the tracker and to other members. All successions of one view remove the same
+ * members, unless a member violates the protocol.
+ *
+ * Promises need not be stored on disk, because a member that crashes comes back with a new id.
  */
 export class AgreementMachine implements Machine<AgreementInput, AgreementEffect> {
   readonly #options: AgreementMachineOptions;
   readonly #roundMs: Millis;
+  /** `round` starts a new round, `resend` retransmits the current round's request, and `tell` the last decision. */
   readonly #deadlines = new Deadlines<'round' | 'resend' | 'tell'>();
   /** Known decisions, newest last, for members that have missed them. */
   readonly #history: Succession[] = [];
@@ -107,13 +137,16 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
   #view: SuccessionView = { number: 0, members: [] };
   #suspects: ReadonlySet<NodeId> = new Set();
   #isTrackerThere = true;
+  /** The highest round that this member has promised, or has learned of from a `refuse`. It refuses lower rounds. */
   #promised = 0;
   #accepted: Accepted | undefined;
   #lead: Lead | undefined;
+  /** How many rounds this member has started in the current view. */
   #attempt = 0;
   #status: AgreementStatus = 'idle';
-  /** Members that have not confirmed the last decision. */
+  /** The members that have not acknowledged the last decision. */
   #unaware = new Set<NodeId>();
+  /** How many times the last decision has been sent. */
   #sendCount = 0;
 
   constructor(options: AgreementMachineOptions) {
@@ -149,6 +182,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     else if (input.type === 'suspects') this.#suspects = new Set(input.members);
     else if (input.view.number <= this.#view.number) return;
     else {
+      // A newer view starts a new instance of Paxos.
       this.#view = input.view;
       this.#promised = 0;
       this.#accepted = undefined;
@@ -159,7 +193,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#consider();
   }
 
-  /** Starts an agreement if there is something to decide and a majority responds. */
+  /** Schedules a round if there are members to remove and a majority responds. Otherwise, stops leading. */
   #consider(): void {
     const { members } = this.#view;
     const gone = members.filter(({ id }) => this.#suspects.has(id)).length;
@@ -176,7 +210,9 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
   }
 
   /**
-   * The first running member starts at once. Each later one waits one round longer, so that two rarely start together.
+   * Returns the delay before this member starts a round. The first unsuspected member of the view makes its first
+   * attempt immediately, and each later member waits one `roundMs` longer, so that leaders rarely compete. Failed
+   * attempts add backoff and jitter.
    */
   #waitMs(): Millis {
     const responding = this.#view.members.filter(({ id }) => !this.#suspects.has(id));
@@ -185,11 +221,12 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     return (rank + Math.min(this.#attempt, backoffRoundsMax)) * this.#roundMs + jitter;
   }
 
+  /** Starts a new round as its leader, and schedules another round in case this one reaches no decision. */
   #prepare(): void {
     const { members } = this.#view;
     const rank = members.findIndex(({ id }) => id === this.#options.self);
     const past = Math.max(this.#promised, this.#lead?.round ?? 0);
-    // Different members use different round numbers.
+    // A member's rounds are congruent to its rank modulo the view's size, so no two members use the same round.
     const round = (Math.floor(past / members.length) + 1) * members.length + rank;
     this.#lead = { round, promises: new Map(), proposal: undefined, signatures: new Map() };
     this.#attempt++;
@@ -198,7 +235,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#broadcast({ type: 'prepare', base: this.#view.number, round });
   }
 
-  /** Asks the members again that have not responded in this round. */
+  /** Retransmits `prepare` or `accept` to the unsuspected members that have not answered it yet. */
   #resend(): void {
     const lead = this.#lead;
     if (lead === undefined) return;
@@ -220,6 +257,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
       return;
     }
     if (message.base !== this.#view.number) {
+      // If the sender is still working on a view whose successor has been decided, help it catch up.
       const succession = this.#history.find(({ base }) => base === message.base);
       if (succession !== undefined) this.#send(from, { type: 'decided', base: message.base, succession });
       return;
@@ -248,9 +286,10 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     for (const other of lead.promises.values()) {
       if (other !== undefined && other.round > (last?.round ?? -1)) last = other;
     }
-    // A value that may already be decided must be proposed again, even if this member now suspects others.
+    // Paxos requires the leader to propose the value that was accepted in the highest round, because that value may
+    // already be decided. This holds even if the leader now suspects different members.
     const removed = last?.removed ?? this.#view.members.flatMap(({ id }) => (this.#suspects.has(id) ? [id] : []));
-    if (removed.length === 0) return; // all members respond again
+    if (removed.length === 0) return; // nobody is suspected any more
     lead.proposal = this.#statement(round, removed);
     this.#broadcast({ type: 'accept', base: this.#view.number, round, removed });
   }
@@ -260,8 +299,8 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     if (round < this.#promised) return this.#send(from, { type: 'refuse', base, round, promised: this.#promised });
     const gone = new Set(removed);
     const inOrder = members.filter(({ id }) => gone.has(id)).map(({ id }) => id);
-    // A valid proposal contains only members of the view, in its order. A member must accept the list even if it is on
-    // this list itself. Otherwise, after a wrong suspicion, too few members might accept.
+    // A valid proposal lists only members of the view, in the view's order. A member accepts even a proposal that
+    // removes itself. Otherwise, a false suspicion could leave too few acceptors for a majority.
     if (removed.length === 0 || inOrder.join() !== removed.join()) return;
     this.#promised = round;
     this.#accepted = { round, removed };
@@ -292,12 +331,15 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     const isKnown = succession.base < this.#view.number || this.#history.at(-1)?.base === succession.base;
     if (!isKnown) {
       const verdict = checkSuccession(succession, this.#view, this.#options.crypto);
+      // Don't acknowledge a decision that fails the check. It may be for a view that this member has not reached yet,
+      // in which case a retransmission can succeed.
       if (succession.group !== this.#options.group || verdict !== 'valid') return;
       this.#decide(succession);
     }
     this.#send(from, { type: 'learned', base: succession.base });
   }
 
+  /** Records a decision, reports it to the host, and starts sending it to the members of the new view. */
   #decide(succession: Succession): void {
     const { self } = this.#options;
     this.#lead = undefined;
@@ -312,7 +354,10 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#sendDecision();
   }
 
-  /** Each member that knows the decision sends it to others, because the one that decided may have crashed. */
+  /**
+   * Sends the last decision to the members that have not acknowledged it. Every member that learns a decision does
+   * this, because the leader may crash before it has told everyone.
+   */
   #sendDecision(): void {
     const succession = this.#history.at(-1);
     if (succession === undefined || this.#unaware.size === 0 || this.#sendCount >= sendsMax) return;
@@ -332,7 +377,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
     this.#effects.push({ type: 'status', status });
   }
 
-  /** Sends to all members that are not suspected, and handles the message itself at once. */
+  /** Sends to all unsuspected members. This member's own copy is handled synchronously, by `#send`. */
   #broadcast(message: AgreementMessage): void {
     for (const { id } of this.#view.members) if (!this.#suspects.has(id)) this.#send(id, message);
   }
@@ -345,6 +390,7 @@ export class AgreementMachine implements Machine<AgreementInput, AgreementEffect
 
 const removedField = listOf(idField, 256);
 
+/** The fields of the tracker's `adopt` command, but with room for more signatures. */
 const successionShape = { ...commandShapes.adopt, signatures: listOf(pair(idField, signatureField), 1_024) };
 
 const shapes = {
@@ -352,7 +398,7 @@ const shapes = {
   promise: { base: whole(), round: whole(), accepted: optional(nested({ round: whole(), removed: removedField })) },
   accept: { base: whole(), round: whole(), removed: removedField },
   accepted: { base: whole(), round: whole(), signature: signatureField },
-  /** The member has promised a higher round, from which the receiver can continue. */
+  /** The sender has already promised the higher round `promised`, so the leader's next round must exceed it. */
   refuse: { base: whole(), round: whole(), promised: whole() },
   decided: { base: whole(), succession: nested(successionShape) },
   learned: { base: whole() },
@@ -363,12 +409,12 @@ type Kind = keyof typeof shapes;
 /** The messages with which members agree on a view without the tracker. */
 export type AgreementMessage = { [K in Kind]: { readonly type: K } & ValueOf<(typeof shapes)[K]> }[Kind];
 
-/** Encodes a message, for a transport that verifies the sender. */
+/** Encodes a message. The bytes don't identify the sender, so the transport must authenticate it. */
 export function encodeAgreement(message: AgreementMessage): Uint8Array {
   return utf8(JSON.stringify({ v: 1, ...message }));
 }
 
-/** Undefined if the bytes are not a message. Never throws. */
+/** Decodes the result of `encodeAgreement`. Returns undefined if the bytes are not a valid message. Never throws. */
 export function decodeAgreement(bytes: Uint8Array): AgreementMessage | undefined {
   const object = bytes.length > messageBytesMax ? undefined : parseRecord(bytes);
   const type = object?.['type'];

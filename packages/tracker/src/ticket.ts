@@ -1,3 +1,8 @@
+// Signs and verifies tickets, with which the members of a group prove their membership to each other.
+//
+// The tracker gives each member a short-lived, signed ticket for each of its groups (server/views.ts). The member shows
+// the ticket to its peers, which verify it with the tracker's public key and need not contact the tracker. A ticket
+// cannot be revoked, so the verifier also compares it with its own view, the numbered list of the group's members.
 import { isRecord, parseRecord } from '@grp/core';
 import { checkOptions, is, required, type OptionChecks } from '@grp/core/edge';
 import { utf8 } from '@grp/core/wire';
@@ -14,26 +19,26 @@ const ticketShape = {
   group: nameField,
   id: idField,
   nick: nameField,
-  /** The member's public key, base64url. With it, others check the member's signature when it sends the ticket. */
+  /** The member's public key, in base64url. Peers use it to verify that the ticket's sender is this member. */
   key: publicKeyField,
-  /** The member's address, as the member has sent it. */
+  /** The address that the member registered with the tracker. */
   address: addressField,
-  /** The same address as others see it from outside; empty if unknown. */
+  /** The member's address as seen from outside its network, or empty if unknown. */
   reflexive: text(96),
   role: roleField,
-  /** The number of the group's view when the ticket was signed. It contains the member. */
+  /** The number of the group's view when the ticket was signed. That view contains the member. */
   view: whole(),
-  /** Wall-clock ms since 1970, by the tracker's clock. */
+  /** The expiry time, in milliseconds since 1970 by the tracker's clock. */
   expiresAt: whole(),
 };
 
 /**
- * With a ticket, the tracker confirms that this key belongs to this member of the group, from this view on and for a
- * short time.
+ * The tracker's confirmation that the holder of `key` is a member of the group, from the view `view` onwards and until
+ * `expiresAt`.
  */
 export type Ticket = ValueOf<typeof ticketShape>;
 
-/** Signs a ticket: payload and signature, base64url, with a dot between them. */
+/** Signs and encodes a ticket as `payload.signature`. Both parts are in base64url, and the payload is JSON. */
 export function signTicket(ticket: Ticket, signer: Signer): string {
   const payload = utf8(JSON.stringify(ticket));
   return `${toBase64(payload)}.${toBase64(signer.sign(statement(domain, [payload])))}`;
@@ -46,9 +51,9 @@ export interface VerifyTicketOptions {
   readonly trackerKey: Uint8Array;
   /** The group's name, as in the view. */
   readonly group: string;
-  /** Wall-clock ms by the tracker's clock: `client.trackerWallMs()`. */
+  /** The current time by the tracker's clock, as returned by `client.trackerWallMs()`. */
   readonly wallMs: number;
-  /** The last view that the verifier knows. */
+  /** The latest view that the verifier knows. */
   readonly view: SuccessionView;
 }
 
@@ -69,11 +74,14 @@ const verifyChecks: OptionChecks<VerifyTicketOptions> = {
 export type TicketProblem = 'malformed' | 'signature' | 'group' | 'expired' | 'not-in-view' | 'other-key';
 
 /**
- * Checks the ticket of another member. It must have the tracker's signature and must not have expired. Its member must
- * be in the view of this node with the same key, or the ticket must be from a later view, which will arrive soon. So a
- * removed member is refused by all who know the view without it, even if its ticket has not expired. The member must
- * also prove that it has the key. No ticket makes it throw.
- * @throws GrpError ARGUMENT_INVALID for wrong options
+ * Verifies another member's ticket. Returns its contents, or the reason why it is refused.
+ *
+ * The ticket must be signed by the tracker, be for this group, and not have expired. In addition, its member must be in
+ * `options.view` with the same key, or the ticket must come from a later view that the verifier has not received yet. A
+ * removed member is therefore refused by everyone who knows of the removal, even before its ticket expires.
+ *
+ * A ticket can be copied, so you must also make the sender prove that it holds the ticket's key.
+ * @throws GrpError ARGUMENT_INVALID if the options are invalid. An invalid ticket never causes an exception.
  */
 export function verifyTicket(text: string, options: VerifyTicketOptions): Ticket | { readonly problem: TicketProblem } {
   const { crypto, trackerKey, group, wallMs, view } = checkOptions('verifyTicket', options, verifyChecks);
@@ -86,7 +94,7 @@ export function verifyTicket(text: string, options: VerifyTicketOptions): Ticket
   return ticket.view > view.number ? ticket : { problem: 'not-in-view' };
 }
 
-/** Reads a ticket and checks only the signature. Never throws. */
+/** Decodes a ticket and verifies its signature, but not its group, expiry or view. Never throws. */
 export function openTicket(
   encoded: string,
   crypto: TrackerCrypto,

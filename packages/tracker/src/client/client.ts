@@ -1,3 +1,13 @@
+// The public API of the tracker client, and its I/O.
+//
+// The tracker is a server that keeps the members of each group. It publishes them as numbered lists, called views, so
+// that the members can talk to each other directly. A client registers with the tracker, joins groups, and emits events
+// when they change. It reconnects by itself after a failure.
+//
+// The protocol is implemented by `ClientMachine` (machine.ts), which does no I/O. The class `Client` in this file
+// validates the arguments of each call, passes the call to the machine as an input, and performs the machine's effects:
+// it opens connections, writes lines, settles promises and emits events. In Node.js, `openTrackerClient`
+// (../nodejs/open.ts) supplies the sockets and the cryptography.
 import {
   causeText,
   drive,
@@ -68,58 +78,75 @@ import { ClientMachine, type ClientInput, type TrackerClientOptions } from './ma
 import type { ClientEffect } from './requests.ts';
 import { shownGroup, shownView } from './shown.ts';
 
-/** Most bytes of one `relay`: they must fit into a line as base64. */
+/** The maximum payload of one `relay` call, in bytes. Encoded as base64, it must fit into one line of the protocol. */
 export const relayBytesMax = 5_632;
 
-/** How long a request waits. */
+/** Options that limit how long a call waits. */
 export interface RequestOptions {
-  /** Default `requestTimeoutMs`. It includes the time until a lost tracker can be reached again. */
+  /** The timeout, including any time spent reconnecting to the tracker. The default is `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
 type JoinOptions = Omit<CommandBody<'join'>, 'group'> & RequestOptions;
 
-/** `lost`: the client is trying to connect again. `stopped` is final. */
+/**
+ * - `new`: `start` has not been called.
+ * - `connecting`: the client is waiting for its first session.
+ * - `ready`: it is connected.
+ * - `lost`: it has lost the connection and is reconnecting.
+ * - `stopped`: it was closed or has failed, and cannot be started again.
+ */
 export type TrackerClientState = 'new' | 'connecting' | 'ready' | 'lost' | 'stopped';
 
-/** A member's client of the tracker. It connects again after failures and restarts of the tracker. */
+/** A member's connection to the tracker. It reconnects by itself after network failures and tracker restarts. */
 export interface TrackerClient extends Listenable<TrackerEvent>, Closable {
   readonly state: TrackerClientState;
-  /** Undefined before the first `start`. */
+  /** The latest session. Undefined until `start` has succeeded. */
   readonly session: TrackerSession | undefined;
-  /** The groups of this client, also while the tracker cannot be reached. */
+  /** Returns the groups that this client is in. While the tracker is unreachable, they have their last known state. */
   groups(): readonly JoinedGroup[];
+  /** Returns the group with this name, or undefined if this client is not in it. */
   group(name: string): JoinedGroup | undefined;
-  /** Smoothed round trip of heartbeats, in ms. */
+  /** Returns the smoothed round-trip time to the tracker in ms, or undefined until a heartbeat has been answered. */
   rttMs(): number | undefined;
-  /** Wall-clock ms by the tracker's clock, for the expiry of tickets. */
+  /** Estimates the time on the tracker's clock, in ms since 1970. Use it to check whether a ticket has expired. */
   trackerWallMs(): number;
   /**
-   * Connects to the tracker. If this rejects, the client has stopped.
-   * @throws GrpError TRACKER_LOST, and what the tracker refuses with: TRACKER_NICK_TAKEN, TRACKER_VERSION, …
+   * Connects to the tracker, and resolves with the first session. If the attempt fails, the client stops for good.
+   * @throws GrpError TRACKER_LOST if there is no session within the timeout, or the tracker's reason for refusing the
+   * client, such as TRACKER_NICK_TAKEN or TRACKER_VERSION
    */
   start(options?: RequestOptions): Promise<TrackerSession>;
   /**
-   * Sends any command. While the tracker cannot be reached, it waits. The tracker executes it once, even if it is
-   * sent again.
-   * @throws GrpError TRACKER_*, by `start` and PROTOCOL.md
+   * Sends any command of PROTOCOL.md, and resolves with the response. While the tracker is unreachable, the request
+   * waits until its timeout. A command that is retransmitted after a reconnect takes effect only once, unless the
+   * tracker has restarted in between.
+   * @throws GrpError TRACKER_LOST or TRACKER_TIMEOUT if no response arrives, in which case the command may still have
+   * been executed, or the TRACKER_* code with which the command is refused
    */
   request<Name extends CommandName>(
     name: Name,
     body: CommandBody<Name>,
     options?: RequestOptions,
   ): Promise<ResultOf<Name>>;
-  /** Joins a group. Resolves with its view. */
+  /** Joins a group, and resolves with the group and its current view. Fails in the same ways as `request`. */
   join(group: string, options?: JoinOptions): Promise<JoinedGroup>;
-  /** Sends at most `relayBytesMax` bytes to a member that cannot be reached directly. They can be lost. */
+  /**
+   * Sends up to `relayBytesMax` bytes through the tracker, for a member that cannot be reached directly. The payload
+   * can be lost even if the call succeeds.
+   */
   relay(group: string, to: NodeId, payload: Uint8Array, options?: RequestOptions): Promise<void>;
   /**
-   * Uses a view on which a majority has agreed without the tracker, and sends it to the tracker later. False: it is
-   * invalid.
+   * Switches to a view that a majority agreed on without the tracker (see `AgreementMachine`), and reports it to the
+   * tracker when possible. Returns false if the succession is not valid for the group's current view, or if the client
+   * has stopped or is not in the group.
    */
   adopt(succession: Succession): boolean;
-  /** Tells the tracker that this client leaves, within `timeoutMs` (default 1,000), and closes the connection. */
+  /**
+   * Tells the tracker that this client is leaving, and closes the connection. Waits up to `timeoutMs` (default 1,000)
+   * for the tracker to confirm.
+   */
   close(options?: CloseOptions): Promise<void>;
   /** @deprecated Use `close`. */
   stop(options?: { readonly reason?: string; readonly timeoutMs?: number }): Promise<void>;
@@ -131,10 +158,7 @@ export interface CloseOptions extends RequestOptions {
   readonly reason?: string | undefined;
 }
 
-/**
- * Refuses long strings early. The tracker would close the connection after such a line, and the client would retry for
- * ever.
- */
+/** Rejects overlong options up front. If `hello` did not fit into one line, the client could never register. */
 const shortString = is.such(
   'a string of at most 1,024 characters',
   (value) => typeof value === 'string' && value.length <= 1_024,
@@ -150,7 +174,7 @@ export const clientChecks: OptionChecks<TrackerClientOptions> = {
   crypto: required(cryptoCheck),
   nickToken: secret(shortString),
   reserve: is.flag,
-  // A key of another length is refused when the tracker shows its own.
+  // The length is not checked here. A key of the wrong length fails the comparison with the tracker's key later.
   trackerKey: secret(is.bytes),
   yields: is.flag,
   recreate: is.flag,
@@ -181,9 +205,9 @@ export function createTrackerClient(options: TrackerClientOptions): TrackerClien
   return new Client({ ...checked, trackerKey: checked.trackerKey && new Uint8Array(checked.trackerKey) });
 }
 
-/** Lines of the tracker may be 1 KiB longer than those of clients, so that later versions can add fields. */
+/** The client accepts lines that are 1 KiB longer than the protocol's limit, so that later trackers can add fields. */
 const replyBytesMax = lineBytesMax + 1_024;
-/** The longest time in which a stopped client sends its last lines. */
+/** How long a stopping client waits for its connection to close gracefully before it aborts the connection. */
 const endMs = 1_000;
 
 class Client implements TrackerClient {
@@ -194,19 +218,21 @@ class Client implements TrackerClient {
   readonly #config: TrackerClientConfig;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  /** Warns when calls have been waiting for a long time without progress. */
   readonly #stalls: Stalls;
   readonly #machine: ClientMachine;
   readonly #driver: Driver<ClientInput>;
   readonly #events: Events<TrackerEvent>;
-  /** All requests that wait for a response, and `start`. */
+  /** All calls that are waiting for the machine's answer, so that `#halt` can reject them. */
   readonly #callers = new Set<Caller>();
-  /** `leaving`: there are no new requests. */
+  /** While `leaving`, `close` waits for the response to `bye`, and new requests are refused. */
   #phase: 'open' | 'leaving' | 'halted' = 'open';
-  /** The stream to the tracker. */
   #stream: ByteStream | undefined;
+  /** The machine's number for the connection whose lines are being read, or 0 after the client has hung up. */
   #connection = 0;
-  /** Why the last connection has ended. */
+  /** Why the last connection closed, for error messages and warnings. */
   #lastEnding: string | undefined;
+  /** Tells `#end` that the stream has closed. */
   #onClosed: () => void = () => {};
 
   constructor(options: TrackerClientOptions) {
@@ -300,7 +326,8 @@ class Client implements TrackerClient {
     const command = make();
     const response = this.#ask((caller) => ({ type: 'request', caller, command, timeoutMs }), signal);
     if (command.do !== 'join') return response;
-    // A join that ends after `close` always fails: even if the tracker has admitted this client, it has left again.
+    // A join that completes after `close` was called must fail. Even if the tracker admitted this client, the client
+    // has left again. If the `bye` aborted the join, report the real cause instead of `TRACKER_NOT_MEMBER`.
     return response.then(
       (joined) => (this.state === 'stopped' ? Promise.reject(trackerError('TRACKER_CLIENT_STOPPED')) : joined),
       (cause: Partial<GrpError>) => {
@@ -315,9 +342,9 @@ class Client implements TrackerClient {
       const { timeoutMs, signal, ...body } = fieldsOf('client.join', 'join', options, waitChecks) as JoinOptions;
       const make = (): Command => buildCommand('client.join', 'join', { group, ...body });
       const result = (await this.#request('client.join', make, { timeoutMs, signal })) as ResultOf<'join'>;
-      // Another notice may have removed this client again before the promise resolves.
-      const nothing = { number: result.number, members: [] };
-      return this.group(group) ?? { info: safeInfo(result), view: nothing, ticket: undefined };
+      // The tracker may already have removed this client again. In that case, return the group with an empty view.
+      const emptyView = { number: result.number, members: [] };
+      return this.group(group) ?? { info: safeInfo(result), view: emptyView, ticket: undefined };
     });
   }
 
@@ -361,8 +388,8 @@ class Client implements TrackerClient {
       this.#phase = 'leaving';
       const cancelTimer = this.#after(timeoutMs, () => this.#halt());
       // The tracker refuses a longer reason.
-      const said = reason.slice(0, reasonLengthMax);
-      await this.#ask((caller) => ({ type: 'bye', caller, reason: said }), signal).catch(() => {});
+      const shortReason = reason.slice(0, reasonLengthMax);
+      await this.#ask((caller) => ({ type: 'bye', caller, reason: shortReason }), signal).catch(() => {});
       cancelTimer();
     }
     this.#halt();
@@ -377,7 +404,7 @@ class Client implements TrackerClient {
     return this.#clock.wakeAt(this.#clock.now() + ms, call);
   }
 
-  /** Passes a request to the machine, and waits for the response to its caller. */
+  /** Passes an input to the machine, and waits until the machine answers its caller or `signal` is aborted. */
   async #ask(makeInput: (caller: Caller) => ClientInput, signal?: AbortSignal): Promise<Body> {
     const { promise, resolve, reject } = withResolvers<Body>();
     const caller = { resolve, reject };
@@ -396,6 +423,7 @@ class Client implements TrackerClient {
     }
   }
 
+  /** Describes what the pending calls are waiting for, for the warning of `#stalls`. */
   #stall(): Stall {
     const { nick, tracker } = this.#options;
     const why = this.state === 'ready' || this.#lastEnding === undefined ? '' : ` (connection: ${this.#lastEnding})`;
@@ -459,6 +487,7 @@ class Client implements TrackerClient {
     this.#stream = stream;
   }
 
+  /** Stops the client after an unexpected exception in the machine or in one of its effects. */
   #onBug(cause: unknown): void {
     const error = cause instanceof Error ? cause : new Error(causeText(cause));
     this.#logger.log('error', 'tracker-client.bug', { message: error.stack ?? error.message });
@@ -467,17 +496,20 @@ class Client implements TrackerClient {
     this.#report(faultError('The tracker client', error));
   }
 
-  /** @param cause undefined: the program has asked for it */
+  /**
+   * Stops the client, rejects all pending calls, and starts closing the connection.
+   * @param cause the failure, or undefined if the application has closed the client
+   */
   #halt(cause?: Error): void {
     if (this.#phase === 'halted') return;
     this.#phase = 'halted';
     this.#driver.stop();
-    this.#ending.end(() => this.#end(), cause).catch(() => {}); // `closed` has the error
+    this.#ending.end(() => this.#end(), cause).catch(() => {}); // `closed` reports the error
     for (const { reject } of this.#callers) reject(cause ?? trackerError('TRACKER_CLIENT_STOPPED'));
     this.#events.close();
   }
 
-  /** Ends the stream after all data was sent, at the latest after a second. Resolves when it is closed. */
+  /** Closes the connection gracefully, or aborts it after `endMs`. Resolves when it is closed. */
   async #end(): Promise<void> {
     const stream = this.#stream;
     this.#connection = 0;

@@ -1,3 +1,14 @@
+// The client's copy of the state of its groups, and the events that report changes to the application. The client's
+// state machine (machine.ts) passes in the tracker's "notices", the messages that it sends on its own initiative.
+//
+// The most important state is a group's view, the numbered list of its members. A new view arrives in one of three
+// ways:
+// - A `view` notice lists the changes from the previous view. If the client doesn't have that view, it requests the
+//   full list.
+// - One or more `members` notices contain the full list.
+// - A "succession" removes members by an agreement that was reached without the tracker (../succession.ts).
+//
+// Nicks, topics and other texts come from other users, so they are sanitized here to make them safe to print.
 import { defined, sanitizeText, type Address, type GrpError, type NodeId } from '@grp/core';
 import { foldName } from '../names.ts';
 import type { Succession } from '../succession.ts';
@@ -14,9 +25,9 @@ import {
 
 /** A view: the current members of a group. */
 export interface TrackerView {
-  /** It only rises. Two views of one group with the same number are equal. */
+  /** The view number, which only increases. Two views of a group with the same number have the same members. */
   readonly number: number;
-  /** The member that joined first comes first. */
+  /** The members, in the order in which they joined. */
   readonly members: readonly TrackerMember[];
 }
 
@@ -24,7 +35,7 @@ export interface TrackerView {
 export interface JoinedGroup {
   readonly info: GroupInfo;
   readonly view: TrackerView;
-  /** The ticket to send to peers; undefined until the tracker has sent the first one. */
+  /** The signed proof of membership to show to peers. Undefined until the tracker has sent the first ticket. */
   readonly ticket: string | undefined;
 }
 
@@ -34,12 +45,13 @@ export interface TrackerSession {
   readonly nick: string;
   /** The address from which this client connects, as the tracker sees it. */
   readonly observed: Address;
-  /** The tracker's public key, 32 bytes, to check tickets. */
+  /** The tracker's public key (32 bytes), for verifying tickets. */
   readonly trackerKey: Uint8Array;
+  /** The tracker's message of the day. */
   readonly motd: string;
   /**
-   * Store this token: with it, you can get the reserved nick back. Only present when the nick was reserved for the
-   * first time.
+   * The token with which you can get the reserved nick back later. Store it, because it is only given to the client
+   * that first reserves the nick.
    */
   readonly nickToken: string | undefined;
 }
@@ -52,15 +64,18 @@ export type TrackerEvent =
       readonly view: TrackerView;
       readonly joined: readonly { readonly member: TrackerMember; readonly isBack: boolean }[];
       readonly left: readonly { readonly member: TrackerMember; readonly reason: LeaveReason; readonly text: string }[];
-      /** True: this client has missed earlier views, so this is not the change from the last known one. */
+      /**
+       * True if the tracker sent the full list of members, as it does after a join or when this client has missed
+       * views. `joined` and `left` then compare it with the last known view, and every reason in `left` is `lost`.
+       */
       readonly isFresh: boolean;
     }
   /** A member has a new role, status message or address. */
   | { readonly type: 'member'; readonly group: string; readonly member: TrackerMember }
-  /** `by` is empty if the topic has changed while this client was away. */
+  /** The topic has changed. `by` is empty if the change happened while this client was disconnected. */
   | { readonly type: 'topic'; readonly group: string; readonly text: string; readonly by: string }
   | { readonly type: 'policy'; readonly group: string; readonly info: GroupInfo }
-  /** Send this ticket to peers from now on. */
+  /** The tracker has issued a new ticket. Show this one to peers from now on. */
   | { readonly type: 'ticket'; readonly group: string; readonly ticket: string }
   | { readonly type: 'invite'; readonly group: string; readonly by: string }
   /** This client is no longer in the group. */
@@ -72,16 +87,20 @@ export type TrackerEvent =
       readonly text: string;
     }
   | { readonly type: 'relay'; readonly group: string; readonly from: NodeId; readonly payload: Uint8Array }
-  /** Only with `openTrackerClient`: a value of `send`. It follows the event `relay` with its bytes. */
+  /**
+   * A value that a member passed to `send`. Only clients from `openTrackerClient` emit this event, after the `relay`
+   * event with the encoded bytes.
+   */
   | { readonly type: 'message'; readonly group: string; readonly from: NodeId; readonly payload: unknown }
   | { readonly type: 'motd'; readonly text: string }
-  /** The tracker cannot be reached. Members can still reach each other. */
+  /** The connection to the tracker is lost, and the client is reconnecting. Members can still reach each other. */
   | { readonly type: 'lost'; readonly reason: string }
-  /** The tracker can be reached again, with the same session or with a new one and a new id. */
+  /** The client has reconnected. If `isResumed` is false, it has a new session and therefore a new id. */
   | { readonly type: 'back'; readonly session: TrackerSession; readonly isResumed: boolean }
   /**
-   * The tracker refuses this client, which tries again. `TRACKER_RECLAIMED`: another client with this key or nick token
-   * has taken the nick. This one returns when the other one has left.
+   * The tracker has refused this client, which keeps trying to connect. The code `TRACKER_RECLAIMED` means that another
+   * client has taken the nick with the same key or nick token, and this client returns once that one has left. The
+   * event also reports that the tracker no longer accepts the client's admin token, which is not tried again.
    */
   | { readonly type: 'refused'; readonly error: GrpError }
   /** The client has stopped because of an error. */
@@ -103,8 +122,6 @@ export const eventNames: readonly TrackerEvent['type'][] = [
   'fault',
 ];
 
-// The groups of a client, built from the tracker's notices. All texts in them are safe to print.
-
 type NoticeOf<Name extends Notice['on']> = Extract<Notice, { on: Name }>;
 
 /** A group that the client is in, or has asked to join. */
@@ -112,34 +129,40 @@ export interface ClientGroup extends JoinedGroup {
   info: GroupInfo;
   view: TrackerView;
   ticket: string | undefined;
-  /** The members that agreements have removed since the tracker's last view. They may only be cut off. */
+  /**
+   * The members that successions have removed since the tracker's last view. They may merely be cut off by a partition,
+   * so `rejoinOf` still names them as members.
+   */
   unreached: readonly TrackerMember[];
-  /** The group's present key, if this client has it. */
+  /** The group's current key (its password), if this client knows it. It is needed to rejoin with a new session. */
   key: string | undefined;
-  /** The parts so far of a view that arrives in several lines. */
+  /** A full list of members that is still arriving. It has `count` parts, and `next` is the index of the next part. */
   parts:
     | { readonly number: number; readonly count: number; readonly members: TrackerMember[]; next: number }
     | undefined;
-  /** Views from agreements without the tracker, which it may not know yet. */
+  /** The successions since the tracker's last view, oldest first. The tracker may not know them yet. */
   successions: readonly Succession[];
-  /** False until the response to the join. */
+  /** False until the response to the join arrives. */
   isJoined: boolean;
 }
 
-/** By folded name. */
+/** The groups by folded name (see `foldName`). */
 export type ClientGroups = Map<string, ClientGroup>;
 
 export function joinedGroups(groups: ClientGroups): readonly ClientGroup[] {
   return [...groups.values()].filter(({ isJoined }) => isJoined);
 }
 
-/** Fast if the name is already folded, because this is called for each message. */
+/** Finds a group whose join has completed. This runs for each message, so it first tries `name` without folding it. */
 export function joinedGroup(groups: ClientGroups, name: string): ClientGroup | undefined {
   const group = groups.get(name) ?? groups.get(foldName(name));
   return group?.isJoined === true ? group : undefined;
 }
 
-/** A join was sent, so notices about this group count from now on. */
+/**
+ * Returns the entry for a group that the client is joining, and creates it if necessary. The entry must exist early,
+ * because the tracker sends the members and the ticket before its response to the join.
+ */
 export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>): ClientGroup {
   const folded = foldName(request.group);
   const { group, order = 'fifo', access = 'open' } = request;
@@ -151,21 +174,28 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
   return known;
 }
 
-/** The command to join a group again with a new session. View numbers continue above the known ones. */
+/**
+ * Builds the command that rejoins a group with a new session. The tracker may have lost the group in a restart, so the
+ * command carries what is needed to recreate it: the settings, the members, and the last view number (`after`), above
+ * which the tracker must continue. See "Admission" in PROTOCOL.md.
+ */
 export function rejoinOf({ key, view, unreached, info }: ClientGroup): CommandBody<'join'> {
   const { group, order, isis, secret, keyChanges, limit } = info;
+  // A client that lacks the key cannot recreate the group with it. Invite-only keeps the group closed.
   const access = info.access === 'key' && key === undefined ? 'invite' : info.access;
   const members = [...view.members, ...unreached].slice(0, namedMembersMax).map((member) => shortKey(member.key));
   const rules = { order, access, secret, ...defined({ isis, key, keyChanges, limit }) };
   return { group, ...rules, members, after: view.number, back: true };
 }
 
+/** The fields of `GroupInfo` whose change causes a `policy` event. */
 const settings = ['group', 'order', 'isis', 'access', 'keyChanges', 'moderated', 'secret', 'limit'] as const;
 
-/** Takes the present settings of a group. Returns an event for each change that a member has missed. */
+/** Stores a group's current settings and topic. If the group is already joined, returns events for what has changed. */
 export function setInfo(held: ClientGroup, given: GroupInfo): readonly TrackerEvent[] {
   const [before, info] = [held.info, safeInfo(given)];
   held.info = info;
+  // `keyChanges` counts how often the group's key was replaced. If it differs, the stored key is stale.
   if (info.keyChanges !== before.keyChanges) held.key = undefined;
   if (!held.isJoined) return [];
 
@@ -176,8 +206,8 @@ export function setInfo(held: ClientGroup, given: GroupInfo): readonly TrackerEv
 }
 
 /**
- * Uses a notice about a group. `resync`: it describes a change of another view than the known one, so the whole view is
- * needed.
+ * Applies a notice about a group, and returns the events to emit. Returns `resync` if the notice describes changes from
+ * a view that the client doesn't have. The caller must then request the full view.
  */
 export function onGroupNotice(
   groups: ClientGroups,
@@ -189,7 +219,7 @@ export function onGroupNotice(
   switch (notice.on) {
     case 'view':
       if (notice.number <= held.view.number) return [];
-      return notice.base === held.view.number ? [follow(held, notice)] : 'resync';
+      return notice.base === held.view.number ? [applyViewChange(held, notice)] : 'resync';
     case 'members':
       return notice.number > held.view.number ? addPart(held, notice) : refreshMembers(held, notice.members);
     case 'member':
@@ -204,11 +234,12 @@ export function onGroupNotice(
     }
     case 'policy': {
       const missed = setInfo(held, notice.info);
+      // `back` marks the settings that the tracker sends to every returning member, whether or not they have changed.
       return notice.back === true ? missed : [{ type: 'policy', group, info: held.info }];
     }
     case 'removed': {
       groups.delete(foldName(group));
-      if (!held.isJoined) return []; // the response to the join decides
+      if (!held.isJoined) return []; // the response to the pending join will report the outcome
       const { reason, by, text } = notice;
       return [{ type: 'removed', group, reason, by: safe(by, 64), text: safe(text, textLimits.reason) }];
     }
@@ -222,7 +253,10 @@ function setMember(held: ClientGroup, member: TrackerMember): TrackerEvent {
   return { type: 'member', group: held.info.group, member };
 }
 
-/** Roles, addresses and status messages change without a new view, so a known view can have news. */
+/**
+ * Handles a list of members whose view number is not new. Roles, addresses and status messages change without a new
+ * view, so the list can still contain updates.
+ */
 function refreshMembers(held: ClientGroup, members: readonly TrackerMember[]): readonly TrackerEvent[] {
   const hasChanged = ({ id, role, reflexive, away }: TrackerMember): boolean =>
     held.view.members.some(
@@ -231,18 +265,20 @@ function refreshMembers(held: ClientGroup, members: readonly TrackerMember[]): r
   return members.map(safeMember).flatMap((member) => (hasChanged(member) ? [setMember(held, member)] : []));
 }
 
-/** Uses a valid succession. */
-export function succeed(held: ClientGroup, succession: Succession): TrackerEvent {
+/** Moves to the view that a succession describes. The caller must have verified the succession. */
+export function applySuccession(held: ClientGroup, succession: Succession): TrackerEvent {
   const { successions } = held;
   const unreached = [...held.unreached, ...held.view.members.filter(({ id }) => succession.removed.includes(id))];
   const left = succession.removed.map((id) => ({ id, nick: '', reason: 'agreed' as const }));
-  const event = follow(held, { number: succession.number, joined: [], left });
-  // The tracker needs all successions since its own last view, one after the other.
+  const event = applyViewChange(held, { number: succession.number, joined: [], left });
+  // `applyViewChange` has cleared both lists. Keep them, because the tracker can only verify a succession after it has
+  // adopted all earlier ones since its own last view.
   held.successions = [...successions, succession];
   held.unreached = unreached;
   return event;
 }
 
+/** Collects one part of a full list of members. After the last part, installs the view and returns its event. */
 function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'members'>): readonly TrackerEvent[] {
   const { view: before, info } = held;
   if (part === 0) held.parts = { number, count: parts, members: [], next: 0 };
@@ -263,7 +299,8 @@ function addPart(held: ClientGroup, { number, part, parts, members }: NoticeOf<'
   return [{ type: 'view', group: info.group, view: held.view, isFresh: true, joined, left }];
 }
 
-function follow(
+/** Builds the next view from the current one and the members that joined and left, and returns its event. */
+function applyViewChange(
   held: ClientGroup,
   { number, joined, left }: Pick<NoticeOf<'view'>, 'number' | 'joined' | 'left'>,
 ): TrackerEvent {
@@ -278,7 +315,7 @@ function follow(
   held.view = { number, members: [...stayed, ...came.map(({ member }) => member)] };
   held.unreached = [];
   held.parts = undefined;
-  // Numbers of the tracker are above those that members can use.
+  // A view from the tracker supersedes the successions before it, which all have lower numbers (see `viewStride`).
   held.successions = held.successions.filter((succession) => succession.number >= number);
   return { type: 'view', group: held.info.group, view: held.view, joined: came, left: gone, isFresh: false };
 }
@@ -288,7 +325,7 @@ function safeMember(member: TrackerMember): TrackerMember {
   return { ...rest, nick: safe(member.nick, 64), ...(away !== undefined && { away: safe(away, textLimits.away) }) };
 }
 
-/** Makes all texts in it safe to print. */
+/** Returns a copy whose name and topic are safe to print. */
 export function safeInfo(info: GroupInfo): GroupInfo {
   return { ...info, group: safe(info.group, 64), topic: safe(info.topic, textLimits.topic) };
 }

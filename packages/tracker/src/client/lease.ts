@@ -1,26 +1,34 @@
+// Prevents the client from acting on a stale view (list of members) after the tracker has removed it for being silent.
+//
+// Suppose that Ann's process is paused. The tracker removes Bob from the group, and later Ann. When Ann continues, her
+// socket still holds the view in which she is the only member. If she used it, she would consider her messages
+// delivered without anybody's acknowledgement.
+//
+// The client therefore uses a new view only when it has evidence that the tracker has not removed it. The tracker waits
+// for more than two heartbeat intervals (`lostMs`) before it removes a silent client. So each successful response
+// grants a "lease" that lasts for two intervals from the time when the request was created. A view that arrives after
+// the lease has expired is held back, together with the lines that follow it, until another response confirms it.
 import type { Millis } from '@grp/core';
 import type { DecodedReply } from '../wire/messages.ts';
 
-// Invariant: the client uses a view only while it knows that the tracker has not lost it. `lostMs` is more than two
-// heartbeat intervals, so each response proves this for two intervals from the time of its request.
-//
-// Example: Ann's process is paused. The tracker removes Bob, and then Ann. When Ann continues, her socket still has a view
-// of her alone. If she used it, she would need nobody's acknowledgement for her messages.
-
 export interface Lease {
   expiresAt: Millis;
-  /** A view that came after `expiresAt`, and the lines behind it. They are dropped with their connection. */
+  /** A view that arrived after `expiresAt`, and all lines since. They are discarded if the connection closes. */
   held: DecodedReply[];
-  /** The last request before that view. The response to a later one confirms it. */
+  /** The id of the last request created before that view arrived. A response to a later request confirms the view. */
   heldAfterId: number;
 }
 
-/** With more, the client connects again, and the tracker repeats its notices. */
+/** If more lines than this are held back, the client reconnects, and the tracker sends what the client has missed. */
 export const heldLinesMax = 4_096;
 
-/** Returns the lines that the client may use now, in their order. @param lastId of the client's requests */
+/**
+ * Takes a line from the tracker, and returns the lines that the client may process now, in order of arrival.
+ * @param lastId the id of the client's most recent request
+ */
 export function admitLine(lease: Lease, line: DecodedReply, now: Millis, lastId: number): readonly DecodedReply[] {
   const notice = line.type === 'notice' ? line.notice.on : undefined;
+  // The tracker closes the connection after `bye`, so holding it back would lose the reason.
   if (notice === 'bye') return [line];
 
   if (lease.held.length === 0) {

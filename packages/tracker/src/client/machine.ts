@@ -1,3 +1,21 @@
+// The protocol logic of the tracker client, as a state machine without I/O. client.ts feeds it the application's calls
+// and the tracker's lines, and performs the effects that it returns. PROTOCOL.md describes the messages.
+//
+// A line from the tracker is either a response to a request or a "notice", which the tracker sends on its own
+// initiative. A "session" is the tracker's record of this client, with its id, nick and groups, and it survives
+// reconnects. The field `link` holds the state of the connection:
+// - `idle`: the client has not been started.
+// - `greeting`: it has dialled, and waits for the tracker's greeting, which contains a nonce.
+// - `registering`: it has signed the nonce and sent `hello` to get a new session, or `resume` to continue its session.
+//   It waits for the response, called the "welcome".
+// - `ready`: it sends requests and heartbeats.
+// - `waiting`: the connection has failed. After a backoff, the client dials again and returns to `greeting`.
+// - `stopped`: the client was refused before its first session, or told to stop while it was not ready.
+//
+// After a `resume`, the tracker retransmits the notices that the client has missed. If the session has ended instead,
+// the client registers with `hello`, gets a new id, and rejoins its groups (`restore`).
+//
+// requests.ts manages the pending requests, groups.ts the state of the groups, and lease.ts holds back stale views.
 import {
   Deadlines,
   formatAddress,
@@ -36,17 +54,17 @@ import * as groups from './groups.ts';
 import { admitLine, heldLinesMax, type Lease } from './lease.ts';
 import {
   abandon,
-  ask,
   enqueue,
   expire,
+  failAsLost,
   find,
-  isPassing,
+  isTransient,
   leave,
-  lose,
   onGivenUp,
   remove,
   repeatLater,
   request,
+  requestIfReady,
   respond,
   writeWaiting,
   type PendingRequest,
@@ -56,113 +74,122 @@ import {
 
 /** An input of the client's machine. */
 export type ClientInput =
-  /** The caller gets the first session, or the error for which the client does not try again. */
+  /** Starts connecting. The caller receives the first session, or an error if the tracker refuses it permanently. */
   | { readonly type: 'start'; readonly caller: Caller }
   | { readonly type: 'line'; readonly connection: number; readonly decoded: DecodedReply }
   | { readonly type: 'closed'; readonly connection: number; readonly reason: string }
   | { readonly type: 'request'; readonly caller: Caller; readonly command: Command; readonly timeoutMs: number }
   | { readonly type: 'cancel'; readonly caller: Caller }
   | { readonly type: 'adopt'; readonly succession: Succession }
-  /** The client stops. The caller gets a response when the tracker knows. */
+  /** Ends the session. The caller is answered when the tracker has confirmed this or the connection is lost. */
   | { readonly type: 'bye'; readonly caller: Caller; readonly reason: string };
 
 /** The options of a client. */
 export interface TrackerClientOptions extends Pick<OpenOptions, 'onError'> {
-  /** Connects to the tracker: without encryption (`openNetwork`), with TLS (`tlsStreams`), or simulated. */
+  /** Opens the connection to the tracker: unencrypted (`openNetwork`), with TLS (`tlsStreams`), or simulated. */
   readonly streams: Pick<Streams, 'dial'>;
   /** The tracker's address, `host:port`. */
   readonly tracker: string;
-  /** One to 32 letters and digits of one script, and `.`, `_`, `-` after the first. */
+  /**
+   * This member's name: 1 to 32 letters and digits of one script. After the first character, `.`, `_` and `-` are
+   * allowed too.
+   */
   readonly nick: string;
-  /** The address for other members: an IP address with a UDP port. */
+  /** The address at which other members reach this one: an IP address with a UDP port. */
   readonly address: string;
-  /** This member's key. With the same key, it gets its nick back from an older session. */
+  /** This member's key pair. A client with the same key can take its nick back from an older session. */
   readonly signer: Signer;
   readonly crypto: TrackerCrypto;
   readonly clock?: Clock | undefined;
   readonly random?: Random | undefined;
   readonly logger?: Logger | undefined;
-  /** The token from an earlier `reserve`. */
+  /** The `nickToken` of the session that reserved the nick. It lets a client with a different key use the nick. */
   readonly nickToken?: string | undefined;
-  /** Reserves the nick for this key, for 30 days after its last use. */
+  /** Reserves the nick for this key. By default, a reservation lasts for 30 days after the nick was last used. */
   readonly reserve?: boolean | undefined;
   /**
-   * The tracker's public key, 32 bytes. Trackers with another key are refused. Without it, use TLS, because every
-   * tracker at this address is trusted.
+   * The tracker's public key, 32 bytes. The client refuses a tracker with a different key. If you omit this option, the
+   * client trusts any tracker at the address, so use TLS.
    */
   readonly trackerKey?: Uint8Array | undefined;
   /**
-   * True: if a connected client with the same key has the nick, this one is refused with `TRACKER_NICK_TAKEN`. Default:
-   * this one takes the nick.
+   * Decides what happens if a connected client with the same key already has the nick. If true, this client is refused
+   * with `TRACKER_NICK_TAKEN`. By default, it takes the nick over.
    */
   readonly yields?: boolean | undefined;
-  /** Whether this client creates its groups again if the tracker has lost them (default true). */
+  /** Whether this client recreates its groups if the tracker has lost them (default true). */
   readonly recreate?: boolean | undefined;
   /**
-   * True: in a moderated group, this program drops the messages of members without a role. The tracker then relays their
-   * bytes to it, such as acknowledgements.
+   * Set this if your application itself drops the messages of members without a role in a moderated group. The tracker
+   * then lets those members relay data to this client, which they need for acknowledgements.
    */
   readonly enforcesModeration?: boolean | undefined;
   readonly config?: Partial<TrackerClientConfig> | undefined;
 }
 
-/** Names and short reasons from the tracker are cut to this length. */
+/** Names and short reasons from the tracker are truncated to this length. */
 const nameLengthMax = 64;
-/** How often the pause before a new connection doubles at most. */
+/** The maximum number of times that the delay before a reconnect is doubled. */
 const backoffDoublingsMax = 16;
 
-/** The client of a tracker, without its socket: everything that it knows. */
+/** The state of a tracker client. The fields are public because functions here and in requests.ts operate on them. */
 export class ClientMachine implements Machine<ClientInput, ClientEffect> {
   readonly options: TrackerClientOptions;
   readonly config: TrackerClientConfig;
   readonly random: Random;
-  /** The time of this step. */
+  /** The time of the current step. */
   now: Millis = 0;
-  /** The effects of this step, in order. */
+  /** The effects of the current step, in order. */
   effects: ClientEffect[] = [];
   readonly deadlines: RequestState['deadlines'] = new Deadlines();
   link: RequestState['link'] = 'idle';
-  /** The number of the last connection. */
+  /** The sequence number of the latest connection. Inputs from earlier connections are ignored. */
   connection = 0;
-  /** Attempts to connect since the last session. */
+  /** How many connections have failed since the client was last ready. This determines the backoff. */
   attempts = 0;
-  /** The number of the last notice. */
+  /** The sequence number of the last notice processed. Heartbeats and `resume` acknowledge it to the tracker. */
   seen = 0;
   readonly groups: groups.ClientGroups = new Map();
   readonly requests = new Map<number, PendingRequest>();
   lastId = 0;
 
-  /** Who waits for the first session. */
+  /** The caller of `start`, which waits for the first session. */
   starter: Caller | undefined;
 
-  /** From the greeting of the last connection. */
+  /** This field and the next three come from the latest greeting. */
   trackerKey: Uint8Array = new Uint8Array(0);
   nonce: Uint8Array = new Uint8Array(0);
   greetedMotd = '';
+  /** The address from which this client connects, as the tracker sees it. */
   observed: Address | undefined;
-  /** The last message of the day that the program has got. */
+  /** The last message of the day that was reported to the application. */
   motd = '';
-  /** The own address that this client has registered last. */
+  /** The address that this client last advertised to the tracker. */
   address: Address | undefined;
-  /** The status message, which a new session sets again. */
+  /** This member's status message, kept so that it can be set again in a new session. */
   away = '';
-  /** The token of the last successful `admin`. The client repeats that command, because a restarted tracker has forgotten it. */
+  /**
+   * The token of the last successful `admin` command. The client repeats that command after each reconnect, because a
+   * restarted tracker has forgotten who is an administrator.
+   */
   adminToken: string | undefined;
-  /** To resume the session. */
+  /** What `resume` needs. Undefined if there is no session to resume. */
   credentials: { readonly id: NodeId; readonly token: string } | undefined;
   session: groups.TrackerSession | undefined;
   /**
-   * Another client has taken the nick with the same key. This one does not take it back while the other one is
-   * connected.
+   * True after another client has taken the nick with its key or token. This client then registers with `yields`, so
+   * that the two don't keep taking the nick from each other.
    */
   isYielding = false;
 
-  /** The interval between heartbeats, as the tracker has sent it. */
+  /** The heartbeat interval, which the tracker sets in its greeting. */
   beatMs: Millis = 2_000;
+  /** When the last heartbeat was sent. */
   beatAt: Millis = 0;
+  /** How many heartbeats were sent since the last line from the tracker. */
   missedBeats = 0;
   readonly lease: Lease = { expiresAt: 0, held: [], heldAfterId: 0 };
-  /** Smoothed; undefined before the first response. */
+  /** The smoothed round-trip time of heartbeats. Undefined until the first heartbeat is answered. */
   rttMs: Millis | undefined;
   /** The tracker's wall clock minus this node's monotonic clock; undefined before the first session. */
   wallOffsetMs: Millis | undefined;
@@ -221,8 +248,8 @@ function isConnected({ link }: ClientMachine): boolean {
   return link === 'greeting' || link === 'registering' || link === 'ready';
 }
 
-function event({ effects }: ClientMachine, of: groups.TrackerEvent): void {
-  effects.push({ type: 'event', event: of });
+function emit({ effects }: ClientMachine, event: groups.TrackerEvent): void {
+  effects.push({ type: 'event', event });
 }
 
 function dial(state: ClientMachine): void {
@@ -237,7 +264,10 @@ function hangUp(state: ClientMachine, reason: string): void {
   onLost(state, reason);
 }
 
-/** Connects again after a random pause that grows with each attempt, so that not all clients connect at once. */
+/**
+ * Handles the end of a connection, and schedules a reconnect with exponential backoff. The delay has jitter, so that
+ * clients don't all reconnect at the same moment.
+ */
 function onLost(state: ClientMachine, reason: string): void {
   const { config, random } = state;
   const wasReady = state.link === 'ready';
@@ -248,7 +278,7 @@ function onLost(state: ClientMachine, reason: string): void {
   for (const pending of state.requests.values()) {
     const { isSent, command } = pending;
     pending.isSent = false;
-    if (isSent && notRepeated.has(command.do)) lose(state, pending);
+    if (isSent && notRepeated.has(command.do)) failAsLost(state, pending);
   }
   const retryMs = Math.min(
     config.backoffMaxMs,
@@ -256,14 +286,15 @@ function onLost(state: ClientMachine, reason: string): void {
   );
   const backoffMs = state.isYielding ? config.reclaimedRetryMs : retryMs;
   state.deadlines.set('dial', state.now + backoffMs * (0.5 + fraction(random) / 2));
-  if (wasReady) event(state, { type: 'lost', reason });
+  if (wasReady) emit(state, { type: 'lost', reason });
 }
 
-/** Commands that are not sent again on the next connection, because they would be useless there. */
+/** Commands that are not retransmitted on the next connection, because they would be useless there. */
 const notRepeated: ReadonlySet<CommandName> = new Set(['beat', 'relay', 'bye', 'view', 'hello', 'resume']);
-/** Commands that mean the same with a new session. */
+/** Commands that mean the same in a new session, so they can be retransmitted even if the old session has ended. */
 const sessionless: ReadonlySet<CommandName> = new Set(['groups', 'members', 'join', 'metrics', 'away', 'admin']);
 
+/** Renews the lease if the line is a successful response, and processes the lines that the lease allows (lease.ts). */
 function onLine(state: ClientMachine, decoded: DecodedReply): void {
   const { lease, now, beatMs, lastId } = state;
   state.missedBeats = 0;
@@ -276,7 +307,7 @@ function onLine(state: ClientMachine, decoded: DecodedReply): void {
 }
 
 function useLine(state: ClientMachine, decoded: DecodedReply): void {
-  if (decoded.type === 'malformed') return; // unknown notices come from a newer tracker
+  if (decoded.type === 'malformed') return; // this may be a notice that only newer trackers send
   if (decoded.type === 'notice') return onNotice(state, decoded.notice, decoded.n);
   const pending = state.requests.get(decoded.re ?? 0);
   if (pending !== undefined) remove(state, pending);
@@ -295,7 +326,7 @@ function onResponse(state: ClientMachine, { command, caller }: PendingRequest, b
   if (isRegistration) return onWelcome(state, result as ResultOf<'hello' | 'resume'>, command.do === 'resume');
   if (command.do === 'beat' && caller === undefined) {
     const rttMs = state.now - state.beatAt;
-    state.rttMs = state.rttMs === undefined ? rttMs : state.rttMs * 0.875 + rttMs * 0.125; // as RFC 6298
+    state.rttMs = state.rttMs === undefined ? rttMs : state.rttMs * 0.875 + rttMs * 0.125; // as in RFC 6298
     state.wallOffsetMs = (result as ResultOf<'beat'>).wallMs - state.now;
     return;
   }
@@ -304,52 +335,57 @@ function onResponse(state: ClientMachine, { command, caller }: PendingRequest, b
   else if (command.do === 'away') state.away = command.text ?? '';
   else if (command.do === 'policy' && command.key !== undefined) {
     const group = groups.joinedGroup(state.groups, command.group);
-    // A repeated response can be older than the last change of the key.
+    // Remember the new key for rejoining, unless it has been replaced again. The response to a retransmitted request
+    // can be older than the latest change of the key.
     if (group !== undefined && group.info.keyChanges === (result as GroupInfo).keyChanges) group.key = command.key;
   }
   respond(state, caller, result);
 }
 
 function onJoined(state: ClientMachine, command: Extract<Command, { do: 'join' }>, result: ResultOf<'join'>): void {
-  // If the client has sent `leave` meanwhile, it does not need the group.
+  // The application has asked to leave in the meantime, so don't mark the group as joined.
   if (find(state, 'leave', command.group) !== undefined) return;
 
   const { lacksKey = false, ...info } = result;
   const known = state.groups.get(foldName(command.group));
   const group = known ?? groups.expectGroup(state.groups, command);
-  for (const missed of groups.setInfo(group, info)) event(state, missed);
+  for (const missed of groups.setInfo(group, info)) emit(state, missed);
   if (command.key !== undefined) group.key = lacksKey ? undefined : command.key;
   group.isJoined = true;
-  if (known === undefined) ask(state, { do: 'view', group: command.group });
+  // The group had no entry, so the client has no view of it.
+  if (known === undefined) requestIfReady(state, { do: 'view', group: command.group });
 }
 
 function onError(state: ClientMachine, pending: PendingRequest | undefined, error: GrpError): void {
-  // The tracker closes the connection after this error.
-  if (pending === undefined) return error.code === 'TRACKER_VERSION' ? refused(state, error) : undefined;
+  // The error concerns the whole connection, which the tracker then closes, or a request that was given up. Only a
+  // version mismatch needs handling, because reconnecting would not help.
+  if (pending === undefined) return error.code === 'TRACKER_VERSION' ? onRefused(state, error) : undefined;
   const { command, caller } = pending;
   if (command.do === 'resume' && error.code === 'TRACKER_SESSION_UNKNOWN') {
     state.credentials = undefined;
     return register(state);
   }
-  if (command.do === 'hello' || command.do === 'resume') return refused(state, error);
-  if (isPassing(error) && repeatLater(state, pending, error)) return;
+  if (command.do === 'hello' || command.do === 'resume') return onRefused(state, error);
+  if (isTransient(error) && repeatLater(state, pending, error)) return;
   onGivenUp(state, pending);
   if (caller !== undefined) return respond(state, caller, error);
   if (command.do === 'admin') {
     state.adminToken = undefined;
-    return event(state, { type: 'refused', error });
+    return emit(state, { type: 'refused', error });
   }
   if (command.do !== 'join') return;
-  // A group that could not be joined again under a new session. A notice may have given the reason already.
+  // The automatic rejoin of a new session has failed. Report the removal, unless a `removed` notice already has.
   if (groups.joinedGroup(state.groups, command.group) === undefined) return;
   state.groups.delete(foldName(command.group));
   const group = groups.safe(command.group, nameLengthMax);
-  event(state, { type: 'removed', group, reason: 'lost', by: '', text: error.message });
+  emit(state, { type: 'removed', group, reason: 'lost', by: '', text: error.message });
 }
 
 function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): void {
   if (n !== undefined) {
-    if (notice.on !== 'gap' && n <= state.seen) return; // repeated after a resume
+    // Ignore duplicates after a resume. A `gap` says that the tracker cannot retransmit the missed notices. It always
+    // sets `seen`, because a restarted tracker numbers its notices differently.
+    if (notice.on !== 'gap' && n <= state.seen) return;
     state.seen = n;
   }
   if (notice.on === 'greeting') return onGreeting(state, notice);
@@ -358,14 +394,14 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
     if (notice.reason !== 'reclaimed') return hangUp(state, groups.safe(notice.reason, nameLengthMax));
     state.credentials = undefined;
     state.isYielding = true;
-    return refused(state, trackerError('TRACKER_RECLAIMED'));
+    return onRefused(state, trackerError('TRACKER_RECLAIMED'));
   }
   if (notice.on === 'motd') {
     state.motd = safeMotd(notice.text);
-    return event(state, { type: 'motd', text: state.motd });
+    return emit(state, { type: 'motd', text: state.motd });
   }
   if (notice.on === 'invite') {
-    return event(state, {
+    return emit(state, {
       type: 'invite',
       group: groups.safe(notice.group, nameLengthMax),
       by: groups.safe(notice.by, nameLengthMax),
@@ -375,20 +411,27 @@ function onNotice(state: ClientMachine, notice: Notice, n: number | undefined): 
     const payload = fromBase64(notice.payload);
     const group = groups.joinedGroup(state.groups, notice.group)?.info.group;
     if (payload === undefined || group === undefined) return;
-    return event(state, { type: 'relay', group, from: notice.from, payload });
+    return emit(state, { type: 'relay', group, from: notice.from, payload });
   }
-  if (!state.groups.has(foldName(notice.group)) && !isWanted(state, notice)) return;
+  if (!state.groups.has(foldName(notice.group)) && !reconcileUnknownGroup(state, notice)) return;
   const reported = groups.onGroupNotice(state.groups, notice);
-  if (reported === 'resync') ask(state, { do: 'view', group: notice.group });
-  else for (const one of reported) event(state, one);
+  if (reported === 'resync') requestIfReady(state, { do: 'view', group: notice.group });
+  else for (const one of reported) emit(state, one);
 }
 
-/** Whether the client wants to be in this group. If not, a cancelled join has succeeded or a `leave` was lost. */
-function isWanted(state: ClientMachine, { on, group }: { readonly on: string; readonly group: string }): boolean {
+/**
+ * Handles a notice about a group that has no entry, and returns whether to apply the notice. If a join is pending, it
+ * creates the entry. Otherwise, a view of that group means that the tracker wrongly considers this client a member,
+ * because a cancelled join has succeeded or a `leave` was lost. The client then leaves the group.
+ */
+function reconcileUnknownGroup(
+  state: ClientMachine,
+  { on, group }: { readonly on: string; readonly group: string },
+): boolean {
   const joining = find(state, 'join', group);
   if (joining !== undefined) groups.expectGroup(state.groups, joining);
   else if ((on === 'members' || on === 'view') && find(state, 'leave', group) === undefined) {
-    ask(state, { do: 'leave', group });
+    requestIfReady(state, { do: 'leave', group });
   }
   return joining !== undefined;
 }
@@ -399,7 +442,7 @@ function onGreeting(state: ClientMachine, greeting: Extract<Notice, { on: 'greet
   const { trackerKey: wanted } = state.options;
   const trackerKey = fromBase64(key) ?? new Uint8Array(0);
   if (wanted !== undefined && !sameBytes(wanted, trackerKey)) {
-    return refused(state, trackerError('TRACKER_KEY_CHANGED', { found: key }));
+    return onRefused(state, trackerError('TRACKER_KEY_CHANGED', { found: key }));
   }
   state.trackerKey = trackerKey;
   state.nonce = fromBase64(nonce) ?? new Uint8Array(0);
@@ -410,7 +453,10 @@ function onGreeting(state: ClientMachine, greeting: Extract<Notice, { on: 'greet
   register(state);
 }
 
-/** Sends `resume` if there is a session, otherwise `hello`. There is at most one such request on each connection. */
+/**
+ * Sends `resume` if there is a session to resume, and otherwise `hello`. Both contain a signature over the greeting's
+ * nonce, which proves that the client holds its key and cannot be replayed on another connection.
+ */
 function register(state: ClientMachine): void {
   const { credentials, trackerKey, nonce, isYielding, seen } = state;
   const { nick, signer, nickToken, reserve, yields, enforcesModeration } = state.options;
@@ -435,7 +481,11 @@ function register(state: ClientMachine): void {
   });
 }
 
-/** If the host has lost the public address with which it began, the one that the tracker sees takes its place. */
+/**
+ * Returns the address to advertise, which is normally `options.address`. If that is a public address and the client
+ * later connects from a different host, the tracker would refuse it. In that case, the result combines the host that
+ * the tracker sees with the configured port.
+ */
 function presentAddress({ options, session, observed }: ClientMachine): Address {
   const given = options.address as Address;
   if (session === undefined || observed === undefined || isOwnAddress(given, observed)) return given;
@@ -446,6 +496,7 @@ function presentAddress({ options, session, observed }: ClientMachine): Address 
 
 type Welcome = ResultOf<'resume'> & Partial<ResultOf<'hello'>>;
 
+/** Completes the handshake. The tracker's signature over the nonce proves that it holds the key from its greeting. */
 function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): void {
   const { options, nonce, trackerKey, greetedMotd: motd } = state;
   const { session: id, observed, token, nickToken = state.session?.nickToken, n = 0 } = welcome;
@@ -466,17 +517,17 @@ function onWelcome(state: ClientMachine, welcome: Welcome, isResumed: boolean): 
   state.deadlines.delete('greet');
   state.deadlines.set('beat', state.now + state.beatMs);
   if (isFirst) respond(state, state.starter, session);
-  else event(state, { type: 'back', session, isResumed });
+  else emit(state, { type: 'back', session, isResumed });
 
-  // A resumed session gets the notices that it has missed.
+  // A resumed session learns of a new message of the day from a notice. A new session must take it from the greeting.
   if (!isResumed && motd !== state.motd) {
     state.motd = motd;
-    if (!isFirst) event(state, { type: 'motd', text: motd });
+    if (!isFirst) emit(state, { type: 'motd', text: motd });
   }
   restore(state, isResumed);
 }
 
-/** Tells the tracker what it may have missed or forgotten, and then sends the requests that have waited. */
+/** Tells the tracker what it may have missed or forgotten, and then sends the queued requests. */
 function restore(state: ClientMachine, isResumed: boolean): void {
   if (!isResumed) dropOldRequests(state);
   if (state.adminToken !== undefined) {
@@ -493,21 +544,25 @@ function restore(state: ClientMachine, isResumed: boolean): void {
   if (!isResumed) joinAgain(state);
   else {
     for (const { successions } of groups.joinedGroups(state.groups)) {
-      for (const succession of successions) ask(state, { do: 'adopt', ...succession });
+      for (const succession of successions) requestIfReady(state, { do: 'adopt', ...succession });
     }
   }
   writeWaiting(state);
 }
 
-/** Requests that were sent and depend on the old session fail. */
+/**
+ * Cleans up when a new session starts. The client's own requests are dropped, except for leaves, because `restore`
+ * creates those that are still needed. Other requests that were already sent fail, unless they are `sessionless`: the
+ * tracker detects duplicates only within a session, so it might execute them twice.
+ */
 function dropOldRequests(state: ClientMachine): void {
   for (const pending of state.requests.values()) {
     if (pending.caller === undefined && pending.command.do !== 'leave') remove(state, pending);
-    else if (pending.wasSent && !sessionless.has(pending.command.do)) lose(state, pending);
+    else if (pending.wasSent && !sessionless.has(pending.command.do)) failAsLost(state, pending);
   }
 }
 
-/** Joins the groups again with a new session. */
+/** Restores the status message and rejoins all groups in a new session. */
 function joinAgain(state: ClientMachine): void {
   const again = groups.joinedGroups(state.groups).map((group) => groups.rejoinOf(group));
   for (const group of state.groups.values()) {
@@ -515,17 +570,18 @@ function joinAgain(state: ClientMachine): void {
   }
 
   if (state.away !== '') request(state, { do: 'away', text: state.away });
-  // Without a timeout, because nothing else would bring this client back into its groups.
+  // These joins have no timeout, because nothing else would bring the client back into its groups.
   for (const join of again) enqueue(state, { ...join, do: 'join', create: state.options.recreate !== false });
 }
 
 /**
- * Before the first session, the client stops. Later, it tries again, because the reason may end (for example,
- * somebody has taken the nick).
+ * Handles a refused registration, a tracker with the wrong key or version, or the loss of the nick. Before the first
+ * session, a permanent error stops the client and fails `start`. Otherwise, the client keeps reconnecting, because the
+ * cause may go away. For example, whoever has taken the nick may leave.
  */
-function refused(state: ClientMachine, error: GrpError): void {
-  if (state.session !== undefined || isPassing(error)) {
-    event(state, { type: 'refused', error });
+function onRefused(state: ClientMachine, error: GrpError): void {
+  if (state.session !== undefined || isTransient(error)) {
+    emit(state, { type: 'refused', error });
     return hangUp(state, error.code);
   }
   if (isConnected(state)) state.effects.push({ type: 'hang-up' });
@@ -544,12 +600,16 @@ function beat(state: ClientMachine): void {
   state.missedBeats++;
   state.beatAt = state.now;
   state.deadlines.set('beat', state.now + state.beatMs);
-  ask(state, { do: 'beat', seen: state.seen });
+  requestIfReady(state, { do: 'beat', seen: state.seen });
 }
 
+/**
+ * Applies a view that the members agreed on without the tracker. If the tracker is unreachable now, `restore` sends it
+ * the succession when the session is resumed.
+ */
 function adopt(state: ClientMachine, succession: Succession): void {
   const group = groups.joinedGroup(state.groups, succession.group);
   if (group === undefined || checkSuccession(succession, group.view, state.options.crypto) !== 'valid') return;
-  event(state, groups.succeed(group, succession));
-  ask(state, { do: 'adopt', ...succession });
+  emit(state, groups.applySuccession(group, succession));
+  requestIfReady(state, { do: 'adopt', ...succession });
 }

@@ -1,3 +1,15 @@
+// Manages the client's pending requests: when they are sent, retried and given up. The client's state machine
+// (machine.ts) calls these functions, and handles the responses itself.
+//
+// A request stays in `state.requests` until it is answered, times out or is cancelled. It is sent as soon as the client
+// has a session on the current connection, unless it must wait for an earlier join or leave of the same group. There
+// are two ways in which a request is sent again:
+// - After a reconnect, it is retransmitted with the same id, so that the tracker can recognize it as a duplicate.
+// - After a temporary refusal, such as a rate limit, a few essential requests are retried with a new id
+//   (`repeatLater`).
+//
+// A `leave` is special. It stays pending even after its caller has given up, because the other members would otherwise
+// keep waiting for a client that no longer takes part.
 import type { Deadlines, GrpError, Millis } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import type { TrackerClientConfig } from '../config.ts';
@@ -7,9 +19,7 @@ import type { Body, Caller } from '../ports.ts';
 import { lineBytesMax, protocolVersion, type Command } from '../wire/messages.ts';
 import { joinedGroup, type ClientGroups, type TrackerEvent } from './groups.ts';
 
-// The requests of a client: when they are sent, repeated and given up.
-
-/** An effect of the client's machine. The host performs effects in order. */
+/** An action that the client's state machine asks its host (client.ts) to perform. Effects are performed in order. */
 export type ClientEffect =
   | { readonly type: 'dial'; readonly connection: number }
   | { readonly type: 'write'; readonly line: string }
@@ -23,33 +33,39 @@ export interface RequestState {
   readonly config: TrackerClientConfig;
   readonly now: Millis;
   readonly effects: ClientEffect[];
-  /** A number is the id of a request. */
-  readonly deadlines: Deadlines<'dial' | 'beat' | 'greet' | 'repeat' | number>;
   /**
-   * `greeting` and `registering`: the client waits for the greeting, and for the response to hello or resume. `waiting`: it
-   * connects again later.
+   * The timers:
+   * - `dial` starts the next attempt to connect.
+   * - `greet` aborts a connection whose handshake takes too long.
+   * - `beat` sends the next heartbeat.
+   * - `repeat` wakes the machine when a retry is due.
+   * - A number is the timeout of the request with that id.
    */
+  readonly deadlines: Deadlines<'dial' | 'beat' | 'greet' | 'repeat' | number>;
+  /** The state of the connection to the tracker. The overview in machine.ts describes the states. */
   readonly link: 'idle' | 'greeting' | 'registering' | 'ready' | 'waiting' | 'stopped';
   readonly groups: ClientGroups;
   readonly requests: Map<number, PendingRequest>;
+  /** The id of the most recent request. */
   lastId: number;
 }
 
 /** A request that waits for its response. */
 export interface PendingRequest {
   readonly id: number;
-  /** The id of its first attempt, which gives the order of the calls. */
+  /** The id of the first attempt. A retry gets a new `id`, so this field preserves the order of the original calls. */
   readonly firstId: number;
-  /** Undefined for requests of the client itself. */
+  /** Undefined if the client made the request on its own behalf, or if the caller of a `leave` has given up. */
   caller: Caller | undefined;
   readonly command: Command;
   readonly line: string;
   timeoutMs: Millis | undefined;
   readonly createdAt: Millis;
-  /** It is not sent before this time. */
+  /** The request is not sent before this time. */
   readonly dueAt: Millis;
-  /** It was sent on the current connection. */
+  /** Whether the request was sent on the current connection. */
   isSent: boolean;
+  /** Whether the request was sent on any connection, so that the tracker may have executed it. */
   wasSent: boolean;
 }
 
@@ -61,7 +77,10 @@ function isRegistration(command: Command): boolean {
   return command.do === 'hello' || command.do === 'resume';
 }
 
-/** Sends a command, or keeps it until there is a session. @param timeoutMs undefined: the caller has its own timeout */
+/**
+ * Sends a command, or queues it until it can be sent. Fails it with `TRACKER_CLIENT_BUSY` if too many are pending.
+ * @param timeoutMs if undefined, the request does not time out
+ */
 export function request(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   if (state.requests.size >= state.config.requestsMax && command.do !== 'bye' && !isRegistration(command)) {
     return respond(state, caller, trackerError('TRACKER_CLIENT_BUSY'));
@@ -69,7 +88,10 @@ export function request(state: RequestState, command: Command, caller?: Caller, 
   enqueue(state, command, caller, timeoutMs);
 }
 
-/** Like `request`, but beyond `requestsMax`. For commands of which there is at most one for each joined group. */
+/**
+ * Like `request`, but ignores `requestsMax`. This is for commands that must not be dropped and are few in number, such
+ * as one for each joined group.
+ */
 export function enqueue(state: RequestState, command: Command, caller?: Caller, timeoutMs?: Millis): void {
   const id = ++state.lastId;
   const line = lineOf(id, command);
@@ -91,12 +113,12 @@ function add({ requests, deadlines }: RequestState, pending: PendingRequest): vo
   if (pending.timeoutMs !== undefined) deadlines.set(pending.id, pending.createdAt + pending.timeoutMs);
 }
 
-/** Sends a request for which no caller waits. Without a session, it is dropped. */
-export function ask(state: RequestState, command: Command): void {
+/** Sends a request on the client's own behalf, with no caller. Drops it if the connection is not ready. */
+export function requestIfReady(state: RequestState, command: Command): void {
   if (state.link === 'ready') request(state, command, undefined, state.config.requestTimeoutMs);
 }
 
-/** The client is out of the group regardless of the response. */
+/** Leaves a group. The client forgets the group immediately, whatever the tracker responds. */
 export function leave(
   state: RequestState,
   command: Extract<Command, { do: 'leave' }>,
@@ -105,6 +127,7 @@ export function leave(
 ): void {
   const wasJoined = joinedGroup(state.groups, command.group) !== undefined;
   state.groups.delete(foldName(command.group));
+  // Cancel an automatic rejoin of this group that has not been sent yet.
   for (const pending of state.requests.values()) {
     const isRejoin = pending.command.do === 'join' && pending.caller === undefined;
     if (isRejoin && !pending.isSent && haveSameGroup(pending.command, command)) remove(state, pending);
@@ -118,8 +141,9 @@ function haveSameGroup(one: Command, other: Command): boolean {
 }
 
 /**
- * No command for a group overtakes a `join` or `leave` of it. A join also waits for the response to a leave: if that is
- * refused and repeated, it would undo the join.
+ * Whether a request must wait for an earlier `join` or `leave` of the same group. Any command waits until those have
+ * been sent. A join also waits for the response to an earlier leave, because a leave that is refused and retried later
+ * would undo the join.
  */
 function mustWait({ requests }: RequestState, { command, firstId }: PendingRequest): boolean {
   for (const earlier of requests.values()) {
@@ -132,7 +156,7 @@ function mustWait({ requests }: RequestState, { command, firstId }: PendingReque
   return false;
 }
 
-/** Sends the requests whose turn has come. */
+/** Sends the queued requests that may be sent now, and sets a timer for the earliest retry that is not due yet. */
 export function writeWaiting(state: RequestState): void {
   if (state.link !== 'ready') return;
   let nextAt = Infinity;
@@ -145,26 +169,33 @@ export function writeWaiting(state: RequestState): void {
 }
 
 function write(state: RequestState, pending: PendingRequest): void {
-  pending.isSent = pending.wasSent = true;
+  pending.isSent = true;
+  pending.wasSent = true;
   state.effects.push({ type: 'write', line: pending.line });
 }
 
-/** The tracker refuses only for the moment. */
-export function isPassing({ code }: GrpError): boolean {
+/** Whether the tracker's refusal is temporary, so that the same request may succeed later. */
+export function isTransient({ code }: GrpError): boolean {
   return code === 'TRACKER_RATE' || code === 'TRACKER_BUSY';
 }
 
-/** Whether client and tracker would disagree permanently without this request. Callers can repeat the others. */
-function isOwed({ groups }: RequestState, { command, caller }: PendingRequest): boolean {
+/**
+ * Whether the client itself must retry a request that was refused temporarily, because it would otherwise stay out of
+ * sync with the tracker. For other requests, retrying is up to the caller.
+ */
+function mustRetry({ groups }: RequestState, { command, caller }: PendingRequest): boolean {
   if (command.do === 'leave') return true;
   if (caller !== undefined) return false;
   if (command.do === 'join' || command.do === 'view') return joinedGroup(groups, command.group) !== undefined;
   return command.do === 'admin';
 }
 
-/** Repeats a refused request, with a new id, because the tracker remembers its response. False: it is not repeated. */
+/**
+ * Schedules a retry of a refused request if `mustRetry` requires one, and returns whether it did. The retry gets a new
+ * id, because the tracker would answer the old id with the refusal that it has cached.
+ */
 export function repeatLater(state: RequestState, pending: PendingRequest, { context }: GrpError): boolean {
-  if (!isOwed(state, pending)) return false;
+  if (!mustRetry(state, pending)) return false;
   const { backoffMinMs, backoffMaxMs } = state.config;
   const waitMs = Math.max(backoffMinMs, Number(context['retryAfterMs'] ?? backoffMaxMs));
   const id = ++state.lastId;
@@ -178,12 +209,14 @@ export function remove(state: RequestState, pending: PendingRequest): PendingReq
   return pending;
 }
 
-export function lose(state: RequestState, pending: PendingRequest): void {
+/** Gives up a request that cannot be retransmitted. The tracker may or may not have executed it. */
+export function failAsLost(state: RequestState, pending: PendingRequest): void {
   const { command, caller } = remove(state, pending);
-  // After `bye`, the client has left in any case.
+  // A `bye` succeeds even without a response, because the client stops either way.
   respond(state, caller, command.do === 'bye' ? {} : trackerError('TRACKER_LOST', { address: state.options.tracker }));
 }
 
+/** Handles the timeout of a request. */
 export function expire(state: RequestState, id: number): void {
   const pending = state.requests.get(id);
   if (pending === undefined) return;
@@ -193,7 +226,7 @@ export function expire(state: RequestState, id: number): void {
   abandon(state, pending);
 }
 
-/** A pending request of this kind for this group. */
+/** Returns the command of a pending `join` or `leave` for this group, if there is one. */
 export function find<Name extends 'join' | 'leave'>({ requests }: RequestState, name: Name, group: string) {
   const folded = foldName(group);
   for (const { command } of requests.values()) {
@@ -204,15 +237,22 @@ export function find<Name extends 'join' | 'leave'>({ requests }: RequestState, 
   return undefined;
 }
 
-/** The caller no longer waits, but the tracker must still learn that this client has left. Others would wait for it. */
+/**
+ * Drops a request that has timed out or was cancelled. A `leave` stays pending without a caller or a timeout, because
+ * the tracker must still learn of it. Otherwise, the other members would keep waiting for this client.
+ */
 export function abandon(state: RequestState, pending: PendingRequest): void {
   if (pending.command.do !== 'leave') return onGivenUp(state, remove(state, pending));
   state.deadlines.delete(pending.id);
-  pending.caller = pending.timeoutMs = undefined;
-  pending.wasSent = false; // so a new session sends it, too
+  pending.caller = undefined;
+  pending.timeoutMs = undefined;
+  pending.wasSent = false; // keeps `dropOldRequests` from discarding it when a new session starts
 }
 
-/** If the join succeeds nevertheless, `isWanted` leaves the group again. */
+/**
+ * Cleans up after a failed or abandoned `join`: forgets the group, unless it is already joined or another join is
+ * pending. If the tracker executes the join after all, `reconcileUnknownGroup` in machine.ts leaves the group again.
+ */
 export function onGivenUp(state: RequestState, { command }: PendingRequest): void {
   if (command.do !== 'join' || find(state, 'join', command.group) !== undefined) return;
   const folded = foldName(command.group);

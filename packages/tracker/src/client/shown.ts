@@ -1,5 +1,5 @@
-// What a program gets of its groups. The machine builds each view from the last one, so a program that sorts or changes
-// the members must get a copy.
+// Makes the copies of groups and views that are shown to the application. The client builds each view from the previous
+// one, so an application that sorted or modified the original list of members would corrupt all later views.
 import type { JoinedGroup } from './groups.ts';
 
 type View = JoinedGroup['view'];
@@ -7,14 +7,16 @@ type View = JoinedGroup['view'];
 const views = new WeakMap<View, View>();
 const groups = new WeakMap<JoinedGroup, JoinedGroup>();
 
-/** The same copy for each call with this view. */
+/** Returns a copy of the view. Repeated calls with the same view return the same copy. */
 export function shownView(view: View): View {
   let copy = views.get(view);
-  if (copy === undefined) views.set(view, (copy = { ...view, members: view.members.map((member) => ({ ...member })) }));
+  if (copy !== undefined) return copy;
+  copy = { ...view, members: view.members.map((member) => ({ ...member })) };
+  views.set(view, copy);
   return copy;
 }
 
-/** Follows the changes of the group. */
+/** Returns a live wrapper whose properties always reflect the group's current state. */
 export function shownGroup(held: JoinedGroup): JoinedGroup {
   let group = groups.get(held);
   if (group !== undefined) return group;
