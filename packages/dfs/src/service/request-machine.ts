@@ -319,8 +319,8 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
     while (this.#waiting.length > 0 && this.#entries.size < this.#options.config.entriesInFlightMax) {
       const count = this.#decidableCount(this.#fittingCount());
       const waiters = this.#waiting.splice(0, count).map((one) => this.#decide(one));
-      // If there are no waiters, the first queued write cannot be decided yet. Wait for the entries in flight. If there
-      // are none, the write is blocked by `#inDoubtTo`, so propose an empty entry, which ends the doubt once applied.
+      // If `waiters` is empty, the first queued write cannot be decided yet, so wait for the entries in flight. If none
+      // is in flight, `#inDoubtTo` is blocking the write. Then propose an empty entry, which clears it once applied.
       if (waiters.length === 0 && this.#entries.size > 0) return;
 
       const entry = ++this.#number;
@@ -543,9 +543,11 @@ export class RequestMachine implements Machine<RequestInput, RequestEffect> {
   }
 
   /**
-   * Whether a put should be retried because at least `count` more servers are about to join. On the leader, this starts
-   * a wait of `joinTimeoutMs`. For example, three new nodes are running, but the log has registered only the first one.
-   * On a lone node, there is nobody to wait for, and the same put fails immediately.
+   * Whether a put should be retried because at least `count` more servers are about to join. For example, three new
+   * nodes are running, but the log has registered only the first one. On a lone node, there is nobody to wait for, and
+   * the same put fails immediately.
+   *
+   * On the leader, the first such put starts a wait, and the result becomes false after `joinTimeoutMs`.
    */
   #waitsForJoins(count: number): boolean {
     const { servers, serversChangedAt } = this.#state;
@@ -636,7 +638,7 @@ function replyOf(request: MetaRequest, result: Result, state: MetaState, view: (
   }
 }
 
-/** Returns the reply for a request whose proposal or read barrier has failed. */
+/** Returns the reply for a request that could not be handed to the log, or whose proposal or read barrier failed. */
 export function failureReply(failure: LogFailure, leader: string | undefined): MetaReply {
   if (failure === 'not-leader') return leader === undefined ? { kind: 'not-leader' } : { kind: 'not-leader', leader };
   if (failure === 'busy') return failed('DFS_BUSY', 'too many requests wait for the log');

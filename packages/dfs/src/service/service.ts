@@ -62,11 +62,11 @@ import type { LogFailure, RequestEffect, RequestInput } from './requests.ts';
  */
 export interface FileServerOrders {
   /**
-   * Has a replica copied. Resolves with the target's acknowledgement, or with the reason for the failure. Never
-   * rejects.
+   * Tells a server to copy a replica from another server. Resolves with the target's acknowledgement, or with the
+   * reason for the failure. Never rejects.
    */
   copy(order: CopyOrder): Promise<Ack | CopyProblem>;
-  /** Has the server read its replica again, and resolves with what it has found. Never rejects. */
+  /** Tells a server to read its replica again, and resolves with what the server found. Never rejects. */
   verify(order: VerifyOrder): Promise<CopyFinding>;
   /** Resolves with true when the server has deleted everything in the order. Never rejects. */
   remove(order: DeletionOrder): Promise<boolean>;
@@ -353,7 +353,7 @@ export class MetaMachines {
   answer(request: MetaRequest, isCurrent: boolean, done: (reply: MetaReply) => void): void {
     const ticket = ++this.#ticket;
     this.#waiting.set(ticket, (reply) => {
-      // The reported replicas may have replaced ones that the master knows as corrupt.
+      // The reported replicas may have replaced ones that the master has marked as corrupt.
       if (reply.kind === 'done' && request.kind === 'add-holders') {
         this.#master.push({ type: 'stored', items: request.items });
       }

@@ -74,7 +74,8 @@ export function refused(command: Command): Command {
  * removed. A delayed duplicate of the put must not succeed now.
  *
  * Proposing the refused put itself would do the same, but would also leave a tombstone for its content. The number of
- * tombstones is limited, and evicting one fails all uploads that began before it, including other clients' uploads.
+ * tombstones is limited. Once one is evicted, the log refuses every put that is older than that tombstone, so other
+ * clients' long uploads would have to start over or fail.
  */
 export function refusalCommand({ name, requestId }: { readonly name: string; readonly requestId: string }): Command {
   return refused({ kind: 'remove', name, requestId, at: 0 });
@@ -82,9 +83,9 @@ export function refusalCommand({ name, requestId }: { readonly name: string; rea
 
 /**
  * Applies the bucket's versioning to a put or removal, by making the file keep all its versions:
- * - A request with `ifBucket`, as the S3 server sends it, keeps them if the file's bucket has versioning enabled or
- *   suspended.
- * - Any other request keeps them if the file is protected (see `isProtected`), unless the user has chosen `keep`.
+ * - With `ifBucket`, which the S3 server sends, they are kept if the file is in that bucket, and its versioning is
+ *   enabled or suspended.
+ * - Without `ifBucket`, they are kept if the file is protected (see `isProtected`), unless the user has chosen `keep`.
  *
  * A removal with `erase` is left unchanged. A put of the bucket's own file goes to `withSuspensionPosition`.
  */
@@ -114,9 +115,9 @@ function isProtected(state: MetaState, name: string): boolean {
 }
 
 /**
- * Adds to the attributes of a bucket with suspended versioning the log position at which it was suspended. Without this
- * position, `isProtected` uses the bucket's last change, so any later change would also protect the files that were
- * created after the suspension.
+ * If a bucket's versioning is suspended, records the log position of the suspension in the bucket's attributes. Without
+ * this position, `isProtected` uses the bucket's last change, so any later change would also protect the files that
+ * were created after the suspension.
  *
  * Invariant: no version that was written under versioning is above a valid recorded position. A leader of 0.6.0 could
  * break this: if versioning is enabled and suspended again under it, the old position is just copied. So the position

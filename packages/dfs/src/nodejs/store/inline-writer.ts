@@ -5,8 +5,8 @@
 // keeps the content in its replica of the metadata (see meta/inline-content.ts).
 //
 // While such content is waiting, the `InlineWriter` of each file server runs one pass after another. A pass writes the
-// blobs that this server still lacks, and confirms them to the leader with `add-holders`. Whatever fails is retried by
-// a later pass.
+// blobs that this server is to store (see `inlineFor`), and confirms them to the leader with `add-holders`. Whatever
+// fails is retried by a later pass.
 import type { Clock, Closable, Logger, OpenOptions } from '@grp/core';
 import {
   checkOptions,

@@ -13,8 +13,8 @@ interface Stored {
 }
 
 /**
- * A backup's request to keep every blob that was stored in `epoch` or before. It takes no further blobs while
- * `countMax` removed ones are being kept.
+ * A backup's request to keep every blob that was stored in `epoch` or before. While `countMax` removed blobs are
+ * being kept, it protects no further ones.
  */
 interface Hold {
   readonly epoch: number;

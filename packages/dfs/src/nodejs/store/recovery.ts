@@ -90,8 +90,9 @@ export async function recover(state: StoreState): Promise<Recovery> {
     if (entry.kind === recordKinds.large) named.add(entry.of);
     replay(state, found, entry, segment);
   });
-  // An outdated record needs a removal record that names its segment. If the blob is removed, that is due now. If the
-  // blob still exists, the index notes the segment as a "shadow", so that a later removal covers it too.
+  // An outdated record must not bring its blob back. If the blob was removed, a removal record has to name the
+  // outdated record's segment. If the blob still exists, the index notes the segment as a "shadow", so that a later
+  // removal covers it too.
   const removals = found.outdated.flatMap(({ blob, segment }) => {
     if (removedFrom.has(`${blob} ${segment}`)) return [];
     const removal = found.removed.get(blob);
@@ -320,9 +321,9 @@ export interface FoundRecord {
 }
 
 /**
- * Yields the records that recovery would find in a segment, including those after a corrupt region. If the seal lists a
- * record whose header is corrupt, a blob is skipped. A removal is still yielded, because the seal's entry has
- * everything that it needs.
+ * Yields the records that recovery would find in a segment, including those after a corrupt region. A blob's record is
+ * skipped if its header is corrupt. A removal record with a corrupt header is rebuilt from its entry in the seal, which
+ * has all the fields that a removal uses.
  */
 export async function* readRecords(file: SalvagedFile, salt: number): AsyncGenerator<FoundRecord> {
   const { entries } = await scan(file, salt);

@@ -357,7 +357,7 @@ export class Lane {
     return this.#current?.number === segment;
   }
 
-  /** Calls `leave` for the segments whose file was deleted or replaced. */
+  /** Stops appending to segments whose file was deleted or replaced. See `leave`. */
   async leaveLost(): Promise<void> {
     await this.leave(({ isLost }) => isLost === true);
   }
@@ -464,8 +464,8 @@ interface Item {
  * Appends records to one segment. Records that arrive in the same turn of the event loop, or during the previous write,
  * are written and synced together (group commit: DeWitt et al. 1984 §2.3).
  *
- * A record gets its offset immediately, and waits in `#pending`. Where the file supports it, a single synchronous write
- * (O_DSYNC) makes a batch durable. Otherwise, the batch is written normally, and waits in `#written` for an fsync.
+ * A record gets its offset immediately, and waits in `#pending`. Where the file supports it, one write with O_DSYNC
+ * makes a batch durable. Otherwise, the batch is written normally, and waits in `#written` for an fsync.
  *
  * In the packed layout, the writer also fills the file with zeros ahead of the records, because a sync is faster if it
  * does not have to store a new file size.
@@ -642,7 +642,7 @@ class SegmentWriter {
     this.#wakeIdleWaiters();
   }
 
-  /** Writes more zeros in the background, once no more than half of `#aheadBytes` is left after the last record. */
+  /** Writes more zeros in the background when the zeros after the last record are down to half of `#aheadBytes`. */
   #zeroAhead(): void {
     const aheadBytes = this.#aheadBytes;
     if (aheadBytes === 0 || this.#isZeroing || this.tail + aheadBytes / 2 < this.#zeroedTo) return;
