@@ -3,16 +3,23 @@ import { checkValue, is, secret } from '@grp/core/edge';
 import { trackerError } from '../errors.ts';
 import type { TrackerCrypto } from '../ports.ts';
 
-// The bytes before the 32 bytes of an Ed25519 key, in PKCS #8 and in the DER form of a public key (RFC 8410).
+// `node:crypto` reads Ed25519 keys in DER. These headers turn the 32 raw bytes of a key into a PKCS #8 private key or
+// an SPKI public key (RFC 8410).
 const privatePrefix = Buffer.from('302e020100300506032b657004220420', 'hex');
 const publicPrefix = Buffer.from('302a300506032b6570032100', 'hex');
-const keptMax = 1_024;
-/** Tickets are shorter. Longer messages are checked each time, so that they do not fill the memory. */
-const keptBytesMax = 1_024;
+/** The maximum number of entries in each of the two caches. A cache that is full is emptied. */
+const cacheSizeMax = 1_024;
+/**
+ * A valid signature is cached only if key, signature and message together fit into this many bytes, as those of a
+ * ticket do. This bounds the cache's memory.
+ */
+const cacheKeyBytesMax = 1_024;
 
 /**
- * Ed25519 and SHA-256 of `node:crypto`. The last thousand public keys are kept, because reading a key takes longer than
- * checking a signature. So are the last valid signatures, because a member shows the same ticket to many others.
+ * Returns the Ed25519 and SHA-256 functions that a tracker and its clients need, implemented with `node:crypto`.
+ *
+ * It caches up to 1,024 public keys, because parsing a key takes longer than checking a signature. It also caches valid
+ * signatures, because a member presents the same ticket (its signed proof of membership) to many other members.
  */
 export function nodeCrypto(): TrackerCrypto {
   const keys = new Map<string, KeyObject>();
@@ -22,7 +29,7 @@ export function nodeCrypto(): TrackerCrypto {
     const known = keys.get(name);
     if (known !== undefined) return known;
     const key = createPublicKey({ key: Buffer.concat([publicPrefix, bytes]), format: 'der', type: 'spki' });
-    if (keys.size >= keptMax) keys.clear();
+    if (keys.size >= cacheSizeMax) keys.clear();
     keys.set(name, key);
     return key;
   };
@@ -40,8 +47,8 @@ export function nodeCrypto(): TrackerCrypto {
       if (valid.has(cacheKey)) return true;
       try {
         if (!verify(undefined, message, keyOf(publicKey), signature)) return false;
-        if (valid.size >= keptMax) valid.clear();
-        if (cacheKey.length <= keptBytesMax) valid.add(cacheKey);
+        if (valid.size >= cacheSizeMax) valid.clear();
+        if (cacheKey.length <= cacheKeyBytesMax) valid.add(cacheKey);
         return true;
       } catch {
         return false; // the 32 bytes are not a point on the curve

@@ -1,5 +1,5 @@
 /**
- * Opens a tracker or its client on the sockets of Node.js.
+ * Runs a tracker or its client on Node.js sockets.
  *
  * {@link openTracker} starts the server, and {@link openTrackerClient} connects to it.
  *

@@ -2,8 +2,8 @@
  * The server through which peers find each other, and its client.
  *
  * {@link openTracker} starts the server. {@link openTrackerClient} connects an {@link OpenedTrackerClient}, which joins
- * channels (groups). In a browser, use {@link createTracker} and {@link createTrackerClient}, which run on your own
- * streams and clock.
+ * channels (groups). In a browser, use {@link createTracker} and {@link createTrackerClient}, which run on the streams
+ * and the clock that you supply.
  *
  * @module
  */

@@ -1,3 +1,9 @@
+// The two calls with which a Node.js program starts a tracker (`openTracker`) or connects to one (`openTrackerClient`).
+// A tracker is the server through which peers find each other: it keeps the members of each group and their addresses.
+//
+// The tracker (server/server.ts) and its client (client/client.ts) do no I/O of their own. This file supplies them with
+// TCP streams, optional TLS, a directory and `node:crypto`, and releases these resources when they close. It also adds
+// `send` and the `message` event to the client, which exchange values on top of the client's `relay` of raw bytes.
 import { randomBytes } from 'node:crypto';
 import { isIP } from 'node:net';
 import {
@@ -49,27 +55,27 @@ import {
   type TlsServerOptions,
 } from './tls-streams.ts';
 
-/** The port of the role `tracker`, for addresses without one. */
+/** The port that is assumed if a tracker's address has none. */
 const defaultPort = 7_949;
-/** The discard port (RFC 863), for a member without a socket of its own. */
-const nowhere = '127.0.0.1:9';
-/** The length of a secret key. */
+/** The placeholder address of a member that has no socket of its own. Port 9 is the discard port (RFC 863). */
+const placeholderAddress = '127.0.0.1:9';
+/** A "seed" is the secret key from which a member's Ed25519 key pair is derived. */
 const seedBytes = 32;
-/** The upper bound of the network's settings for streams. */
+/** The highest value that `openNetwork` accepts for `maxStreams` and `maxStreamsPerPeer`. */
 const networkStreamsMax = 65_536;
 
 /** The options of `openTracker`. Only `bind` is required. */
 export interface OpenTrackerOptions
   extends Pick<NetworkOptions, 'bind' | 'advertise' | 'allow' | 'clock'>, OpenOptions, TrackerOptions {
-  /** The directory for groups and the tracker's secret key. Without it, they are lost when the tracker stops. */
+  /** The directory that stores the groups and the tracker's secret key. Without it, both are lost at each stop. */
   readonly dataDir?: string | undefined;
-  /** Without it, connections are not encrypted. */
+  /** The tracker's certificate. Without it, connections are not encrypted. */
   readonly tls?: TlsServerOptions | undefined;
 }
 
-/** A running tracker with its own port. */
+/** A running tracker, as returned by `openTracker`. It holds its port and directory until it is closed. */
 export interface OpenedTracker extends Omit<Tracker, 'start' | 'stop'>, AsyncDisposable {
-  /** Stops the tracker and releases its port and directory, so that the process can end. Can be called again. */
+  /** Stops the tracker and releases its port and directory, so that the process can exit. Safe to call repeatedly. */
   close(): Promise<void>;
 }
 
@@ -77,7 +83,7 @@ const serverChecks = { ...trackerChecks, dataDir: is.name, tls: tlsServerCheck }
 
 /**
  * Opens a port and starts a tracker on it.
- * @throws GrpError as `openNetwork` and `Tracker.start`, DISK_LOCKED
+ * @throws GrpError DISK_LOCKED if `dataDir` is already in use, and the errors of `openNetwork` and `Tracker.start`
  * @example
  * const tracker = await openTracker({ bind: '0.0.0.0:7949', dataDir: 'tracker-data' });
  * await tracker.close();
@@ -92,13 +98,15 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
   const { clock } = given;
   const logger = guardedLogger(given.logger);
   const { connectionsMax, connectionsPerHostMax } = trackerConfig.resolve(config);
-  // The network's limits are above those of the tracker, so that the tracker can say why it refuses a client.
+  // Set the network's limits above the tracker's, so that it is the tracker that refuses an excess connection and
+  // records the reason in its metrics.
   const limits = {
     maxStreams: Math.min(networkStreamsMax, 2 * connectionsMax),
     maxStreamsPerPeer: Math.min(networkStreamsMax, 2 * connectionsPerHostMax),
   };
   const network = await openNetwork({ ...limits, ...given, logger, onError });
   const disk = dataDir === undefined ? undefined : nodeDisk(dataDir);
+  // The cleanup steps, which run in reverse order when the tracker closes or fails to start.
   const releases: (() => unknown)[] = [() => network.close(), () => disk?.close()];
   const ending = new Ending();
   const end = (error?: Error): Promise<void> =>
@@ -107,6 +115,7 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
     }, error);
   const close = (): Promise<void> => end();
   try {
+    // The tracker uses only TCP streams, so close the UDP socket that `openNetwork` has also opened.
     await network.transport.close();
     if (disk !== undefined) releases.push(await disk.lock());
     const streams =
@@ -117,7 +126,8 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
     );
     releases.push(() => tracker.close());
     await tracker.start();
-    tracker.closed.then(end).catch(() => {}); // `closed` has the error
+    // Also release the resources if the tracker stops by itself after a fault. The user gets the error from `closed`.
+    tracker.closed.then(end).catch(() => {});
     return {
       address: tracker.address,
       publicKey: tracker.publicKey,
@@ -141,19 +151,22 @@ async function serve(options: OpenTrackerOptions): Promise<OpenedTracker> {
 export interface OpenTrackerClientOptions
   extends Omit<TrackerClientOptions, 'streams' | 'address' | 'signer' | 'crypto' | 'logger'>, OpenOptions {
   /**
-   * The IP address and port at which other members reach your program. Without it, they can only use `send`, and views
-   * list this member with the placeholder `127.0.0.1:9`.
+   * The IP address and port at which other members can reach your program. Without it, they can reach you only through
+   * the tracker, with `send`, and the member list shows the placeholder `127.0.0.1:9`.
    */
   readonly address?: string | undefined;
-  /** The member's secret key, 32 bytes. With the same key, it gets its nick and roles back. Default: a new key. */
+  /**
+   * The member's secret key, 32 bytes. A member that connects with the same key as before gets its nick and roles back.
+   * Default: a new random key.
+   */
   readonly seed?: Uint8Array | undefined;
-  /** A directory that keeps the secret key of each nick, in place of `seed`. */
+  /** A directory that stores a secret key for each nick, created on first use. Cannot be combined with `seed`. */
   readonly dataDir?: string | undefined;
-  /** Without it, the connection is not encrypted. */
+  /** Enables TLS, and says which certificate to trust. Without it, the connection is not encrypted. */
   readonly tls?: TlsClientOptions | undefined;
   /** Converts the messages of `send` to bytes and back (default: JSON). */
   readonly codec?: Codec | undefined;
-  /** How long the first connection may take (default `requestTimeoutMs`). */
+  /** How long to wait for the first connection. Default: the setting `requestTimeoutMs`. */
   readonly timeoutMs?: number | undefined;
 }
 
@@ -164,19 +177,26 @@ export interface RelayedMessage<Message> {
   readonly payload: Message;
 }
 
-/** An event of a client whose messages are values. */
+/** An event of an `OpenedTrackerClient`. Its `message` events carry values that the codec has decoded. */
 export type OpenedTrackerEvent<Message = unknown> =
   | Exclude<TrackerEvent, { readonly type: 'message' }>
   | ({ readonly type: 'message' } & RelayedMessage<Message>);
 
-/** A connected client with its own connection. */
+/** A connected client, as returned by `openTrackerClient`. It holds its connection until it is closed. */
 export interface OpenedTrackerClient<Message = unknown>
   extends Omit<TrackerClient, 'on' | 'events'>, Listenable<OpenedTrackerEvent<Message>>, AsyncDisposable {
-  /** As `relay`, for a value. `to` is the `id` of a connected member of the group, not its nick. */
+  /**
+   * Encodes a value with the codec and sends it through the tracker, as `relay` does with bytes. The receiver gets a
+   * `message` event. `to` is the `id` of a connected member of the group, not its nick.
+   */
   send(group: string, to: string, message: Message, options?: RequestOptions): Promise<void>;
   /** @deprecated Use `on('message', listener)`. */
   onMessage(listener: (message: RelayedMessage<Message>) => void): Cancel;
-  /** Checks the ticket of another member of one of this client's groups. @throws GrpError TRACKER_NOT_MEMBER */
+  /**
+   * Checks another member's ticket, which is the tracker's signed statement that the member belongs to `group`. Returns
+   * the content of a valid ticket, or else `{ problem }`.
+   * @throws GrpError TRACKER_NOT_MEMBER if this client has not joined `group`
+   */
   verifyTicket(group: string, ticket: string): ReturnType<typeof verifyTicket>;
 }
 
@@ -185,7 +205,8 @@ const openClientChecks: OptionChecks<OpenTrackerClientOptions> = {
   ...givenChecks,
   ...openChecks,
   address: is.string,
-  // A string of the wrong length passes this check, and gets TRACKER_SEED_INVALID later.
+  // A string that is not 32 characters long passes this check. `openTrackerClient` then rejects it for its length, with
+  // TRACKER_SEED_INVALID.
   seed: secret(
     is.such(
       'a Uint8Array or Buffer',
@@ -199,8 +220,8 @@ const openClientChecks: OptionChecks<OpenTrackerClientOptions> = {
 };
 
 /**
- * Connects to a tracker (`host:port`, default port 7949).
- * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, CONFIG_INVALID, and as `TrackerClient.start`
+ * Connects to a tracker (`host:port`, default port 7949). Resolves once the tracker has accepted the nick.
+ * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, CONFIG_INVALID, and the errors of `TrackerClient.start`
  * @example
  * const client = await openTrackerClient({ tracker: 'localhost:7949', nick: 'ann' });
  * const { view } = await client.join('tea', { create: true });
@@ -211,7 +232,16 @@ export async function openTrackerClient<Message = unknown>(
   options: OpenTrackerClientOptions,
 ): Promise<OpenedTrackerClient<Message>> {
   const all = checkOptions('openTrackerClient', options, openClientChecks);
-  const { address = nowhere, seed: ownSeed, dataDir, tls, codec = jsonCodec, timeoutMs, signal, ...given } = all;
+  const {
+    address = placeholderAddress,
+    seed: ownSeed,
+    dataDir,
+    tls,
+    codec = jsonCodec,
+    timeoutMs,
+    signal,
+    ...given
+  } = all;
   const { clock, onError } = given;
   const logger = guardedLogger(given.logger);
   if (ownSeed !== undefined && ownSeed.length !== seedBytes) {
@@ -234,12 +264,13 @@ export async function openTrackerClient<Message = unknown>(
   const tracker = await lookUp();
   const own = dialStreams({ clock, logger });
   const plain = followName(own, lookUp);
-  // The certificate must be that of the name, not that of its address.
-  const named = tls && { servername: nameOf(given.tracker), ...tls };
+  // The streams dial the resolved IP address, but the certificate must be checked against the tracker's host name.
+  const named = tls && { servername: hostNameOf(given.tracker), ...tls };
   const streams = named === undefined ? plain : tlsStreams({ streams: plain, client: named, clock, logger });
   const parts = { tracker, streams, address, crypto, signer, logger: given.logger && logger };
   const client = createTrackerClient({ ...given, ...parts });
   const events = eventsWithValues<Message>(client, codec, { onError, logger });
+  // Keep the original method, because `withAdditions` overwrites `client.close`.
   const closeClient = client.close.bind(client);
   const closed = client.closed.then(async (error) => {
     events.close();
@@ -266,6 +297,7 @@ interface Parts<Message> {
   readonly trackerKey: Uint8Array;
 }
 
+/** Turns `client` into an `OpenedTrackerClient` by adding and replacing methods on the same object. */
 function withAdditions<Message>(client: TrackerClient, parts: Parts<Message>): OpenedTrackerClient<Message> {
   const { codec, events, crypto, trackerKey, close, closed } = parts;
   const additions: Omit<
@@ -304,7 +336,7 @@ function withAdditions<Message>(client: TrackerClient, parts: Parts<Message>): O
   return Object.assign(client, additions);
 }
 
-/** The events of a client, with `message` after each `relay` that the codec can read. */
+/** Forwards the client's events, and follows each `relay` event with a `message` event if the codec can decode it. */
 function eventsWithValues<Message>(
   client: TrackerClient,
   codec: Codec,
@@ -323,7 +355,8 @@ function eventsWithValues<Message>(
       const payload = callNow('codec.decode', () => codec.decode(event.payload)) as Message;
       events.emit({ type: 'message', group, from, payload });
     } catch (cause) {
-      // Bytes of `relay` need not be JSON.
+      // The sender may have called `relay` with bytes that are not JSON, so a failure of the default codec is only
+      // logged. A failure of the user's codec is reported as an error.
       if (codec === jsonCodec) logger.log('debug', 'tracker-client.undecoded', { from, message: causeText(cause) });
       else report(callbackError(`codec.decode of a message from ${from}`, cause));
     }
@@ -331,25 +364,29 @@ function eventsWithValues<Message>(
   return events;
 }
 
-/** Undefined for an IP address. */
-function nameOf(address: string): string | undefined {
+/** Returns the host name in `address`, or undefined if the host is an IP address. */
+function hostNameOf(address: string): string | undefined {
   const { host } = parseAddress(address, defaultPort);
   return isIP(host) === 0 ? host : undefined;
 }
 
 /**
- * Streams to one server that is known by its name. Each connection looks the name up again for the next one, so that the
- * server can move to another address. If a lookup fails, the old address stays.
+ * Wraps `streams` for connections to a single server whose IP address may change. Each `dial` uses the result of the
+ * latest successful `lookUp` (at first, the address that it is given), and starts a new lookup in the background for
+ * the next `dial`. A lookup that fails is ignored.
  */
 export function followName(streams: Streams, lookUp: () => Promise<Address>): Streams {
   checkValue('followName', 'streams', streams, is.objectWith('dial'));
   checkValue('followName', 'lookUp', lookUp, is.function);
   let current: Address | undefined;
+  const refresh = async (): Promise<void> => {
+    current = (await lookUp()) ?? current;
+  };
   return {
     self: streams.self,
     dial(to, handlers, options) {
       const stream = streams.dial(current ?? to, handlers, options);
-      (async () => (current = (await lookUp()) ?? current))().catch(() => {});
+      refresh().catch(() => {});
       return stream;
     },
     onAccept: (accept) => streams.onAccept(accept),

@@ -9,16 +9,16 @@ import { trackerError } from '../errors.ts';
 import { checkName } from '../names.ts';
 
 /**
- * Reads the secret key of a nick from a directory, or creates it there. Each nick has its own, because roles and bans belong
- * to keys.
- * @throws GrpError TRACKER_NICK_INVALID, TRACKER_SEED_FILE
+ * Returns the secret key (seed) that `dataDir` holds for a nick, and creates one if there is none yet. Each nick gets a
+ * separate key, because the tracker ties roles and bans to keys.
+ * @throws GrpError TRACKER_NICK_INVALID, or TRACKER_SEED_FILE if the key file is corrupt or cannot be read or written
  */
 export async function storedSeed(dataDir: string, nick: string): Promise<Uint8Array> {
   checkValue('storedSeed', 'dataDir', dataDir, is.name);
   checkValue('storedSeed', 'nick', nick, is.string);
   const name = checkName(nick);
   if (typeof name === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem: name });
-  // File systems differ in the letters that they take for equal.
+  // Name the file after a hash of the nick, because file systems differ in which letters they treat as equal.
   const hash = createHash('sha256').update(name.folded).digest('hex').slice(0, 32);
   const file = join(dataDir, `member-${hash}.key`);
   let text: string;
@@ -32,7 +32,7 @@ export async function storedSeed(dataDir: string, nick: string): Promise<Uint8Ar
   return seed;
 }
 
-/** If two processes do this at once, both get the key of the first. */
+/** Creates the key file and returns its content. If two processes race, both get the key of the one that is first. */
 async function create(dataDir: string, file: string): Promise<string> {
   await makeFolder(dataDir);
   const draft = `${file}.${randomBytes(8).toString('hex')}`;

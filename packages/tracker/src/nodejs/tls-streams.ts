@@ -1,3 +1,9 @@
+// Adds TLS 1.3 with ordinary X.509 certificates to a `Streams`, which is our interface for dialing and accepting byte
+// streams such as TCP connections. `openTracker` and `openTrackerClient` use it when they are given the option `tls`.
+//
+// Each encrypted stream consists of two objects from @grp/transport-udp. A `SealedStream` is the stream that the caller
+// sees, and buffers writes during the handshake. A `TlsSession` connects a `node:tls` socket to the underlying stream.
+// This file creates those sockets, decides which certificates to accept, and limits the incoming handshakes.
 import {
   connect,
   TLSSocket,
@@ -42,54 +48,58 @@ import {
 } from '@grp/transport-udp/internal';
 import { commonChecks } from '../checks.ts';
 
-/** The certificate of a server, and the certificates that it requires. */
+/** A server's certificate, and optionally the client certificates that it requires. */
 export interface TlsServerOptions {
-  /** PEM, the whole chain. */
+  /** The server's whole certificate chain, in PEM. */
   readonly cert: string;
-  /** PEM. */
+  /** The private key of `cert`, in PEM. */
   readonly key: string;
-  /** PEM: only clients with a certificate of these authorities can connect. */
+  /** Certificate authorities, in PEM. If set, only clients with a certificate from one of them can connect. */
   readonly clientCa?: string | undefined;
 }
 
-/** How a client trusts a server. */
+/** Which server certificate a client trusts, and optionally the certificate that the client presents. */
 export interface TlsClientOptions {
-  /** PEM: the authorities to trust (default: those that Node.js trusts). */
+  /** The certificate authorities to trust, in PEM. Default: those that Node.js trusts. */
   readonly ca?: string | undefined;
-  /** Default: the host to which the client connects. */
+  /** The name that the server's certificate must be valid for. Default: the host to which the client connects. */
   readonly servername?: string | undefined;
   /**
-   * SHA-256 of the server's certificate, as `AB:CD:…`. Only this certificate is accepted, regardless of its authority.
+   * Pins the server's certificate by its SHA-256 fingerprint, written as `AB:CD:…`. Only this certificate is accepted,
+   * regardless of who issued it.
    */
   readonly fingerprint256?: string | undefined;
-  /** PEM, for servers that require client certificates. */
+  /** The client's certificate in PEM, for servers that require one. */
   readonly cert?: string | undefined;
-  /** PEM: the private key of `cert`. */
+  /** The private key of `cert`, in PEM. */
   readonly key?: string | undefined;
 }
 
 /** The options of `tlsStreams`. */
 export interface TlsStreamsOptions {
-  /** The streams below TLS: `openNetwork(…).streams`. Their allow-list, limits and faults also apply. */
+  /**
+   * The streams that carry TLS, such as `network.streams`. Their allow-list, limits and injected faults still apply.
+   */
   readonly streams: Streams;
-  /** For incoming streams. Without it, all of them are refused. */
+  /** The certificate for incoming streams. Without it, all incoming streams are refused. */
   readonly server?: TlsServerOptions | undefined;
-  /** For outgoing streams. */
+  /** The certificates to trust and to present on outgoing streams. */
   readonly client?: TlsClientOptions | undefined;
   /** How long an incoming handshake may take (default 5,000 ms). */
   readonly handshakeTimeoutMs?: number | undefined;
-  /** Handshakes at the same time (default 256). More are refused. */
+  /** The maximum number of concurrent incoming handshakes (default 256). Further connections are refused. */
   readonly handshakesMax?: number | undefined;
   readonly clock?: Clock | undefined;
-  /** Receives the reasons of failed handshakes. */
+  /** Logs why handshakes fail. */
   readonly logger?: Logger | undefined;
 }
 
-/** Streams with TLS whose certificate can be replaced. */
+/** TLS streams whose server certificate can be replaced while they are in use. */
 export interface RenewableStreams extends Streams {
   /**
-   * Uses this certificate from the next handshake on. Open streams continue. Without `clientCa`, the last one stays.
-   * @throws Error when the certificate or the key cannot be read, or no server certificate was given before
+   * Uses this certificate from the next handshake on. Open streams are not affected. If `clientCa` is omitted, the
+   * previous `clientCa` still applies.
+   * @throws Error if the certificate or the key cannot be read, or the streams were created without `server`
    */
   renew(server: TlsServerOptions): void;
 }
@@ -97,17 +107,17 @@ export interface RenewableStreams extends Streams {
 const dialTimeoutMsDefault = 10_000;
 const handshakeTimeoutMsDefault = 5_000;
 const handshakesMaxDefault = 256;
-/** OpenSSL limits the length of a certificate chain. */
+/** The limits of each `TlsSession`. A handshake needs none of ours, because OpenSSL limits the certificate chain. */
 const limits = { handshakeBytesMax: Infinity, unsentBytesMax: 16_777_216 };
 
-// Node.js also takes PEM as bytes, and in lists.
+// The types say `string`, but Node.js also accepts PEM as bytes or as an array, so the check allows these too.
 const pem = secret(is.either(is.string, is.bytes, is.listOf(is.anything)));
 
 export const tlsServerCheck: Check = secret(
   is.options({ cert: required(pem), key: required(pem), clientCa: pem }, { meant: { ca: 'clientCa' } }),
 );
 
-/** `true` stands for `{}`. */
+/** Validates `TlsClientOptions`. It also accepts `true`, which means TLS with the default options. */
 export const tlsClientCheck: Check = secret(
   is.either(
     is.options(
@@ -129,8 +139,8 @@ const checks: OptionChecks<TlsStreamsOptions> = {
 };
 
 /**
- * Adds TLS 1.3 to other streams. Streams are reported as open after the handshake. If the server's certificate is not
- * trusted, the outgoing stream ends with `refused`. Closing these streams also closes those below.
+ * Wraps `options.streams` in TLS 1.3. A stream is reported as open once its handshake has succeeded. If the server's
+ * certificate is not trusted, the outgoing stream ends with `refused`. Closing the wrapper closes the streams below it.
  * @throws Error when a certificate or key cannot be read
  * @example
  * const streams = tlsStreams({ streams: network.streams, server: { cert, key } });
@@ -142,7 +152,7 @@ export function tlsStreams(options: TlsStreamsOptions): RenewableStreams {
 
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
-/** The certificate of a server, and the authorities of its clients in `options.ca`. */
+/** A server's certificate and key, as options and in parsed form. `options.ca` holds the `clientCa`, if any. */
 interface Identity {
   readonly options: SecureContextOptions;
   readonly context: SecureContext;
@@ -155,8 +165,8 @@ class TlsStreams implements RenewableStreams {
   readonly #logger: Logger;
   #identity: Identity | undefined;
   readonly #open = new Set<SealedStream>();
-  /** Incoming streams in their handshake. */
-  readonly #unproven = new Set<SealedStream>();
+  /** The incoming streams whose handshake is still in progress. */
+  readonly #handshaking = new Set<SealedStream>();
   #isClosed = false;
 
   constructor(options: TlsStreamsOptions) {
@@ -178,7 +188,7 @@ class TlsStreams implements RenewableStreams {
     checkDial(to, handlers, options);
     const timeoutMs = options?.timeoutMs ?? dialTimeoutMsDefault;
     const { streams, client: { ca, cert, key } = {} } = this.#options;
-    // An unreadable key throws here, before there is a connection.
+    // Parse the certificates first, so that an unreadable key throws before a connection is opened.
     const context = createSecureContext({ minVersion: 'TLSv1.3', ...defined({ ca, cert, key }) });
     const stream = this.#newStream(to);
     stream.attach(guardedHandlers(warn, handlers, stream));
@@ -201,17 +211,18 @@ class TlsStreams implements RenewableStreams {
     for (const stream of this.#open) stream.abort();
   }
 
+  /** Creates a stream and tracks it until it closes. An incoming stream is offered to `accept` after its handshake. */
   #newStream(peer: Address, accept?: Accept): SealedStream {
     const port: SealingPort = {
       clock: this.#clock,
       proven: (stream) => {
-        this.#unproven.delete(stream);
+        this.#handshaking.delete(stream);
         const handlers = this.#isClosed ? undefined : acceptedBy(warn, () => accept?.(stream));
         if (handlers === undefined) stream.abort();
         else stream.attach(guardedHandlers(warn, handlers, stream));
       },
       closed: (stream) => {
-        this.#unproven.delete(stream);
+        this.#handshaking.delete(stream);
         this.#open.delete(stream);
       },
     };
@@ -229,23 +240,27 @@ class TlsStreams implements RenewableStreams {
     const { peer } = stream;
     const { servername, fingerprint256 } = this.#options.client ?? {};
     const host = servername ?? tryParseAddress(peer)?.host ?? '';
-    // Why the stream counts as refused if it fails now. Without an error of TLS, the server has ended the handshake.
+    // The error code to log if the stream fails now. While it is set, a failure is reported as `refused`, and otherwise
+    // as `reset`. It starts as ECONNRESET, because a handshake that fails without a TLS error was cut off by the
+    // server.
     let code: string | undefined = 'ECONNRESET';
     const failed = (): void => {
       if (code === undefined) return stream.fail('reset');
       this.#logger.log('warn', 'tls.refused', { peer, code });
       stream.fail('refused');
     };
-    // The session can learn of an error just before the listener below.
+    // The session can notice an error just before the 'error' listener below has set `code`, so defer `failed`.
     const session = new TlsSession(connection, { ...events, failed: () => queueMicrotask(failed) }, limits);
     const socket = connect({
       socket: session.wire,
       host,
       secureContext,
+      // A pinned certificate needs no authority. Its fingerprint is checked on 'secureConnect' instead.
       rejectUnauthorized: fingerprint256 === undefined,
       ...(isIP(host) === 0 && { servername: host }),
     });
-    // In TLS 1.3, a server rejects a client's certificate after the client has finished its handshake.
+    // This also sets `code` after 'secureConnect'. In TLS 1.3, the server rejects a client's certificate only after the
+    // client has finished its side of the handshake, and that rejection must still be reported as `refused`.
     socket.on('error', (cause: Error) => (code = codeOf(cause)));
     socket.once('secureConnect', () => {
       code = undefined;
@@ -261,11 +276,12 @@ class TlsStreams implements RenewableStreams {
   #accept(connection: ByteStream, accept: Accept): StreamHandlers | undefined {
     const { handshakesMax = handshakesMaxDefault, handshakeTimeoutMs = handshakeTimeoutMsDefault } = this.#options;
     const identity = this.#identity;
-    if (identity === undefined || this.#unproven.size >= handshakesMax) return undefined;
+    if (identity === undefined || this.#handshaking.size >= handshakesMax) return undefined;
     const stream = this.#newStream(connection.peer, accept);
-    this.#unproven.add(stream);
+    this.#handshaking.add(stream);
     return stream.accept(connection, {
       timeoutMs: handshakeTimeoutMs,
+      // Every stream here uses TLS, so no leading bytes are needed to choose between kinds of handshake.
       markBytes: 0,
       start: (_, events) => this.#startServer(identity, connection, events),
     });
@@ -283,7 +299,8 @@ class TlsStreams implements RenewableStreams {
       return session;
     }
 
-    // Only a `tls.Server` verifies client certificates. Its events do not name the connection, so each gets its own server.
+    // A bare `TLSSocket` does not verify client certificates, but a `tls.Server` does. A server's events do not say
+    // which connection they belong to, so create one server for each connection. It never listens on a port.
     const server = createServer({ ...options, requestCert: true, rejectUnauthorized: true }, (socket) => {
       session.use(socket);
       session.open();

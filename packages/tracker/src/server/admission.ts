@@ -1,37 +1,49 @@
-// Who may be in a group. These functions change nothing.
+// The rules that decide who may be in a group. membership.ts applies them to joins, and groups.ts to commands such as
+// `ban`. The functions here only read the state.
+//
+// A group is "closed" if its `access` is not `open`, so that a newcomer needs the group's key (a password), an
+// invitation or an entry on the `allow` list. A person's `key`, in contrast, is their public key, and `folded` is their
+// nick in the normalized form that is used for comparisons. A "return" is a join by which a client gets back into its
+// group after an outage. See "Admission" in PROTOCOL.md.
 import { hostOfPattern } from '../hosts.ts';
 import { namedMembersMax, type CommandBody, type GroupRole } from '../wire/messages.ts';
 import type { Group, Person } from './state.ts';
 
 export const ranks: Readonly<Record<GroupRole, number>> = { member: 0, voice: 1, moderator: 2, owner: 3 };
 
-/** What somebody has who wants to be in a group. */
+/** What speaks in favour of a person who wants to join a group. */
 interface Credentials {
-  /** It was in the group, and nothing but an outage has removed it. */
+  /** The person is still a member: if they have dropped out of the group, it was only because of an outage. */
   readonly isMember: boolean;
+  /** The person has presented the group's current key. */
   readonly hasKey: boolean;
-  /** The member that has recreated the group knows it as a member. */
+  /** The tracker had lost the group, and the client that recreated it (the founder) listed this person as a member. */
   readonly isExpected?: boolean;
 }
 
 type Admission = 'admitted' | 'TRACKER_BANNED' | 'TRACKER_GROUP_FULL' | 'TRACKER_GROUP_KEY' | 'TRACKER_INVITE_ONLY';
 
-/** The largest view of `@grp/ordering`. If a group's limit protects this size, nobody may exceed it. */
+/** The largest group that `@grp/ordering` supports. */
 const orderedMembersMax = 256;
 
 /**
- * Decides on a join, on a return, and on an absent member when a rule changes.
+ * Decides whether a person may be in a group. Returns `admitted`, or the code of the error. `membersMax` is the
+ * tracker's limit on the size of any group.
  *
- * Invariant: an outage costs no member its place. Only a command does, at the time when it is given. Example: Bob joins an
- * open group, which then becomes invite-only. After an hour offline, he needs no invitation.
+ * Only newcomers must pass the group's `access`, `deny` and `limit`. Moderators and owners are not newcomers, and
+ * neither are returning members, because an outage must not cost a member their place. For example, Bob joins an open
+ * group, which then becomes invite-only. After an hour offline, he needs no invitation to return.
  */
 export function admissionOf(group: Group, person: Person, given: Credentials, membersMax: number): Admission {
   const { access, allow, deny, limit } = group.policy;
   const isNewcomer = !given.isMember && rankOf(group, person) < ranks.moderator;
+  // A newcomer is refused by any matching ban or `deny` entry. Others are refused only by a ban that is aimed at them.
   if (isNewcomer ? isBanned(group, person) || isListed(deny, person) : isTargetOfBan(group, person)) {
     return 'TRACKER_BANNED';
   }
 
+  // People who are exempt from `limit` may overfill the group. But a `limit` of at most 256 may be there to keep the
+  // group usable with `@grp/ordering`, so in that case even they cannot take it beyond 256 members.
   const placesOfMembers = limit <= orderedMembersMax ? orderedMembersMax : membersMax;
   const places = isNewcomer && given.isExpected !== true ? limit : placesOfMembers;
   if (group.members.size + group.joining.size >= Math.min(places, membersMax)) return 'TRACKER_GROUP_FULL';
@@ -43,10 +55,11 @@ export function admissionOf(group: Group, person: Person, given: Credentials, me
 }
 
 /**
- * Whether a client would return from a closed group into another one that has only the same name.
+ * Whether a client that returns to a closed group would end up in a different group that merely has the same name.
  *
- * Invariant: a return never brings the history and the messages of a closed group to a stranger. Example: the tracker
- * restarts without a disk, and Eve creates the group first. Ann stays out, even if Eve closes the group and invites her.
+ * Such a return must be refused, because it would expose the closed group's history and messages to strangers. For
+ * example, a tracker without a disk restarts, and Eve is the first to create a group with that name. Ann's client must
+ * stay out of it, even if Eve closes the group and invites her.
  */
 export function isForeignGroup(
   group: Group,
@@ -54,37 +67,49 @@ export function isForeignGroup(
   given: Credentials,
   command: CommandBody<'join'>,
 ): boolean {
+  // `access` and `members` describe the group as the client last knew it.
   const { back, access = 'open', members } = command;
   if (back !== true || access === 'open') return false;
   if (given.isMember || group.roles.has(person.key)) return false;
   if (group.policy.access === 'open') return true;
 
   if (access === 'key' && given.hasKey) return false;
+  // Trust a group that an administrator created, or whose founder the client knows as a fellow member.
   if (group.founder === undefined || members?.includes(group.founder) === true) return false;
 
-  // Clients up to 0.5.0 name no members, and the list of a large group is cut. Then the founder's list must do.
+  // The founder is not on the client's list. That is conclusive only if the list is complete: clients up to 0.5.0 send
+  // none, and the list of a large group is truncated. Otherwise, trust the group if its founder listed this client.
   const namesAll = members !== undefined && members.length < namedMembersMax;
   return namesAll || given.isExpected !== true;
 }
 
-/** A ban covers nick, key and host. Moderators are exempt from the bans of other people. */
+/**
+ * Whether any ban matches the person's nick, key or host. Moderators and owners are exempt, unless the ban is aimed at
+ * them (see `isTargetOfBan`).
+ */
 export function isBanned(group: Group, person: Person): boolean {
   const { folded, key, host } = person;
   if (rankOf(group, person) >= ranks.moderator) return false;
   return group.bans.some((ban) => ban.folded === folded || ban.key === key || ban.host === host);
 }
 
-/** A ban without a key does not mean an owner, because a moderator could otherwise ban one who is absent. */
+/**
+ * Whether a ban is aimed at this very person, as opposed to somebody with the same nick or host.
+ *
+ * A ban identifies its target by key. If the tracker knew no key for the nick, the ban applies to whoever uses the
+ * nick, except an owner. Otherwise, a moderator could ban an owner while that owner is away.
+ */
 export function isTargetOfBan({ bans, roles }: Group, { folded, key }: Person): boolean {
   return bans.some((ban) => (ban.key === '' ? ban.folded === folded && roles.get(key) !== 'owner' : ban.key === key));
 }
 
-/** 0 for a member, 3 for an owner. The role of a banned person does not count. */
+/** Returns the rank of the person's role in the group (see `ranks`). The role of a ban's target is ignored. */
 export function rankOf(group: Group, person: Person): number {
   const role = group.roles.get(person.key);
   return role === undefined || isTargetOfBan(group, person) ? ranks.member : ranks[role];
 }
 
+/** Whether an `allow` or `deny` list matches the person. Each entry is a folded nick, `key:…` or `host:…`. */
 function isListed(patterns: readonly string[], { folded, key, host }: Person): boolean {
   return patterns.some((pattern) => pattern === folded || pattern === `key:${key}` || hostOfPattern(pattern) === host);
 }

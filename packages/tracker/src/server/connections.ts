@@ -1,3 +1,13 @@
+// The layer between the tracker's sockets and its state machine (machine.ts). It splits incoming bytes into lines,
+// decodes them, and pushes them to the machine as inputs. In the other direction, server.ts calls `send`, `close` and
+// `registered` to carry out the machine's effects. Both sides refer to a connection by its number.
+//
+// This layer also protects the tracker from clients that would use up its resources:
+// - It refuses connections beyond the limits for one host and for the whole tracker.
+// - It pauses reading from a client that sends lines too fast.
+// - It evicts a client that does not register in time (with `hello` or `resume`), takes too long to finish a line, or
+//   sends too many bytes. To evict is to have the machine send an error and then close the connection.
+// - It aborts the connection of a client that reads too slowly.
 import type { ByteStream, Cancel, Clock, Millis, StreamHandlers, Streams } from '@grp/core';
 import { TokenBucket, utf8 } from '@grp/core/wire';
 import type { TrackerConfig } from '../config.ts';
@@ -6,49 +16,55 @@ import { decodeCommand, lineBytesMax } from '../wire/messages.ts';
 import { hostOf } from '../hosts.ts';
 import type { EvictReason, Input } from './state.ts';
 
-type Open = ReturnType<typeof opened>;
+type OpenConnection = ReturnType<typeof newOpenConnection>;
 
-function opened(number: number, stream: ByteStream, linesBurst: number) {
+/** Creates the state that is kept for one open connection. */
+function newOpenConnection(number: number, stream: ByteStream, linesBurst: number) {
   return {
     number,
     stream,
     host: hostOf(stream.peer),
     reader: new LineReader(lineBytesMax),
+    /** Limits the rate of incoming lines. */
     lines: new TokenBucket(linesBurst),
-    /** The connection is closing. Its messages are ignored, and it is soon aborted. */
+    /** The connection is closing or closed. Incoming bytes are ignored, and no further lines are sent. */
     isClosing: false,
     isPaused: false,
-    /** Bytes that were written since the buffer was full; undefined: it is not full. */
+    /** The bytes written since the stream signalled backpressure, or undefined if it has room. */
     behindBytes: undefined as number | undefined,
-    /** Cancels the deadline of an incomplete line. */
+    /** Cancels the timeout for finishing an incomplete line. */
     cancelLine: undefined as Cancel | undefined,
+    /** Cancels the timeout for registering. `close` reuses this field for the timer that aborts the connection. */
     cancelHello: (): void => {},
     cancelPause: (): void => {},
   };
 }
 
-/** Time for a closing connection to receive the last lines. */
+/** How long a closing connection has to deliver its last lines before it is aborted. */
 const closeMs = 1_000;
-/** Bytes that can arrive while reading is paused. Further ones stay in the kernel. */
+/**
+ * A paused stream can still deliver bytes that it had already read, while later ones wait in the kernel. If more than
+ * this many bytes pile up here during a pause, the client is evicted.
+ */
 const pausedBytesMax = 262_144;
 
-/**
- * The tracker's connections and their limits: number, origin, silence, speed and waiting bytes. It passes only complete
- * commands to the machine.
- */
+/** Owns the tracker's connections and enforces their limits. */
 export class ConnectionEdge {
   readonly #clock: Clock;
   readonly #config: TrackerConfig;
   readonly #push: (input: Input) => void;
-  readonly #open = new Map<number, Open>();
-  /** Connections without a hello, oldest first. */
-  readonly #awaitingHello = new Set<Open>();
+  readonly #open = new Map<number, OpenConnection>();
+  /** The connections that have not registered yet, oldest first. Settings and metrics call them "strangers". */
+  readonly #awaitingHello = new Set<OpenConnection>();
+  /** The number of open connections from each host. */
   readonly #hosts = new Map<string, number>();
   readonly #dropped = new Map<string, number>();
+  /** The number of the latest connection. Numbers are never reused. */
   #number = 0;
   #bytesIn = 0;
   #bytesOut = 0;
   #cancelAccept: Cancel = () => {};
+  /** Tells `stop` that the last connection has closed. */
   #onEmpty: () => void = () => {};
 
   constructor(clock: Clock, config: TrackerConfig, push: (input: Input) => void) {
@@ -68,43 +84,49 @@ export class ConnectionEdge {
     if (this.#open.size > 0) await new Promise<void>((resolve) => (this.#onEmpty = resolve));
   }
 
-  /** Since the start. */
+  /** Returns metrics. `connections` and `strangers` are current values, and the others are totals since the start. */
   counts() {
     return {
       connections: this.#open.size,
       strangers: this.#awaitingHello.size,
       bytesIn: this.#bytesIn,
       bytesOut: this.#bytesOut,
-      /** Refused and closed connections by reason, and lines that were dropped because the client read too slowly. */
+      /** How often a connection was refused, paused or cut off, or a line to a slow reader was dropped, by reason. */
       dropped: Object.fromEntries(this.#dropped),
     };
   }
 
+  /**
+   * Sends one line. Under backpressure, a droppable line (a relayed message) is discarded. Other lines are buffered up
+   * to `sendQueueBytesMax`, and beyond that the connection is aborted.
+   */
   send(number: number, line: string, isDroppable: boolean): void {
     const open = this.#open.get(number);
     if (open === undefined || open.isClosing) return;
-    if (isDroppable && open.behindBytes !== undefined) return this.#drop('reader-behind');
+    if (isDroppable && open.behindBytes !== undefined) return this.#countDrop('reader-behind');
     const bytes = utf8(`${line}\n`);
     this.#bytesOut += bytes.length;
     const hasRoom = open.stream.write(bytes);
     if (hasRoom && open.behindBytes === undefined) return;
     open.behindBytes = (open.behindBytes ?? 0) + bytes.length;
     if (open.behindBytes <= this.#config.sendQueueBytesMax) return;
-    this.#drop('slow-reader');
+    this.#countDrop('slow-reader');
     open.isClosing = true;
-    open.stream.abort(); // it would not read a last message either
+    open.stream.abort(); // Don't send an error first, because the client would not read that either.
   }
 
+  /** Closes a connection gracefully, and aborts it if it is still open after `closeMs`. */
   close(number: number): void {
     const open = this.#open.get(number);
     if (open === undefined || open.isClosing) return;
     open.isClosing = true;
-    forgetTimers(open);
+    cancelTimers(open);
     open.cancelHello = this.#after(closeMs, () => open.stream.abort());
-    if (open.isPaused) open.stream.resume(); // otherwise its end would not be noticed
+    if (open.isPaused) open.stream.resume(); // A paused stream would not notice that the client has closed its side.
     open.stream.end();
   }
 
+  /** Cancels the timeout for registering, because the machine has accepted this connection's `hello` or `resume`. */
   registered(number: number): void {
     const open = this.#open.get(number);
     if (open === undefined || open.isClosing) return;
@@ -121,11 +143,11 @@ export class ConnectionEdge {
     const host = hostOf(stream.peer);
     const fromHost = this.#hosts.get(host) ?? 0;
     if (this.#open.size >= connectionsMax || fromHost >= connectionsPerHostMax) {
-      this.#drop(fromHost >= connectionsPerHostMax ? 'too-many-from-host' : 'too-many');
+      this.#countDrop(fromHost >= connectionsPerHostMax ? 'too-many-from-host' : 'too-many');
       return undefined;
     }
     const number = ++this.#number;
-    const open = opened(number, stream, linesBurst);
+    const open = newOpenConnection(number, stream, linesBurst);
     open.cancelHello = this.#after(helloTimeoutMs, () => this.#evict(open, 'hello'));
     this.#open.set(number, open);
     this.#hosts.set(host, fromHost + 1);
@@ -141,7 +163,7 @@ export class ConnectionEdge {
     };
   }
 
-  #receive(open: Open, bytes: Uint8Array): void {
+  #receive(open: OpenConnection, bytes: Uint8Array): void {
     this.#bytesIn += bytes.length;
     if (open.isClosing) return;
     open.reader.push(bytes);
@@ -149,7 +171,8 @@ export class ConnectionEdge {
     else if (open.reader.heldBytes > pausedBytesMax) this.#evict(open, 'flood');
   }
 
-  #readLines(open: Open): void {
+  /** Passes the buffered complete lines to the machine, as fast as the rate limit allows. */
+  #readLines(open: OpenConnection): void {
     const { linesPerSecond: perSecond, linesBurst: burst, lineTimeoutMs } = this.#config;
     while (!open.isClosing) {
       const waitMs = open.lines.wait(this.#clock.now(), { perSecond, burst });
@@ -163,15 +186,15 @@ export class ConnectionEdge {
       open.lines.take(this.#clock.now(), { perSecond, burst });
       open.cancelLine?.();
       open.cancelLine = undefined;
-      // An empty line is not a command, but counts for the rate limit.
+      // An empty line is ignored, but it has still used up a token of the rate limit.
       if (line.bytes.length > 0) {
         this.#push({ type: 'line', connection: open.number, decoded: decodeCommand(line.bytes) });
       }
     }
   }
 
-  #pause(open: Open, ms: Millis): void {
-    this.#drop('paused');
+  #pause(open: OpenConnection, ms: Millis): void {
+    this.#countDrop('paused');
     open.isPaused = true;
     open.stream.pause();
     open.cancelPause = this.#after(ms, () => {
@@ -181,16 +204,16 @@ export class ConnectionEdge {
     });
   }
 
-  /** The machine sends the reason, then the connection is closed. */
-  #evict(open: Open, why: EvictReason): void {
+  /** Asks the machine to send the client an error that gives the reason, and then to close the connection. */
+  #evict(open: OpenConnection, why: EvictReason): void {
     if (open.isClosing) return;
-    this.#drop(why === 'hello' ? 'no-hello' : why);
+    this.#countDrop(why === 'hello' ? 'no-hello' : why);
     this.#awaitingHello.delete(open);
     this.#push({ type: 'evict', connection: open.number, why });
   }
 
-  #closed(open: Open): void {
-    forgetTimers(open);
+  #closed(open: OpenConnection): void {
+    cancelTimers(open);
     open.isClosing = true;
     if (!this.#open.delete(open.number)) return;
     this.#awaitingHello.delete(open);
@@ -201,12 +224,12 @@ export class ConnectionEdge {
     this.#push({ type: 'closed', connection: open.number });
   }
 
-  #drop(reason: string): void {
+  #countDrop(reason: string): void {
     this.#dropped.set(reason, (this.#dropped.get(reason) ?? 0) + 1);
   }
 }
 
-function forgetTimers(open: Open): void {
+function cancelTimers(open: OpenConnection): void {
   open.cancelHello();
   open.cancelPause();
   open.cancelLine?.();

@@ -1,3 +1,15 @@
+// The tracker's handlers for the commands about groups, such as `join`, `policy`, `kick` and `relay`. machine.ts calls
+// them, and PROTOCOL.md lists each command's fields. A handler finds the group, checks the role of the sender (the
+// "actor"), changes the state, and notifies the members. It returns the response, or `later` if the response is sent
+// through `actor.answer`. To refuse a command, it throws a `GrpError`.
+//
+// Terms used here:
+// - A "view" is a group's numbered list of current members. An "absent" member has dropped out of the view because of
+//   an outage, and may return. A "departure" is the record of an absent or former member. See membership.ts.
+// - A "folded" nick or group name is normalized so that names that look alike are equal.
+// - A person's `key` is their public key, whereas a group's `key` is its password.
+// - The roles are, in rising order: member, voice, moderator and owner. They belong to public keys, not to nicks. An
+//   administrator of the tracker outranks them all.
 import { defined, GrpError, sanitizeText, type NodeId } from '@grp/core';
 import { receiverError, trackerError } from '../errors.ts';
 import { checkName, foldName } from '../names.ts';
@@ -44,9 +56,10 @@ import {
 } from './state.ts';
 import { adoptView, memberChanged, memberOf, pack, sendSnapshot, sendTickets } from './views.ts';
 
-// The commands about groups.
-
-/** Finds a group. A secret group is unknown to everybody who is not a member. @throws GrpError TRACKER_GROUP_UNKNOWN */
+/**
+ * Finds a group by name. A secret group is reported as unknown to a client that may not know of it.
+ * @throws GrpError TRACKER_GROUP_UNKNOWN
+ */
 function findGroup({ groups }: TrackerState, { session, isAdmin }: Actor, name: string): Group {
   const group = groups.get(foldName(name));
   const isHidden = group?.policy.secret === true && !isAdmin && session !== undefined && !knows(group, session);
@@ -54,6 +67,7 @@ function findGroup({ groups }: TrackerState, { session, isAdmin }: Actor, name: 
   return group;
 }
 
+/** Whether a client may know that a secret group exists: it is a member, is invited, or is at least a moderator. */
 function knows(group: Group, session: Session): boolean {
   return (
     session.groups.has(group.folded) || group.invited.has(session.folded) || rankOf(group, session) >= ranks.moderator
@@ -64,23 +78,27 @@ function unknownGroup(name: string): GrpError {
   return trackerError('TRACKER_GROUP_UNKNOWN', { group: shown(name) });
 }
 
+/** Makes a name that a client has sent safe to display. */
 function shown(name: string): string {
   return sanitizeText(name, { lengthMax: 32 });
 }
 
-/** Folding can make a text longer than the journal allows. No valid nick is that long. */
+/**
+ * Folds a nick that has not been validated. Folding can lengthen a text, so the result is truncated to the length that
+ * the journal allows. No valid nick is that long.
+ */
 function foldNick(nick: string): string {
   return foldName(nick).slice(0, 512);
 }
 
-/** Finds a group of this session. @throws GrpError TRACKER_NOT_MEMBER */
+/** Finds a group whose current view contains this session. @throws GrpError TRACKER_NOT_MEMBER */
 function ownGroup({ id, groups }: Session, name: string): Group {
   const group = groups.get(foldName(name));
   if (group?.members.has(id) === true) return group;
   throw trackerError('TRACKER_NOT_MEMBER', { group: group?.name ?? '' });
 }
 
-/** Also finds an absent member. @throws GrpError TRACKER_MEMBER_UNKNOWN */
+/** Finds a present or absent member by nick. @throws GrpError TRACKER_MEMBER_UNKNOWN */
 function findMember(tracker: TrackerState, group: Group, nick: string): Person {
   const folded = foldNick(nick);
   const member = peopleOf(tracker, group).findLast((person) => person.folded === folded);
@@ -88,7 +106,10 @@ function findMember(tracker: TrackerState, group: Group, nick: string): Person {
   throw trackerError('TRACKER_MEMBER_UNKNOWN', { group: group.name });
 }
 
-/** `allowed` if the actor has this role or a higher one, otherwise the code of the error. */
+/**
+ * Returns `allowed` if the actor has this role or a higher one, and otherwise the code of the error. Moderators, owners
+ * and administrators do not have to be in the group.
+ */
 function checkRole(group: Group, { session, isAdmin }: Actor, role: GroupRole) {
   const rank = isAdmin ? Infinity : session === undefined ? -1 : rankOf(group, session);
   const isInside = rank >= ranks.moderator || session?.groups.has(group.folded) === true;
@@ -102,7 +123,10 @@ function requireRole(group: Group, actor: Actor, role: GroupRole): void {
   if (problem !== 'allowed') throw trackerError(problem, { group: group.name });
 }
 
-/** A moderator can remove only members with a lower role. @throws GrpError TRACKER_NOT_ALLOWED, TRACKER_NOT_MEMBER */
+/**
+ * Requires that the actor may kick or ban `target`: it must be at least a moderator, and outrank the target.
+ * @throws GrpError TRACKER_NOT_ALLOWED, TRACKER_NOT_MEMBER
+ */
 function requireAbove(group: Group, actor: Actor, target: Person): void {
   requireRole(group, actor, 'moderator');
   const { session, isAdmin } = actor;
@@ -129,12 +153,12 @@ export function create(tracker: TrackerState, actor: Actor, command: CommandBody
   return { ...groupInfo(group), ownerToken, ...(unreserved.length > 0 && { unreserved }) };
 }
 
-/** Joins a group, and first creates it if it does not exist and the command allows this. */
+/** Handles `join`. If the group does not exist and the command has `create`, creates the group first. */
 export function joinOrCreate(tracker: TrackerState, actor: MemberActor, given: CommandBody<'join'>): Reply {
   const folded = foldName(given.group);
   const command = { ...given, back: checkReturn(tracker, actor.session, folded, given) };
 
-  // Not `findGroup`, because a client with the key or an invitation can join a secret group.
+  // Don't use `findGroup`, which would hide a secret group even from a client that has come with the right key.
   const group = tracker.groups.get(folded);
   if (group === undefined) {
     if (command.create !== true) throw unknownGroup(command.group);
@@ -165,6 +189,10 @@ export function leave(tracker: TrackerState, actor: MemberActor, { group: name, 
   return 'later';
 }
 
+/**
+ * Applies the changes in the command, if there are any, and returns the group's settings. Moderators also get one page
+ * of the group's lists.
+ */
 export function policy(
   tracker: TrackerState,
   actor: Actor,
@@ -184,11 +212,15 @@ export function policy(
   return { ...groupInfo(group), ...(isModerator && pageOfLists(tracker, group, after)) };
 }
 
-/** The rest of a line is for the group's name and topic. */
+/** How many bytes the lists may take up in a response. The rest of the line is left for the group's name and topic. */
 const listsBytesMax = 6_000;
 
-/** The entries of each list from the index `after` on, as many as fit into a response. */
+/**
+ * Returns one page of the lists that moderators can see. All lists are paged together: a page has the entries of each
+ * list from the index `after` up to `next`. `next` is omitted on the last page.
+ */
 function pageOfLists(tracker: TrackerState, group: Group, after: number) {
+  // Show `allow` and `deny` as the owner typed them, rather than folded, if that form was stored.
   const { allow, deny, allowTyped = allow, denyTyped = deny } = group.policy;
   const nicksOf = (items: Iterable<{ readonly nick: string }>) => [...new Set(Array.from(items, ({ nick }) => nick))];
   const lists = Object.entries({
@@ -200,6 +232,7 @@ function pageOfLists(tracker: TrackerState, group: Group, after: number) {
     unreserved: unreservedOf(tracker, group),
   });
 
+  // A row has the entries of all lists at one index. The page gets as many whole rows as fit into the response.
   const rows = Array.from({ length: shownLimits.count }, (_, row) =>
     lists.flatMap(([, list]) => list[after + row] ?? []),
   );
@@ -212,7 +245,7 @@ function pageOfLists(tracker: TrackerState, group: Group, after: number) {
   };
 }
 
-/** The allowed nicks that anybody can take. */
+/** Returns the nicks on the `allow` list that are not reserved. Anybody could take such a nick to get in. */
 function unreservedOf(tracker: TrackerState, { policy: { allow, allowTyped = allow } }: Group): readonly string[] {
   return allowTyped.filter((pattern) => {
     const known = tracker.nicks.get(foldNick(pattern));
@@ -231,6 +264,7 @@ export function topic(tracker: TrackerState, actor: Actor, { group: name, text }
   return { topic: group.topic };
 }
 
+/** Sets a member's role. Only an owner can grant the roles moderator and owner, or take them away. */
 export function role(tracker: TrackerState, actor: Actor, command: CommandBody<'role'>): Reply {
   const group = findGroup(tracker, actor, command.group);
   const targets = targetsOfRole(tracker, group, command);
@@ -241,8 +275,11 @@ export function role(tracker: TrackerState, actor: Actor, command: CommandBody<'
 }
 
 /**
- * Only a member can get a higher role, but a role can also be taken from those who have had this nick. Example: the
- * moderator Bob quits, and somebody else joins as Bob. The role `member` for Bob then means the first one.
+ * Returns the people whose role a `role` command changes. Normally, that is the member who has the nick now.
+ *
+ * Only a member can be promoted, but earlier users of the nick can be demoted, because a role stays with its key. For
+ * example, the moderator Bob quits, and somebody without a role joins as Bob. Setting Bob's role to `member` then
+ * demotes the first Bob.
  * @throws GrpError TRACKER_MEMBER_UNKNOWN
  */
 function targetsOfRole(
@@ -266,22 +303,27 @@ export function kick(tracker: TrackerState, actor: Actor, command: CommandBody<'
   requireAbove(group, actor, target);
 
   if (group.invited.delete(target.folded)) saveGroup(tracker, group);
-  // Absent members can have the same nick, with other keys.
-  const hit = peopleOf(tracker, group).filter(
+  // Absent members with other keys can have the same nick. Kick them too, unless they outrank the target.
+  const expelled = peopleOf(tracker, group).filter(
     (one) => one.folded === target.folded && rankOf(group, one) <= rankOf(group, target),
   );
-  expel(tracker, group, hit, { reason: 'kick', by: byWhom(actor), text: safeReason(command.reason) });
+  expel(tracker, group, expelled, { reason: 'kick', by: byWhom(actor), text: safeReason(command.reason) });
   return {};
 }
 
+/**
+ * Bans a nick, together with the key and the host of its last user, as far as they are known. Expels every member that
+ * matches a ban. The response lists those with a different nick as `others`.
+ */
 export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'ban'>): Reply {
   const group = findGroup(tracker, actor, command.group);
   const target = lastUserOf(tracker, group, command.nick);
   requireAbove(group, actor, target);
 
-  // A nick can have several entries, so a second ban only adds to the first.
   const { nick, folded, key } = target;
+  // Never ban the loopback address, because that would ban every client on the tracker's own machine.
   const host = target.host === '' || isTrackerHost(target.host) ? undefined : target.host;
+  // A nick can have several bans. Banning it again adds an entry if the key or host is new, and keeps the old entries.
   const isKnown = group.bans.some(
     (old) => old.folded === folded && (key === '' || (old.key === key && old.host === host)),
   );
@@ -292,15 +334,20 @@ export function ban(tracker: TrackerState, actor: Actor, command: CommandBody<'b
   group.invited.delete(folded);
   saveGroup(tracker, group);
 
-  const hit = peopleOf(tracker, group).filter((person) => isBanned(group, person));
-  expel(tracker, group, hit, { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) });
+  const expelled = peopleOf(tracker, group).filter((person) => isBanned(group, person));
+  expel(tracker, group, expelled, { reason: 'ban', by: byWhom(actor), text: safeReason(command.reason) });
   const [others = []] = pack(
-    hit.flatMap((one) => (one.folded === folded ? [] : [one.nick])).slice(0, shownLimits.count),
+    expelled.flatMap((one) => (one.folded === folded ? [] : [one.nick])).slice(0, shownLimits.count),
   );
   return { ...defined({ host }), ...(others.length > 0 && { others }) };
 }
 
-/** Who has this nick, or had it last in this group. What the tracker does not know is empty. */
+/**
+ * Returns the person that a command means by a nick, who need not be a member. The first case that applies wins:
+ * - The session that has the nick now.
+ * - The latest person to depart from this group with the nick. If the nick is reserved, only its holder qualifies.
+ * - A placeholder with empty strings for what the tracker does not know.
+ */
 function lastUserOf(tracker: TrackerState, group: Group, nick: string): Person {
   const folded = foldNick(nick);
   const { session, reserved } = tracker.nicks.get(folded) ?? {};
@@ -340,6 +387,8 @@ export function invite(tracker: TrackerState, actor: Actor, { group: name, nick 
     throw trackerError('TRACKER_LIMIT', { max, what: 'invitations' });
   }
 
+  // An invitation by an ordinary member is marked with `byMember`, so that `changePolicy` can revoke it when the group
+  // stops being open. It must not overwrite a moderator's invitation.
   if (checkRole(group, actor, 'moderator') === 'allowed') group.invited.set(folded, { nick: shown(nick) });
   else if (!group.invited.has(folded)) group.invited.set(folded, { nick: shown(nick), byMember: byWhom(actor) });
   saveGroup(tracker, group);
@@ -356,6 +405,7 @@ export function uninvite(tracker: TrackerState, actor: Actor, { group: name, nic
   return {};
 }
 
+/** Makes the sender the only owner, if it has the token from the group's creation. Other owners become moderators. */
 export function claim(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'claim'>): Reply {
   const group = tracker.groups.get(foldName(command.group));
   if (group === undefined || tracker.hashOf(command.ownerToken) !== group.ownerHash) {
@@ -377,13 +427,16 @@ export function drop(tracker: TrackerState, actor: Actor, { group: name }: Comma
   return {};
 }
 
-/** Deletes a group that has been empty for too long. Nobody has removed its absent members, so they may create it again. */
+/**
+ * Deletes a group that has been empty for too long. Its absent members are forgotten first, so that `forgetGroup` does
+ * not expel them. Their clients can then recreate the group when they return.
+ */
 export function expireGroup(tracker: TrackerState, group: Group): void {
   forgetMembers(tracker, group);
   forgetGroup(tracker, group, 'the tracker');
 }
 
-/** Deletes a group: removes its members, and does not use its view numbers again. */
+/** Expels a group's members and deletes the group. */
 function forgetGroup(tracker: TrackerState, group: Group, by: string): void {
   const { folded } = group;
   expel(tracker, group, peopleOf(tracker, group), { reason: 'kick', by, text: 'the group has ended' });
@@ -392,12 +445,13 @@ function forgetGroup(tracker: TrackerState, group: Group, by: string): void {
   for (const key of [groupKey, viewKey, totalsKey]) tracker.persist(key(folded), undefined);
   tracker.deadlines.delete(`group/${folded}`);
   tracker.deadlines.delete(`view/${folded}`);
+  // New groups number their views above `viewFloor`, so a later group with this name cannot reuse a view number.
   tracker.viewFloor = Math.max(tracker.viewFloor, group.number);
   tracker.persist(floorKey, tracker.viewFloor);
   tracker.log('info', 'tracker.group-ended', { group: group.name });
 }
 
-/** @throws GrpError TRACKER_RATE if this host has created too many groups */
+/** Applies the rate limit on new groups from one host. @throws GrpError TRACKER_RATE */
 function limitCreations(tracker: TrackerState, { connection, isAdmin }: Actor): void {
   if (isAdmin || connection === undefined) return;
   const burst = tracker.config.groupsPerHostPerHour;
@@ -406,6 +460,10 @@ function limitCreations(tracker: TrackerState, { connection, isAdmin }: Actor): 
   if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: 'new channels', retryAfterMs });
 }
 
+/**
+ * Creates a group that the actor owns. Also returns the owner token, with which a client can `claim` the group later.
+ * The tracker keeps only a hash of this token with the group.
+ */
 function makeGroup(
   tracker: TrackerState,
   actor: Actor,
@@ -450,14 +508,14 @@ function makeGroup(
 }
 
 /**
- * Whether nobody has joined the group since its owner created it. Creating it again is then allowed, because the client
- * may not have received the first response.
+ * Whether `session` owns the group and nobody has joined it yet. The owner may then create the group again, because it
+ * may have missed the first response, which had the owner token.
  */
 function isUnused({ number, firstNumber, joining, roles }: Group, session: Session | undefined): boolean {
   return number === firstNumber && joining.size === 0 && session !== undefined && roles.get(session.key) === 'owner';
 }
 
-/** Changes everything, or nothing if a part is invalid. */
+/** Applies a change to a group's policy. If the change is invalid, it throws and changes nothing. */
 function changePolicy(tracker: TrackerState, group: Group, { key, ...change }: PolicyChange): void {
   const { policy: old, folded } = group;
   const access = change.access ?? (key === undefined ? old.access : 'key');
@@ -468,14 +526,17 @@ function changePolicy(tracker: TrackerState, group: Group, { key, ...change }: P
   const limit = Math.min(change.limit ?? old.limit, tracker.config.groupMembersMax);
   const allow = change.allow?.map(foldPattern) ?? old.allow;
   const deny = change.deny?.map(foldPattern) ?? old.deny;
+  // Count each replacement of the key. A client that sees a new count knows that the key it remembers is stale.
   const keyChanges = old.keyHash === undefined || old.keyHash === keyHash ? undefined : (old.keyChanges ?? 0) + 1;
   const optional = defined({ keyHash, keyChanges, allowTyped: change.allow, denyTyped: change.deny });
   group.policy = { ...old, ...change, access, limit, allow, deny, ...optional };
 
+  // Only moderators may invite to a group that is not open, so revoke the invitations of ordinary members.
   if (access === 'open') return;
   for (const [guest, { byMember }] of group.invited) if (byMember !== undefined) group.invited.delete(guest);
 }
 
+/** Whether an entry of an `allow` or `deny` list is a nick, as opposed to `key:…` or `host:…`. */
 function isNickPattern(pattern: string): boolean {
   return !/^(?:key|host):/.test(pattern);
 }
@@ -496,12 +557,13 @@ function setRole(tracker: TrackerState, group: Group, key: string, to: GroupRole
 
   for (const session of sessionsOf(group).filter((one) => one.key === key)) {
     memberChanged(tracker, session, [group]);
-    session.ticketsAt.delete(group.folded); // the ticket contains the role
+    // A member's ticket, its signed proof of membership, states the role. Force a new ticket to be issued.
+    session.ticketsAt.delete(group.folded);
     sendTickets(tracker, session);
   }
 }
 
-/** A page of groups, sorted by name. Pass `next` as `after` to get the next page. */
+/** Returns a page of groups, sorted by folded name. The client passes `next` as `after` to get the next page. */
 export function groups(tracker: TrackerState, { session, isAdmin }: Actor, { after = '' }: CommandBody<'groups'>) {
   const isVisible = ({ policy: { secret }, members: inside, roles }: Group): boolean =>
     !secret || isAdmin || session === undefined || inside.has(session.id) || roles.has(session.key);
@@ -513,7 +575,10 @@ export function groups(tracker: TrackerState, { session, isAdmin }: Actor, { aft
   return { groups: page, ...(page.length < infos.length && { next: page.at(-1)?.group ?? '' }) };
 }
 
-/** A page of a group's members, in the order of joining. Only members of the group get addresses and keys. */
+/**
+ * Returns a page of a group's members, in the order in which they joined. Addresses and keys are left out unless the
+ * actor is in the group, or is a moderator, owner or administrator.
+ */
 export function members(tracker: TrackerState, actor: Actor, { group: name, after }: CommandBody<'members'>): Reply {
   const group = findGroup(tracker, actor, name);
   const isInside = checkRole(group, actor, 'member') === 'allowed';
@@ -537,9 +602,10 @@ export function view(tracker: TrackerState, { session }: MemberActor, { group: n
 }
 
 /**
- * Forwards bytes to a member that the sender cannot reach. The tracker adds the sender's id. If the receiver reads too
+ * Forwards bytes to a member that the sender cannot reach directly, and adds the sender's id. If the receiver reads too
  * slowly, the bytes are dropped.
- * @throws GrpError TRACKER_MEMBER_UNKNOWN if no connected member has this id
+ * @throws GrpError TRACKER_MEMBER_UNKNOWN if no connected member has this id, TRACKER_NOT_MEMBER, TRACKER_NOT_ALLOWED,
+ * TRACKER_RATE
  */
 export function relay(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'relay'>): Reply {
   const { config, now, counts, effects } = tracker;
@@ -547,7 +613,8 @@ export function relay(tracker: TrackerState, { session }: MemberActor, command: 
   const { name } = group;
   const { length } = command.payload;
   const { connection, enforcesModeration = false } = group.members.get(command.to)?.session ?? {};
-  // A listener must acknowledge messages, and only the receiver can tell that from speaking.
+  // In a moderated group, a member without a role may not speak, but still has to acknowledge messages. The tracker
+  // cannot tell the two apart, so it relays such a member's bytes only to receivers that enforce moderation themselves.
   if (group.policy.moderated && rankOf(group, session) < ranks.voice && !enforcesModeration) {
     throw trackerError('TRACKER_NOT_ALLOWED', { group: name });
   }
@@ -564,7 +631,10 @@ export function relay(tracker: TrackerState, { session }: MemberActor, command: 
   return {};
 }
 
-/** Uses a view on which members agreed without the tracker, if its signatures are valid. */
+/**
+ * Adopts a view that the members agreed on while they could not reach the tracker. It must directly follow the
+ * tracker's current view, and be signed by a majority of that view's members (see succession.ts).
+ */
 export function adopt(tracker: TrackerState, { session }: MemberActor, command: CommandBody<'adopt'>): Reply {
   const group = ownGroup(session, command.group);
   const { name, number } = group;
@@ -576,7 +646,7 @@ export function adopt(tracker: TrackerState, { session }: MemberActor, command: 
 
   const stranded = command.removed.flatMap((id) => group.members.get(id)?.session ?? []);
   adoptView(tracker, group, command.number, command.removed);
-  // These members were removed although they are running. They return with the next view.
+  // A removed member that is still connected to the tracker is evidently alive. Add it again with the next view.
   for (const one of stranded) {
     if (one.connection !== undefined && one.groups.has(group.folded)) rejoin(tracker, group, one);
   }

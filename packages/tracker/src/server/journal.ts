@@ -1,3 +1,19 @@
+// The tracker's storage: a key-value store in an append-only file. server.ts calls `load` at the start, and `put` for
+// each record that the state machine writes. See also "The journal" in PROTOCOL.md.
+//
+// Each line of `journal.jsonl` holds one batch of changes, where the value `null` deletes a key:
+//
+//   HASH {"f":FORMAT,"s":SEQUENCE,"e":[[KEY,VALUE],…]}
+//
+// The hash covers the line and the previous line's hash, so leftovers of an older file cannot pass as the next line.
+// Values that are put while a write is in flight share the next line and its sync (group commit). Values that are put
+// without an `await` between them always share a line, so a change of several keys is atomic.
+//
+// A line is written only after the previous line is synced, so a crash can tear only the last line. That line was never
+// confirmed, and `load` discards it. An invalid line that is followed by further lines means corruption.
+//
+// The journal also keeps all current values in memory. When most of the file is outdated, or `check` finds it damaged,
+// the journal writes these values to `journal.new` and renames that over the old file (compaction).
 import { GrpError, type Disk, type Logger, parseRecord } from '@grp/core';
 import { utf8, fromUtf8 } from '@grp/core/wire';
 import { toBase64 } from '../encoding.ts';
@@ -6,60 +22,58 @@ import type { TrackerCrypto } from '../ports.ts';
 import { listOf, pair, text as textField, whole, type ValueIn } from '../wire/fields.ts';
 
 const file = 'journal.jsonl';
+/** The output of a compaction, until it is renamed to `file`. */
 const freshFile = 'journal.new';
 /**
- * Records where the last synced line begins. Without it, a truncated or deleted journal could not be told from a new
- * one.
+ * Records where the last synced line begins. Without it, a truncated or deleted journal would look like a valid shorter
+ * or new one. It is updated only by `check` and `close`, so it can lag behind the journal.
  */
 const endFile = 'journal.end';
 const format = 1;
-/** Approximate length of the lines in a compacted journal. */
-const dumpBytes = 65_536;
-/** Smaller journals are not compacted. */
-const smallBytes = 1_048_576;
+/** The approximate length of each line in a compacted journal. */
+const compactedLineBytes = 65_536;
+/** The journal is compacted when it exceeds twice the size of its current values by this many bytes. */
+const compactionSlackBytes = 1_048_576;
 const newline = 10;
-/** Hashes are cut to this length, which gives 16 characters. */
+/** Hashes are truncated to this many bytes, which is 16 characters of base64url. */
 const hashBytes = 12;
-/** More than the text of `endFile` has. */
+/** How many bytes to read from `endFile`. Its text is always shorter. */
 const endFileBytesMax = 128;
 
 export interface JournalOptions {
   readonly disk: Disk;
   readonly crypto: TrackerCrypto;
   readonly logger: Logger;
-  /** Records up to this one are synced. */
+  /** Called when all records up to and including this number are synced. */
   readonly onDurable: (record: number) => void;
-  /** A write or sync has failed, so later records are not stored. Called once. */
+  /** Called once if a write or sync fails. The journal stores nothing after that. */
   readonly onFailure: (error: GrpError) => void;
 }
 
-/**
- * Stores values by key in a file of JSON lines. All values that are put during one sync share the next line and sync.
- * Values that are put in one event-loop turn are never in different lines, so a change is read completely or not at
- * all. After a crash, the last line can be incomplete; it was never confirmed. An invalid line before a valid one means
- * corruption. Each line contains a hash of the previous one, so that old lines cannot be mistaken for the following
- * ones.
- */
+/** A durable map from keys to JSON values. Call `load` before any other method. */
 export class Journal {
   readonly #options: JournalOptions;
-  /** The current values as JSON, for compaction. */
+  /** The current value of each key as JSON, from which a compaction writes the new file. */
   readonly #live = new Map<string, string>();
   #liveBytes = 0;
+  /** The size of the journal's file. */
   bytes = 0;
+  /** The hash and the sequence number of the last line that was read or written. */
   #hash = '';
   #sequence = 0;
   /**
-   * The hash of the first line. It shows whether `endFile` is about this file, which an older release may have
-   * compacted since.
+   * The hash of the first line, which identifies the file that `endFile` describes. Release 0.1.0 ignores `endFile`, so
+   * it can have compacted the journal and left a stale `endFile` behind.
    */
   #firstHash = '';
-  /** Where the last synced line begins. */
+  /** The offset at which the last synced line begins. */
   #lastStart = 0;
-  /** The text of `endFile`. */
-  #noted = '';
+  /** The text that `endFile` is known to contain, or '' if it is missing or corrupt. */
+  #endFileText = '';
+  /** The check that the write loop will run next, if `check` has requested one. */
   #wantedCheck: 'size' | 'content' | undefined;
   #waiting: { readonly record: number; readonly key: string; readonly json: string | undefined }[] = [];
-  /** Resolves when all waiting values are synced. */
+  /** The running write loop, if any. It resolves when no values and no check are waiting, or a write has failed. */
   #writing: Promise<void> | undefined;
   #isClosed = false;
 
@@ -67,13 +81,14 @@ export class Journal {
     this.#options = options;
   }
 
-  /** The number of records that are not synced yet. */
+  /** The number of records that are queued for the next line. The line that is being written is not included. */
   get waitingCount(): number {
     return this.#waiting.length;
   }
 
   /**
-   * Reads all values, and removes an incomplete last line.
+   * Reads the journal and returns the current value of each key. Finishes an interrupted compaction first, and
+   * truncates a torn last line.
    * @throws GrpError TRACKER_JOURNAL_CORRUPT, TRACKER_JOURNAL_NEWER, DISK_IO
    */
   async load(): Promise<ReadonlyMap<string, unknown>> {
@@ -84,8 +99,8 @@ export class Journal {
     const names = await disk.list('');
     const bytes = names.includes(file) ? await disk.read(file, 0, await disk.size(file)) : undefined;
     const end = bytes === undefined ? 0 : this.#replay(bytes, entries);
-    const isLastLineLost = names.includes(endFile) && (await this.#refuseShort(bytes === undefined ? -1 : end));
-    if (names.includes(freshFile)) await disk.remove(freshFile); // it is incomplete
+    const isLastLineLost = names.includes(endFile) && (await this.#compareWithEndFile(bytes === undefined ? -1 : end));
+    if (names.includes(freshFile)) await disk.remove(freshFile); // A complete one would have been renamed above.
     if (bytes === undefined) return entries;
 
     if (isLastLineLost) {
@@ -99,13 +114,13 @@ export class Journal {
       await disk.sync(file);
     }
     this.bytes = end;
-    for (const [key, value] of entries) this.#note(key, JSON.stringify(value));
+    for (const [key, value] of entries) this.#updateLive(key, JSON.stringify(value));
     return entries;
   }
 
   /**
-   * Stores a value, or removes it if it is undefined. `onDurable` reports when it is synced. Record numbers rise by
-   * one.
+   * Queues a value to be stored, or deletes the key if `value` is undefined. The caller numbers its records
+   * consecutively, and `onDurable` reports these numbers as they are synced.
    */
   put(record: number, key: string, value: unknown): void {
     if (this.#isClosed) return;
@@ -113,22 +128,28 @@ export class Journal {
     this.#writing ??= this.#write();
   }
 
-  /** Writes the file again from memory if it was removed, replaced or cut short; with `content`, also if a line is corrupt. */
+  /**
+   * Schedules a check of the file, which is rewritten from memory if it turns out to be damaged. `size` detects a file
+   * that was removed, replaced or truncated. `content` also reads the whole file, to detect corrupt lines.
+   */
   check(what: 'size' | 'content'): void {
     if (this.#isClosed || this.bytes === 0) return;
     if (this.#wantedCheck !== 'content') this.#wantedCheck = what;
     this.#writing ??= this.#write();
   }
 
-  /** Resolves when all writes have ended. Later values are ignored. */
+  /** Waits for the pending writes, and updates `endFile`. Values that are put after that are ignored. */
   async close(): Promise<void> {
     await this.#writing;
     if (this.#isClosed) return;
     this.#isClosed = true;
-    await this.#noteEnd();
+    await this.#writeEndFile();
   }
 
-  /** The file of an interrupted compaction may be the only good copy. It is used if it is complete, or all that is left. */
+  /**
+   * Recovers from a crash during a compaction. If that compaction was repairing a damaged journal, `freshFile` may be
+   * the only good copy. So it replaces the journal if it is complete, or if neither the journal nor `endFile` is left.
+   */
   async #finishCompaction(): Promise<void> {
     const { disk, logger } = this.#options;
     const names = await disk.list('');
@@ -142,51 +163,53 @@ export class Journal {
     await this.#replaceFile();
   }
 
-  /** A complete compaction begins and ends with a line without entries. */
+  /** Whether `bytes` are the complete output of a compaction, which begins and ends with a line without entries. */
   #isCompacted(bytes: Uint8Array): boolean {
+    // `#replay` changes the journal's position in the hash chain, so run it on a scratch instance.
     const copy = new Journal(this.#options);
     try {
       if (copy.#replay(bytes, new Map()) < bytes.length) return false;
     } catch {
-      return false; // a power failure can leave holes in a file that was not synced
+      return false; // A power failure can leave holes in a file that was not synced.
     }
     return copy.#sequence > 1 && fromUtf8(bytes.subarray(copy.#lastStart))?.endsWith('"e":[]}\n') === true;
   }
 
   /**
-   * Compares the journal with `endFile`. True: exactly the last synced line is missing.
-   * @param end the offset after the valid lines; -1: there is no file
-   * @throws GrpError TRACKER_JOURNAL_CORRUPT if more is missing
+   * Uses `endFile` to detect that synced lines are missing from the end of the journal. Returns true if the journal
+   * ends just before the last line that `endFile` recorded. The tracker can start without that one line.
+   * @param end the offset after the journal's last valid line, or -1 if the journal's file does not exist
+   * @throws GrpError TRACKER_JOURNAL_CORRUPT if more than that line is missing
    */
-  async #refuseShort(end: number): Promise<boolean> {
+  async #compareWithEndFile(end: number): Promise<boolean> {
     const text = fromUtf8(await this.#options.disk.read(endFile, 0, endFileBytesMax)) ?? '';
     const [firstHash = '', offset = ''] = text.split(' ');
-    if (text !== this.#endText(firstHash, Number(offset))) return false; // it is corrupt itself
+    if (text !== this.#formatEndFile(firstHash, Number(offset))) return false; // `endFile` itself is corrupt.
     const isSameFile = end <= 0 || firstHash === this.#firstHash;
     if (end < Number(offset) && isSameFile) {
       const hint = `Restore the data directory from a copy. To continue without these records, delete ${endFile} in it.`;
       const { code, kind, message, context } = trackerError('TRACKER_JOURNAL_CORRUPT', { offset: Math.max(0, end) });
       throw new GrpError({ code, kind, message, context, hint });
     }
-    this.#noted = text;
+    this.#endFileText = text;
     return end === Number(offset) && isSameFile;
   }
 
-  /** Always of the same length, so that it can be overwritten in place. */
-  #endText(firstHash: string, offset: number): string {
+  /** Returns the text of `endFile`, with a checksum. Its length is fixed, so that it can be overwritten in place. */
+  #formatEndFile(firstHash: string, offset: number): string {
     const body = `${firstHash} ${String(offset).padStart(16, '0')}`;
     return `${body} ${this.#digest(body)}\n`;
   }
 
-  async #noteEnd(): Promise<void> {
+  async #writeEndFile(): Promise<void> {
     const { disk } = this.#options;
-    const text = this.#endText(this.#firstHash, this.#lastStart);
-    if (this.bytes === 0 || text === this.#noted) return;
+    const text = this.#formatEndFile(this.#firstHash, this.#lastStart);
+    if (this.bytes === 0 || text === this.#endFileText) return;
     try {
       await disk.write(endFile, 0, utf8(text));
       await disk.sync(endFile);
-      if (this.#noted === '') await disk.syncDirectory('');
-      this.#noted = text;
+      if (this.#endFileText === '') await disk.syncDirectory('');
+      this.#endFileText = text;
     } catch {
       // The journal works without it, and the next check tries again.
     }
@@ -201,8 +224,10 @@ export class Journal {
         isWhole = new Journal(this.#options).#replay(await disk.read(file, 0, this.bytes), new Map()) === this.bytes;
       }
     } catch (cause) {
-      // With ESTALE, the whole directory is gone, and may belong to another process by now.
+      // ESTALE means that the whole directory was removed or replaced. Another process may own it by now, so fail
+      // instead of writing into it.
       if (!(cause instanceof GrpError) || cause.context['problem'] === 'ESTALE') throw cause;
+      // Other disk errors do not prove that the file is damaged. The next check tries again.
       if (cause.code !== 'DISK_NOT_FOUND' && cause.code !== 'TRACKER_JOURNAL_CORRUPT') return;
       isWhole = false;
     }
@@ -212,11 +237,13 @@ export class Journal {
       logger.log('error', 'tracker.damage', { file, hint });
       await this.#compact();
     }
-    await this.#noteEnd();
+    await this.#writeEndFile();
   }
 
+  /** The write loop, of which only one runs at a time. It serializes checks, appends and compactions. */
   async #write(): Promise<void> {
-    await Promise.resolve(); // waits for further values of this event-loop turn
+    // Let the caller finish its synchronous run of `put` calls, so that they all go into the same line.
+    await Promise.resolve();
     try {
       while ((this.#waiting.length > 0 || this.#wantedCheck !== undefined) && !this.#isClosed) {
         const wanted = this.#wantedCheck;
@@ -228,7 +255,7 @@ export class Journal {
         await this.#append(batch.map(({ key, json }) => [key, json] as const));
         const last = batch.at(-1);
         if (last !== undefined) this.#options.onDurable(last.record);
-        if (this.bytes > 2 * this.#liveBytes + smallBytes) await this.#compact();
+        if (this.bytes > 2 * this.#liveBytes + compactionSlackBytes) await this.#compact();
       }
     } catch (cause) {
       this.#isClosed = true;
@@ -241,41 +268,51 @@ export class Journal {
   async #append(batch: readonly (readonly [key: string, json: string | undefined])[]): Promise<void> {
     const { disk } = this.#options;
     const isNew = this.bytes === 0;
-    const line = this.#line(batch);
+    const line = this.#encodeLine(batch);
     await disk.append(file, line);
     await disk.sync(file);
     if (isNew) await disk.syncDirectory('');
     this.#lastStart = this.bytes;
     this.bytes += line.length;
-    for (const [key, json] of batch) this.#note(key, json);
+    for (const [key, json] of batch) this.#updateLive(key, json);
   }
 
   /** Writes all current values to a new file, which then replaces the old one by a rename. */
   async #compact(): Promise<void> {
     const { disk, logger } = this.#options;
     const before = this.bytes;
-    [this.#hash, this.#sequence] = ['', 0];
-    let [batch, size, bytes]: [[string, string][], number, number] = [[], 0, 0];
+    this.#hash = '';
+    this.#sequence = 0;
+    let batch: [string, string][] = [];
+    let size = 0;
+    let bytes = 0;
     const flush = async (): Promise<void> => {
-      const line = this.#line(batch);
+      const line = this.#encodeLine(batch);
       await disk.append(freshFile, line);
       this.#lastStart = bytes;
       bytes += line.length;
-      [batch, size] = [[], 0];
+      batch = [];
+      size = 0;
     };
-    await flush(); // Begins with a line without entries. The compactions of older releases never do.
+    // Begin with a line without entries. Older releases never do, so `#firstHash` changes if one of them compacts
+    // this file again.
+    await flush();
     for (const [key, json] of this.#live) {
       batch.push([key, json]);
       size += key.length + json.length;
-      if (size > dumpBytes) await flush();
+      if (size > compactedLineBytes) await flush();
     }
     if (batch.length > 0) await flush();
-    await flush(); // marks the file as complete
+    await flush(); // A last line without entries marks the file as complete.
     await this.#replaceFile();
     this.bytes = bytes;
     logger.log('info', 'tracker.journal-compacted', { before, after: bytes });
   }
 
+  /**
+   * Renames `freshFile` over the journal. `endFile` is removed first, because its offset refers to the old file, and
+   * after a crash it could make the shorter new file look truncated.
+   */
   async #replaceFile(): Promise<void> {
     const { disk } = this.#options;
     await disk.sync(freshFile);
@@ -283,12 +320,13 @@ export class Journal {
       await disk.remove(endFile);
       await disk.syncDirectory('');
     }
-    this.#noted = '';
+    this.#endFileText = '';
     await disk.rename(freshFile, file);
     await disk.syncDirectory('');
   }
 
-  #line(batch: readonly (readonly [key: string, json: string | undefined])[]): Uint8Array {
+  /** Encodes a batch as the next line, and advances the hash chain and the sequence number. */
+  #encodeLine(batch: readonly (readonly [key: string, json: string | undefined])[]): Uint8Array {
     const entries = batch.map(([key, json]) => `[${JSON.stringify(key)},${json ?? 'null'}]`).join();
     const body = `{"f":${format},"s":${++this.#sequence},"e":[${entries}]}`;
     this.#hash = this.#chain(body);
@@ -304,12 +342,16 @@ export class Journal {
     return toBase64(this.#options.crypto.digest(utf8(text)).subarray(0, hashBytes));
   }
 
-  /** Reads the valid lines from the start, and returns the offset after them. */
+  /**
+   * Applies the lines in `bytes` to `entries`, up to the first invalid line. Returns the offset after the last valid
+   * line.
+   * @throws GrpError TRACKER_JOURNAL_CORRUPT if further lines follow an invalid line, TRACKER_JOURNAL_NEWER
+   */
   #replay(bytes: Uint8Array, entries: Map<string, unknown>): number {
     let start = 0;
     while (start < bytes.length) {
       const end = bytes.indexOf(newline, start);
-      const batch = end < 0 ? undefined : this.#open(bytes.subarray(start, end));
+      const batch = end < 0 ? undefined : this.#decodeLine(bytes.subarray(start, end));
       if (batch === undefined) {
         if (end >= 0 && hasLine(bytes, end + 1)) throw trackerError('TRACKER_JOURNAL_CORRUPT', { offset: start });
         return start;
@@ -325,8 +367,8 @@ export class Journal {
     return start;
   }
 
-  /** The entries of one line; undefined if it is invalid. */
-  #open(line: Uint8Array): ValueIn<typeof entriesField> | undefined {
+  /** Returns the entries of the next line and advances the hash chain, or returns undefined if the line is invalid. */
+  #decodeLine(line: Uint8Array): ValueIn<typeof entriesField> | undefined {
     const text = fromUtf8(line) ?? '';
     const space = text.indexOf(' ');
     const body = text.slice(space + 1);
@@ -341,7 +383,7 @@ export class Journal {
     return batch;
   }
 
-  #note(key: string, json: string | undefined): void {
+  #updateLive(key: string, json: string | undefined): void {
     const old = this.#live.get(key);
     if (old !== undefined) this.#liveBytes -= key.length + old.length;
     if (json === undefined) this.#live.delete(key);
@@ -355,7 +397,8 @@ export class Journal {
 const entriesField = listOf(pair(textField(Infinity), { read: (value) => value }), Infinity);
 
 /**
- * Whether there is a line of the journal after this offset. After an incomplete write, there is nothing or only zeros.
+ * Whether anything that looks like a journal line follows the offset `from`. This tells corruption from a torn write,
+ * which is followed by nothing or only by zeros.
  */
 function hasLine(bytes: Uint8Array, from: number): boolean {
   let start = from;

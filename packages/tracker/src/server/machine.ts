@@ -1,3 +1,15 @@
+// The tracker's state machine. It does no I/O: server.ts feeds it inputs (a connection has opened, a line has arrived,
+// the journal is synced) and performs the effects that each step returns (send a line, write a journal record). The
+// state itself is in state.ts, and PROTOCOL.md describes the commands.
+//
+// This file dispatches inputs and expired timers. A command from a client goes through these steps:
+// 1. `onCommand` checks whether it is a duplicate. A client resends its unanswered commands after it reconnects, and a
+//    command that changes something must not take effect twice.
+// 2. `checkRate` checks that the client has a session, and applies the command's rate limit.
+// 3. The handler in `commandRules` runs. It returns the response, returns `later` and responds by itself, or throws a
+//    `GrpError` to refuse the command.
+//
+// A command from `Tracker.execute` (the input `local`) skips the first two steps and runs as an administrator.
 import { defined, GrpError, type Machine, type Millis, type NodeId, type Wake } from '@grp/core';
 import { randomBytes, toBase64 } from '../encoding.ts';
 import { toWire, trackerError } from '../errors.ts';
@@ -36,7 +48,7 @@ import { address, admin, away, beat, bye, hello, onSilence, resume, setMotd } fr
 /** The tracker, without its sockets and its disk. */
 export class TrackerMachine implements Machine<Input, Effect> {
   readonly #state: TrackerState;
-  /** Keys of invalid journal entries. */
+  /** The keys of the journal entries that were skipped at the start because they are invalid. */
   readonly refusedKeys: readonly string[];
 
   constructor(options: TrackerMachineOptions) {
@@ -44,6 +56,7 @@ export class TrackerMachine implements Machine<Input, Effect> {
     this.#state = state;
     state.motd = safeMotd(options.motd ?? '');
     this.refusedKeys = restore(state, options.entries ?? new Map());
+    // Restart the expiry timers of empty groups. A group ages only while the tracker runs.
     for (const { folded, emptySince } of state.groups.values()) {
       if (emptySince === undefined) continue;
       const left = Math.max(0, emptySince.runMs + state.config.groupKeepMs - state.runMs);
@@ -55,9 +68,11 @@ export class TrackerMachine implements Machine<Input, Effect> {
     const state = this.#state;
     state.now = now;
     state.effects = [];
+    // A response is held back until the journal record `causedBy` is synced. Reset it for each input and each timer, so
+    // that a response does not wait for the writes of an unrelated input.
     for (const input of inputs) {
       state.causedBy = 0;
-      take(state, input);
+      onInput(state, input);
     }
     for (let key = state.deadlines.takeDue(now); key !== undefined; key = state.deadlines.takeDue(now)) {
       state.causedBy = 0;
@@ -70,7 +85,7 @@ export class TrackerMachine implements Machine<Input, Effect> {
     return this.#state.deadlines.earliest();
   }
 
-  /** The tracker's health at `now`, or at its last step. */
+  /** Returns the tracker's health as of `now`, or as of the last step if `now` is omitted. */
   health(now?: Millis): reports.TrackerHealth {
     return reports.healthOf(this.#state, now);
   }
@@ -84,7 +99,7 @@ export class TrackerMachine implements Machine<Input, Effect> {
   }
 }
 
-function take(tracker: TrackerState, input: Input | Wake): void {
+function onInput(tracker: TrackerState, input: Input | Wake): void {
   if (input.type === 'open') return open(tracker, input.connection, input.peer);
   if (input.type === 'durable') return tracker.onDurable(input.record);
   if (input.type === 'local') {
@@ -113,9 +128,11 @@ function take(tracker: TrackerState, input: Input | Wake): void {
     const { decoded } = input;
     if ('command' in decoded) return onCommand(tracker, connection, decoded.id, decoded.command);
     tracker.refuse(connection, decoded.id, decoded.refusal);
-    // With another version, the next lines could have another meaning, too, so the connection is closed.
+    // The client speaks a different protocol version, so its later lines could be misunderstood. Close the connection,
+    // which is what `send` does when it is given no line.
     if (decoded.refusal.code === 'TRACKER_VERSION') tracker.send(connection);
   } else {
+    // The connection has closed. Its session lives on, so that the client can resume it on a new connection.
     if (connection.session !== undefined) connection.session.connection = undefined;
     tracker.forget(connection);
   }
@@ -123,6 +140,7 @@ function take(tracker: TrackerState, input: Input | Wake): void {
 
 const nonceBytes = 32;
 
+/** Greets a new connection. The client will sign the greeting's nonce to prove that it holds its key. */
 function open(tracker: TrackerState, number: number, peer: Connection['peer']): void {
   const nonce = randomBytes(tracker.options.random, nonceBytes);
   const connection: Connection = { number, peer, host: hostOf(peer), nonce, session: undefined, held: [] };
@@ -141,6 +159,7 @@ const evictionCodes = {
   flood: 'TRACKER_RATE',
 } as const;
 
+/** Sends an error to a client that has exceeded a limit of connections.ts, and closes its connection. */
 function evict(tracker: TrackerState, connection: Connection, why: EvictReason): void {
   const context = { max: lineBytesMax, what: 'bytes waiting', retryAfterMs: 1_000 };
   tracker.refuse(connection, undefined, trackerError(evictionCodes[why], context));
@@ -149,14 +168,14 @@ function evict(tracker: TrackerState, connection: Connection, why: EvictReason):
 
 interface CommandRule<Name extends CommandName> {
   /**
-   * The rate limit of the command. Commands with `join` or `change` are deduplicated: a repeated one gets the first
-   * response again.
+   * Which rate limit applies to the command. Commands with the limit `join` or `change` are also deduplicated (see
+   * `repeatedResponse`).
    */
   readonly limit: 'hello' | 'join' | 'change' | 'read' | 'none';
   readonly handle: (tracker: TrackerState, actor: Actor, command: CommandBody<Name>) => Reply;
 }
 
-/** For commands of members only. */
+/** Wraps a handler that needs a session, so that it throws TRACKER_NOT_REGISTERED for a caller without one. */
 function asMember<Command>(
   run: (tracker: TrackerState, actor: MemberActor, command: Command) => Reply,
 ): (tracker: TrackerState, actor: Actor, command: Command) => Reply {
@@ -204,8 +223,12 @@ const commandRules: { readonly [Name in CommandName]: CommandRule<Name> } = {
 };
 
 /**
- * Undefined: the command must run. The first response to a join may be outdated. So a member's join runs again for the
- * present state, and keeps only its owner token. It does not undo a kick, a leave or a drop.
+ * Returns the response to a command that the session has already run, or undefined if the command must run now.
+ *
+ * A duplicate normally gets the first response again, or TRACKER_LOST if that response is no longer stored. A
+ * successful `join` is the exception, because its response describes the group and may be stale:
+ * - If the session is still in the group, the join runs again and reports the current state.
+ * - Otherwise, it fails with TRACKER_NOT_MEMBER, so that a duplicate cannot undo a kick, a leave or a drop.
  */
 function repeatedResponse(session: Session, id: number, command: Command): Body | undefined {
   if (!session.answers.has(id)) return undefined;
@@ -219,19 +242,22 @@ function repeatedResponse(session: Session, id: number, command: Command): Body 
 function onCommand(tracker: TrackerState, connection: Connection, id: number, command: Command): void {
   const { session } = connection;
   const { limit } = commandRules[command.do];
-  // The session that deduplicates this command, if any.
-  const once = limit === 'join' || limit === 'change' ? session : undefined;
-  if (once !== undefined) {
-    const given = repeatedResponse(once, id, command);
+  // The session that remembers this command's response, or undefined if the command is not deduplicated.
+  const dedupSession = limit === 'join' || limit === 'change' ? session : undefined;
+  if (dedupSession !== undefined) {
+    const given = repeatedResponse(dedupSession, id, command);
     if (given !== undefined) tracker.send(connection, lineOf(id, given));
-    if (given !== undefined || once.pending.has(id)) return;
-    once.pending.add(id);
+    // If the first copy of the command is still pending, its response will answer the duplicate too.
+    if (given !== undefined || dedupSession.pending.has(id)) return;
+    dedupSession.pending.add(id);
   }
   const respond: Actor['answer'] = (body) => {
-    const { ownerToken } = once?.answers.get(id) ?? {};
+    // The owner token is issued only when a group is created. A repeated join copies it from the first response.
+    const { ownerToken } = dedupSession?.answers.get(id) ?? {};
     const response = { ...defined({ ownerToken }), ...body };
-    once?.pending.delete(id);
-    once?.answers.set(id, response);
+    dedupSession?.pending.delete(id);
+    dedupSession?.answers.set(id, response);
+    // The client may have reconnected while the command was pending, so prefer the session's current connection.
     const target = session?.connection ?? tracker.connections.get(connection.number);
     if (target !== undefined) tracker.send(target, lineOf(id, response));
   };
@@ -254,7 +280,11 @@ function handle(tracker: TrackerState, actor: Actor, command: Command, onRefused
   if (reply !== 'later') actor.answer(reply);
 }
 
-/** Clients have rate limits, but this process has none. @throws GrpError TRACKER_RATE, TRACKER_NOT_REGISTERED */
+/**
+ * Applies the rate limit of a client's command. The limit `hello` is kept for each host, and the others for each
+ * session. Only commands with the limit `hello` may be sent without a session.
+ * @throws GrpError TRACKER_RATE, TRACKER_NOT_REGISTERED
+ */
 function checkRate(tracker: TrackerState, { session, connection }: Actor, command: Command): void {
   const { config, now } = tracker;
   const { limit } = commandRules[command.do];
@@ -269,6 +299,13 @@ function checkRate(tracker: TrackerState, { session, connection }: Actor, comman
   if (retryAfterMs > 0) throw trackerError('TRACKER_RATE', { what: `commands like ${command.do}`, retryAfterMs });
 }
 
+/**
+ * Handles an expired timer. Its key says what is due:
+ * - `run/`: storing how long the tracker has run.
+ * - `session/ID`: checking whether the client has been silent for too long.
+ * - `view/GROUP`: publishing the group's next view (member list), with the joins and leaves collected so far.
+ * - `group/GROUP`: deleting a group that has been empty for `groupKeepMs`.
+ */
 function onDeadline(tracker: TrackerState, key: string): void {
   if (key === 'run/') return saveRunTime(tracker);
   const slash = key.indexOf('/');

@@ -1,4 +1,18 @@
-// The way into a group and the ways out. A membership outlasts its session: see `Departure`.
+// How people get into a group and out of it again. The command handlers in groups.ts and sessions.ts call these
+// functions. admission.ts decides who may join, and views.ts publishes the result as the group's next "view", which is
+// its numbered list of current members.
+//
+// A membership outlasts outages, and even the client's session. Somebody who has joined is in one of these states:
+// - Present: the member's session is in the view.
+// - Absent: an outage has taken the member out of the view, but they may return without passing the rules for
+//   newcomers. A client returns by resuming its session (`rejoin`) or, if that has ended, by joining with `back`
+//   (`join`).
+// - Left: the member has left the group or quit.
+// - Expelled: the member was kicked or banned, and their client must not return automatically.
+//
+// When a member leaves or is expelled, or their session ends, the tracker stores a `Departure` record, whose reason
+// tells the last three states apart. Records are found by group, nick and public key, so they also apply to the
+// person's later sessions. Names and nicks are compared in a normalized form, called "folded".
 import { GrpError } from '@grp/core';
 import { toWire, trackerError } from '../errors.ts';
 import { viewStride } from '../succession.ts';
@@ -18,17 +32,19 @@ import {
 } from './state.ts';
 import { addMember, commitViews, removeMember, sendState, skipForgottenViews, type Removal } from './views.ts';
 
-// Allows some typing errors, and then one attempt per second for each host.
+/** The rate limit on wrong group keys (passwords) from one host. The burst leaves room for typing errors. */
 const guesses = { perSecond: 1, burst: 20 };
 
 /**
- * Whether a client joins by itself, because it has a new session. Clients up to 0.5.0 send no `back`, but always `after`
- * and `access`.
- * @throws GrpError TRACKER_NOT_MEMBER if it was expelled meanwhile
+ * Returns whether a join is a "return", which a client sends automatically after it got a new session, as opposed to a
+ * join that its user asked for.
+ * @throws GrpError TRACKER_NOT_MEMBER if it is a return, but the member was expelled in the meantime
  */
 export function checkReturn(tracker: TrackerState, session: Session, folded: string, command: CommandBody<'join'>) {
   const departure = tracker.departures.get(departureKey(folded, session));
   const { back, after, access } = command;
+  // Clients up to 0.5.0 do not send `back`. Their join is taken as a return if it has `after` and `access`, unless this
+  // same session has already departed from the group.
   const isReturn = back ?? (after !== undefined && access !== undefined && departure?.id !== session.id);
   if (!isReturn || departure === undefined || !isExpelled(departure)) return isReturn;
 
@@ -36,7 +52,10 @@ export function checkReturn(tracker: TrackerState, session: Session, folded: str
   throw trackerError('TRACKER_NOT_MEMBER', { group: departure.name });
 }
 
-/** Adds a session that may join. The command gets its response after the next view. */
+/**
+ * Adds a session to a group, if it is admitted. The response is sent once a view contains the session.
+ * @throws GrpError TRACKER_LIMIT, TRACKER_RATE, TRACKER_GROUP_TAKEN, and the codes that `admissionOf` returns
+ */
 export function join(tracker: TrackerState, actor: MemberActor, group: Group, command: CommandBody<'join'>): Reply {
   const { session, answer } = actor;
   const { key, back: isReturn = false } = command;
@@ -49,13 +68,14 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   const { keyHash, hasKey, retryAfterMs } = tryKey(tracker, group, session, key);
 
   const respond = (refusal?: GrpError): void => {
+    // `lacksKey` tells a client that got in with a wrong or outdated key to forget that key.
     const lacksKey = key !== undefined && keyHash !== group.policy.keyHash;
     if (refusal !== undefined) answer({ error: toWire(refusal) });
     else answer({ ...groupInfo(group), number: group.number, ...(lacksKey && { lacksKey }) });
   };
 
-  if (isInView(tracker, group, session)) {
-    // An earlier join has succeeded, but the client has cancelled it or missed its response.
+  if (settleAndCheckInView(tracker, group, session)) {
+    // An earlier join has succeeded, but the client cancelled it or missed its response. Send the state again.
     sendState(tracker, group, session, isReturn);
     respond();
     return 'later';
@@ -65,10 +85,12 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   const isMember = session.groups.has(group.folded) || (isReturn && departure !== undefined && isAbsent(departure));
   const credentials = { isMember, hasKey, isExpected };
   const admission = admissionOf(group, session, credentials, groupMembersMax);
+  // The key was not checked because of the rate limit, so don't claim that it is wrong.
   if (admission === 'TRACKER_GROUP_KEY' && retryAfterMs > 0) {
     throw trackerError('TRACKER_RATE', { what: 'wrong keys', retryAfterMs });
   }
   if (admission !== 'admitted') {
+    // A refused return ends the membership.
     if (isMember && isReturn) saveDeparture(tracker, group, session, { reason: 'leave' });
     throw trackerError(admission, { group: group.name });
   }
@@ -79,7 +101,10 @@ export function join(tracker: TrackerState, actor: MemberActor, group: Group, co
   return 'later';
 }
 
-/** Members learn whether their key is right, too, so their attempts count as well. */
+/**
+ * Checks the group key of a join. While the host is over its limit of wrong guesses, every key is treated as wrong. The
+ * limit also applies to people who need no key to get in, because `lacksKey` tells them whether a guess was right.
+ */
 function tryKey(tracker: TrackerState, group: Group, { host }: Person, key: string | undefined) {
   const bucket = tracker.bucketOf(`guess/${host}`, guesses.burst);
   const retryAfterMs = bucket.wait(tracker.now, guesses);
@@ -98,10 +123,12 @@ function foreignGroupError({ name }: Group): GrpError {
   });
 }
 
-/** Brings a session back into the view of one of its groups, or tells it that it is out. */
+/** Puts a session back into the view of one of its groups. Expels it instead if it is banned or the group is full. */
 export function rejoin(tracker: TrackerState, group: Group, session: Session): void {
-  // In a journal of 0.5.0, a banned moderator can still be in the view.
-  if ((isInView(tracker, group, session) || group.joining.has(session.id)) && !isTargetOfBan(group, session)) return;
+  const isInViewOrJoining = settleAndCheckInView(tracker, group, session) || group.joining.has(session.id);
+  // Even a session that is in the view is checked for a ban, because a journal written by 0.5.0 can have a banned
+  // moderator in the view.
+  if (isInViewOrJoining && !isTargetOfBan(group, session)) return;
 
   const admission = admissionOf(group, session, { isMember: true, hasKey: false }, tracker.config.groupMembersMax);
   if (admission === 'admitted') addMember(tracker, group, { session, isBack: true, isReturn: true, done: [] });
@@ -109,19 +136,25 @@ export function rejoin(tracker: TrackerState, group: Group, session: Session): v
   else expel(tracker, group, [session], { reason: 'kick', text: 'the group is full' });
 }
 
-/** First completes a removal that waits for the next view. */
-function isInView(tracker: TrackerState, group: Group, { id }: Session): boolean {
+/**
+ * Returns whether the session is in the group's view. If its removal is waiting for the next view, publishes that view
+ * first, so that the caller does not rely on a membership that is about to end.
+ */
+function settleAndCheckInView(tracker: TrackerState, group: Group, { id }: Session): boolean {
   if (group.leaving.has(id)) commitViews(tracker, group);
   return group.members.has(id);
 }
 
-/** Takes a session out of a group, and remembers why. */
+/** Takes a session out of a group with the next view, and records the reason in a `Departure`. */
 export function depart(tracker: TrackerState, group: Group, session: Session, removal: Removal): void {
   saveDeparture(tracker, group, session, removal);
   removeMember(tracker, group, session, removal);
 }
 
-/** Removes members, present or absent, in one write of the journal. Each learns it now or when it returns. */
+/**
+ * Kicks or bans members, whether they are present or absent. Each is notified now or when they try to return. The new
+ * view is published immediately, so that the journal stores it in the same atomic write as the departures.
+ */
 export function expel(tracker: TrackerState, group: Group, people: readonly Person[], removal: Removal): void {
   for (const person of people) {
     const departure = saveDeparture(tracker, group, person, removal);
@@ -133,14 +166,14 @@ export function expel(tracker: TrackerState, group: Group, people: readonly Pers
   commitViews(tracker, group);
 }
 
-/** A new list `deny` removes nobody from the view, but absent members on it do not return. */
+/** Applies a new `deny` list by expelling the absent members that it matches. Members in the view stay. */
 export function expelDenied(tracker: TrackerState, group: Group, by: string): void {
   const isDenied = (person: Person): boolean =>
     admissionOf(group, person, { isMember: false, hasKey: false }, Infinity) === 'TRACKER_BANNED';
   expel(tracker, group, absentOf(tracker, group).filter(isDenied), { reason: 'ban', by });
 }
 
-/** For a session whose notices are lost. */
+/** Tells a resumed session again which groups it was expelled from. Used when the notices it missed are gone. */
 export function repeatRemovals(tracker: TrackerState, session: Session): void {
   for (const departure of tracker.departures.values()) {
     if (departure.id === session.id && isExpelled(departure) && !session.groups.has(departure.group)) {
@@ -153,28 +186,33 @@ function notifyRemoved(tracker: TrackerState, session: Session, { name, reason, 
   tracker.notify([session], 'removed', { group: name, reason, by, text });
 }
 
-/** All members of a group, also those that are out of its view because of an outage. Those with a session come last. */
+/** Returns all members of a group, present and absent. Members with a session come last, so `findLast` prefers them. */
 export function peopleOf(tracker: TrackerState, group: Group): readonly Person[] {
   const sessions = [...tracker.sessions.values()].filter(({ groups }) => groups.has(group.folded));
   return [...departuresOf(tracker, group).filter(isAbsent), ...sessions];
 }
 
+/** Returns the members of a group that are not in its current view. */
 export function absentOf(tracker: TrackerState, group: Group): readonly Person[] {
   return peopleOf(tracker, group).filter(({ id }) => !group.members.has(id));
 }
 
-/** Oldest first. */
+/** Returns the departure records of a group, oldest first. */
 export function departuresOf({ departures }: TrackerState, { folded }: Group): readonly Departure[] {
   return [...departures.values()].filter(({ group }) => group === folded);
 }
 
-/** The group has ended. Expelled members may still have to learn that they are out. */
+/**
+ * Deletes the departure records of a group that has ended. The records of expelled members are kept, because their
+ * clients may not know yet that they are out.
+ */
 export function forgetMembers(tracker: TrackerState, group: Group): void {
   for (const departure of departuresOf(tracker, group)) {
     if (!isExpelled(departure)) forgetDeparture(tracker, departureKey(group.folded, departure));
   }
 }
 
+/** Whether the person is still a member, because their session merely timed out or was replaced by a new one. */
 export function isAbsent({ reason }: Departure): boolean {
   return reason === 'lost' || reason === 'reclaimed';
 }
@@ -183,24 +221,29 @@ function isExpelled({ reason }: Departure): boolean {
   return reason === 'kick' || reason === 'ban';
 }
 
-/** The stored form of a group's key. It includes the name, so equal keys of two groups have different hashes. */
+/** Hashes a group's key for storage. The group's name is the salt, so equal keys of two groups hash differently. */
 export function hashGroupKey(tracker: TrackerState, folded: string, key: string): string {
   return tracker.hashOf(`group-key\0${folded}\0${key}`);
 }
 
-// A tracker without a disk forgets its groups. The first member that returns, the founder, recreates a group and names the
-// members of its last view. It owns the new group, so it could as well invite them.
-
+/**
+ * Remembers what the "founder" knew about a group that it has just recreated.
+ *
+ * A tracker without a disk forgets its groups when it restarts. The first member to return becomes the founder: it
+ * creates the group again and lists the members of its last view, who may then return as well. Trusting this list gives
+ * the founder no extra power, because it owns the new group and could simply invite them.
+ */
 export function expectMembers(group: Group, { members = [], after = 0, keyChanges = 0 }: CommandBody<'join'>): void {
   group.founding = { expected: [...members], view: after, keyChanges, keyHash: group.policy.keyHash };
 }
 
 /**
- * Takes a person off the founder's list, and returns whether it may pass `access`. Each entry counts once, so a later kick
- * holds.
+ * Takes a person off the founder's list (see `expectMembers`), and returns whether the list admits them regardless of
+ * the group's `access` and `limit`. Each entry can be used only once, so that it cannot undo a later kick.
  *
- * Invariant: the list brings nobody into the group of a founder who may have been removed. Example: Ann kicks Eve, who is
- * offline and then returns first. Ann knows a later view of the tracker, so she stays out, and Eve gets no history.
+ * The list does not admit a member who knows a later view than the founder, because the founder may have been removed
+ * in that view. For example, Ann kicks Eve while Eve is offline. The tracker restarts, and Eve returns first. Ann knows
+ * a later view, so she is not drawn into Eve's group, where Eve would get the history.
  */
 function takeExpected(tracker: TrackerState, group: Group, { key }: Person, command: CommandBody<'join'>): boolean {
   const { founding } = group;
@@ -211,7 +254,9 @@ function takeExpected(tracker: TrackerState, group: Group, { key }: Person, comm
   founding.expected.splice(index, 1);
   if (back !== true) return false;
 
-  // The founder may have missed a change. Other members can only make the rules stricter.
+  // The founder may have missed a change of the policy that this member knows about. Such a member can only make the
+  // rules stricter: it can revoke the founder's outdated key (unless that was replaced already), or make the group
+  // secret.
   const before = group.policy;
   if (keyChanges > founding.keyChanges && before.keyHash === founding.keyHash) group.policy = withoutKey(before);
   if (secret && !before.secret) group.policy = { ...group.policy, secret };
@@ -220,9 +265,12 @@ function takeExpected(tracker: TrackerState, group: Group, { key }: Person, comm
     tracker.notify(sessionsOf(group), 'policy', { group: group.name, info: groupInfo(group) });
   }
 
+  // Compare only the views that the tracker issued, whose numbers are multiples of `viewStride`. The numbers in between
+  // belong to views that members agreed on while the tracker was unreachable.
   return Math.floor(after / viewStride) <= Math.floor(founding.view / viewStride);
 }
 
+/** Revokes a group's key. A group that required the key becomes invite-only. */
 function withoutKey(policy: Group['policy']): Group['policy'] {
   const { keyHash, keyChanges = 0, access, ...rest } = policy;
   if (keyHash === undefined) return policy;
