@@ -14,7 +14,10 @@ export class NodeGate implements ClusterGate {
   readonly nameFor: () => ClusterName;
   /** Returns the name of the store that this node's file server sends to clients. */
   readonly storeName: () => string;
-  /** Returns the store id that this node demands of the servers it calls, or undefined while the id is not final. */
+  /**
+   * Returns the store id that this node requires of the servers it calls, or undefined while the id is not final. A
+   * node that must not serve returns `noStore` (see `isFenced` in net/cluster.ts).
+   */
   readonly ownStore: () => string | undefined;
   readonly #logger: Logger;
   readonly #logged = new Set<string>();

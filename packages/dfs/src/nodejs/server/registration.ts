@@ -34,7 +34,7 @@ interface CorruptList {
   readonly saving: Promise<void> | undefined;
   add(blob: string): void;
   scrubbed(): void;
-  /** Drops the replicas that have since been deleted or replaced, and returns the remaining blob ids. */
+  /** Drops the replicas that have been deleted or replaced, saves the list if it has changed, and returns its ids. */
   refresh(): readonly string[];
 }
 
@@ -71,8 +71,8 @@ const joinRetryMaxMs = 250;
 /** The number of blobs in one page of a report. Larger pages would keep the leader busy for too long. */
 const pageBlobs = 1_000;
 /**
- * The first report lists blobs up to this size without opening them. Such a blob normally has no file of its own that
- * could have gone missing.
+ * The first report after a join lists a blob of up to this size without opening it, provided that the metadata knows
+ * the blob. Such a blob normally has no file of its own that could have gone missing.
  */
 const trustedBytesMax = 65_536;
 const removalsAtOnce = 64;
@@ -334,9 +334,9 @@ export class Registration {
   /**
    * Updates the state of the retirement, and returns its fields for the next heartbeat. Call it once per heartbeat.
    *
-   * The leader ignores the acknowledgements of a server that has said `isClosed`. So that running puts can finish, the
-   * server says it only after `drainMs` and two consecutive heartbeats without a write. It must also have reported all
-   * its blobs, so that the master knows what to move.
+   * The leader ignores the acknowledgements of a server that has sent `isClosed`. To let running puts finish, the
+   * server sets that flag only after `drainMs` and two consecutive heartbeats without a write. It must also have
+   * reported all its blobs, so that the master knows what to move.
    */
   #advanceRetirement(): { readonly isRetiring?: boolean; readonly isClosed?: boolean } {
     const { store, clock } = this.#options;
@@ -379,6 +379,7 @@ export class Registration {
         continue;
       }
       try {
+        // The first report is treated like a waiting client, so its reads may run on the main thread.
         const reader = await store.open(blob, isFirstReport);
         const { epoch, bytes, sha256 } = reader;
         reader.close();

@@ -11,8 +11,8 @@
 //   deletes it to give that content up.
 //
 // `UnnamedContent` has three phases:
-// - `undecided`: the server has not joined yet, or does not know its store. Unnamed blobs are hidden. The first check
-//   after that calls `mustKeep` to choose one of the other phases.
+// - `undecided`: the server has not joined yet, or does not know its store. Unnamed blobs are hidden. Once the server
+//   has joined and knows its store, `mustKeep` chooses one of the other phases.
 // - `keeping`: unnamed blobs are hidden, until every blob has a name or the operator deletes the mark.
 // - `collecting`: all blobs are reported, so garbage is collected. This phase lasts until the process ends.
 //
@@ -154,7 +154,8 @@ export class UnnamedContent {
    *
    * The first call also detects content that predates the log. Incarnations and the epochs of blobs are both log
    * positions, so a log that ordered these blobs would give the server an incarnation above all their epochs. If a
-   * sampled blob has a later epoch and none of the sample has a name, the content comes from another log.
+   * sampled blob's epoch is not below the incarnation, and no sampled blob has a name, the content is assumed to come
+   * from another log.
    */
   async joined(incarnation: number): Promise<void> {
     const before = this.#before;
@@ -224,8 +225,8 @@ export class UnnamedContent {
     }
     if (isMarked) return;
 
-    // Write the mark before the record. After a crash in between, a record that names this server but has no mark would
-    // mean that the operator has given the content up.
+    // Write the mark before the record. In the opposite order, a crash in between would leave a record that names this
+    // server, but no mark. The next start would conclude that the operator has given the content up.
     const sample = store.list(sampleMax).flatMap(({ blob }) => (this.#isNamed(blob) ? [] : blob));
     if (!(await this.#isContentInMark())) await mark.write([heading, ...sample, ''].join('\n'));
     this.#hasMark = true;

@@ -138,7 +138,7 @@ class Bucket {
 export class BlobIndex {
   readonly #buckets: (Bucket | undefined)[] = Array.from({ length: bucketCount });
   count = 0;
-  /** For each blob that has any, the other segments that still hold an outdated record of it. See `shadow`. */
+  /** Maps a blob to the segments with an outdated record of it (see `shadow`). Few blobs have such records. */
   readonly #shadows = new Map<string, Set<number>>();
   /** The total size of all blobs. */
   bytes = 0;

@@ -1,7 +1,7 @@
 // Reads one blob from the blob store, frame by frame. A frame is up to 1 MiB of content with its own CRC.
 //
 // `BlobStore.open` creates the reader. It first reads the header of the blob's record from its segment (a log file).
-// The header says where the content is: either behind the header, or, for a large blob, in a file of its own that ends
+// The header says where the content is: either after the header, or, for a large blob, in a file of its own that ends
 // with the CRCs of its frames. The reader holds that file open, so a removal or a compaction does not disturb it.
 //
 // The parameter `isAwaited` means that a client is waiting, which allows a read on the main thread (see files.ts).

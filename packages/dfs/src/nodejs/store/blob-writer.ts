@@ -8,8 +8,8 @@
 //
 // On both paths, the blob exists only once its record is on disk, so a crash cannot leave half a blob.
 //
-// A writer is `open` until `finish` makes it `finishing`, and `done` when `finish` ends or after `abort`. Until then it
-// holds a claim on disk space (see free-space.ts).
+// A writer starts as `open`, and is `finishing` while `finish` runs. It is `done` once `finish` has ended or the write
+// has been aborted, and then releases its claim on disk space (see free-space.ts).
 import { crc32 } from 'node:zlib';
 import { withResolvers } from '@grp/core/compat';
 import { dfsError } from '../../errors.ts';
@@ -266,9 +266,9 @@ class LargeFileWriter {
    */
   write(frame: Frame): Promise<void> {
     this.#crcs.push(frame.crc);
-    // Frames that arrive during a write share the next one, because each system call takes a turn of the event loop.
-    // With one frame per call, a busy process would write to its own disk much more slowly than it sends to other
-    // servers.
+    // Frames that arrive during a write are batched into the next write, because each system call takes a turn of the
+    // event loop. With one frame per call, a busy process would write to its own disk much more slowly than it sends to
+    // other servers.
     if (this.#waiting.push(frame) === 1) {
       this.#chain = this.#chain.then(() => this.#flush());
       this.#chain.catch(() => {});
@@ -279,8 +279,8 @@ class LargeFileWriter {
   async #flush(): Promise<void> {
     const file = await this.#opening;
     const frames = this.#waiting.splice(0);
-    // Full frames in aligned buffers are written directly, bypassing the page cache. From the first other frame on, or
-    // if direct writes are not possible, the frames go through the cache.
+    // Write the batch directly, bypassing the page cache, up to the first frame that is short or not in an aligned
+    // buffer. The rest goes through the cache, as does the whole batch if direct writes are not possible.
     const whole: Uint8Array[] = [];
     for (const { buffer, bytes } of frames) {
       if (buffer === undefined || bytes < frameBytes) break;

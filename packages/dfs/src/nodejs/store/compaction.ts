@@ -9,9 +9,9 @@
 // Two things make this hard:
 // - A rewrite needs space before it frees any. It may therefore borrow from the reserve, the part of the disk that puts
 //   cannot use (see free-space.ts).
-// - A removed blob must not come back at a restart, when the record with the highest sequence number wins. A removal
-//   record names one segment, and is dropped once that segment is gone. So every other segment with a record of the
-//   blob needs its own removal record. See `OutdatedCopy` and `#disown`.
+// - A removed blob must not come back at a restart. Recovery uses the blob's newest record, so an old record becomes
+//   valid again if no removal record is left. A removal record names one segment, and is dropped once that segment is
+//   gone. So every segment with a record of the blob needs its own removal record. See `OutdatedCopy` and `#disown`.
 import { unlessMissing } from '@grp/core';
 import { isFull } from './errors.ts';
 import type { Borrower, Loan } from './free-space.ts';
@@ -44,7 +44,7 @@ const backoffMs = 60_000;
 export class Compaction implements Borrower {
   readonly #state: StoreState;
   readonly #kept: KeptBlobs;
-  /** The outdated records that have not been disowned yet, and whose segment still exists. */
+  /** The outdated records that `#disown` has not handled yet, and whose segment still exists. */
   readonly #outdated = new Set<OutdatedCopy>();
   #running: Promise<void> | undefined;
   #failedAt = -Infinity;
@@ -161,7 +161,7 @@ export class Compaction implements Borrower {
   #isDue({ name, isSealed, totalBytes, liveBytes, removalBytes }: Segment): boolean {
     const { config, lanes, index, space } = this.#state;
     const { diskFreeBytes } = space;
-    // Removal records refer to older segments, so they are counted as garbage only in the oldest segment.
+    // Removal records may be needed while older segments exist, so they count as garbage only in the oldest segment.
     const garbage = totalBytes - liveBytes - (name.number === this.#oldest ? 0 : removalBytes);
     if (garbage <= 0 || lanes === undefined) return false;
 
@@ -239,10 +239,10 @@ export class Compaction implements Borrower {
       segments.giveUp(segment);
       return;
     }
-    // Invariant: a removal record is not deleted while another segment has a record of its blob that has not been
-    // disowned. For example, segment 1 stays because of one unreadable blob, after blob B was moved from it to segment
-    // 2. Later B is removed. Once segment 2 and the removal record are gone, the original in segment 1 would bring B
-    // back.
+    // Invariant: a removal record is not deleted while another segment has a record of its blob that `#disown` has not
+    // handled. For example, a rewrite moves blob B from segment 1 to segment 2, but segment 1 stays because another
+    // blob is unreadable. Later, B is removed. Once segment 2 and the removal record are gone, the original in
+    // segment 1 would bring B back.
     const others = [...this.#outdated].filter((copy) => copy.segment !== number);
     await Promise.all(others.map((copy) => this.#disown(copy)));
     await segments.remove(number);

@@ -93,7 +93,7 @@ const ftruncate = promisify(fs.ftruncate);
 const vectorsMax = 1_024;
 /** Reads of at least this size, such as the frames of a get, are "long". `turnBytesMax` limits them. */
 const longReadBytesMin = 131_072;
-/** The most bytes of long reads on the main thread in one turn of the event loop. They take about 0.5 ms. */
+/** The main thread's budget for long reads in one turn of the event loop. Reading this much takes about 0.5 ms. */
 const turnBytesMax = 4_194_304;
 /** A synchronous read that takes longer than this has probably waited for the disk. */
 const slowReadMs = 1;

@@ -4,7 +4,7 @@
 // directly, bypassing the page cache (see docs/adr/0012-direct-writes-of-large-files.md). The pool allocates and frees
 // its memory in "arenas" of eight buffers.
 //
-// The functions at the end compute the CRC of a frame. The same CRC protects the frame on the wire and on disk.
+// `frameCrc` computes the checksum that protects a frame both on the wire and on disk.
 import { crc32 } from 'node:zlib';
 import { invariant } from '@grp/core';
 import { frameBytes } from './config.ts';
@@ -13,7 +13,7 @@ import { frameBytes } from './config.ts';
 export const blockBytes = 4_096;
 
 const buffersPerArena = 8;
-/** The pool frees an unused arena only while it has more free buffers than this, which is enough for two transfers. */
+/** An unused arena is freed only if the pool has more free buffers than this. That is enough for two transfers. */
 const keptMax = 16;
 const wasmPageBytes = 65_536;
 

@@ -80,8 +80,8 @@ export class FreeSpace {
     this.refresh();
     if (this.#unclaimedBytes() <= announcedBytes) return undefined;
     this.claimedBytes += announcedBytes;
-    // `heldBytes` is this claim's share of `claimedBytes`. `expectedBytes` have been announced but have not arrived
-    // yet.
+    // `heldBytes` is this claim's share of `claimedBytes`. `expectedBytes` counts the announced bytes that have not
+    // arrived yet.
     let heldBytes = announcedBytes;
     let expectedBytes = announcedBytes;
     return {
