@@ -35,7 +35,7 @@ export function sameBytes(one: Uint8Array, other: Uint8Array): boolean {
   return difference === 0;
 }
 
-/** Whether `signature` is a valid signature of `message` by `key`. Both are in base64url. Never throws. */
+/** Whether the holder of `key` has signed `message`. `key` and `signature` are in base64url. Never throws. */
 export function isSigned(crypto: TrackerCrypto, key: string, message: Uint8Array, signature: string): boolean {
   const publicKey = fromBase64(key);
   const bytes = fromBase64(signature);

@@ -5,6 +5,7 @@
 // - `checkName` refuses invisible characters and mixed scripts, such as a Cyrillic letter in a Latin name.
 // - `foldName` maps names that look alike to the same string, the "folded" name. The tracker and the client look up
 //   nicks and groups by their folded names.
+
 /** The maximum length of a nick or group name, in code points. */
 export const nameLengthMax = 32;
 
@@ -29,8 +30,9 @@ const hidden = /\p{Default_Ignorable_Code_Point}/u;
 
 /**
  * Validates a nick or group name, and returns either the name or the reason why it is invalid. A name consists of 1 to
- * 32 letters, combining marks, digits, `.`, `_` and `-`, starts with a letter or digit, and is written in one script.
- * An invalid name is refused instead of repaired, so that all users see the same name.
+ * 32 letters, combining marks, digits, `.`, `_` and `-`, starts with a letter or digit, and is written in one script
+ * or in a mixture that Chinese, Japanese or Korean uses. An invalid name is refused instead of repaired, so that all
+ * users see the same name.
  */
 export function checkName(given: string): Name | NameProblem {
   if (given.length > nameLengthMax * 8) return 'shape';
@@ -48,8 +50,8 @@ export function checkName(given: string): Name | NameProblem {
 /**
  * Returns a string that is the same for names that look alike. It normalizes compatibility forms (NFKC), case (ß
  * becomes ss, and all forms of sigma become one) and confusable letters (as in UTS #39 §4, with a shorter table), but
- * keeps accents. It merges some names that Unicode's skeleton algorithm keeps apart: `Ian`, `lan` and `1an` are all the
- * same name.
+ * keeps accents. For example, `Ian`, `lan` and `1an` are the same name. Unlike Unicode's skeleton algorithm, it ignores
+ * case, so `ian` is that name too.
  */
 export function foldName(name: string): string {
   const caseless = name.normalize('NFKC').toLowerCase().toUpperCase().toLowerCase();

@@ -1,3 +1,6 @@
+// The interfaces that keep the state machines of the tracker and its client independent of the platform: the
+// cryptography that they use, and the way in which they answer a call.
+
 /** One Ed25519 key pair (RFC 8032). */
 export interface Signer {
   /** 32 bytes. */

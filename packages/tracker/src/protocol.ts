@@ -111,7 +111,7 @@ const sendsMax = 20;
 /** How many past decisions are kept for members that have missed them. */
 const historyMax = 8;
 const roundMsDefault = 500;
-/** Each failed attempt adds `roundMs` to the fixed part of the delay before the next attempt, up to this many times. */
+/** The backoff between rounds grows by `roundMs` with each failed attempt, up to this multiple of `roundMs`. */
 const backoffRoundsMax = 4;
 const messageBytesMax = 262_144;
 
@@ -128,7 +128,10 @@ const messageBytesMax = 262_144;
 export class AgreementMachine implements Machine<AgreementInput, AgreementEffect> {
   readonly #options: AgreementMachineOptions;
   readonly #roundMs: Millis;
-  /** `round` starts a new round, `resend` retransmits the current round's request, and `tell` the last decision. */
+  /**
+   * The timers: `round` starts a new round, `resend` retransmits the current round's request, and `tell` retransmits
+   * the last decision.
+   */
   readonly #deadlines = new Deadlines<'round' | 'resend' | 'tell'>();
   /** Known decisions, newest last, for members that have missed them. */
   readonly #history: Succession[] = [];

@@ -181,7 +181,8 @@ export function expectGroup(groups: ClientGroups, request: CommandBody<'join'>):
  */
 export function rejoinOf({ key, view, unreached, info }: ClientGroup): CommandBody<'join'> {
   const { group, order, isis, secret, keyChanges, limit } = info;
-  // A client that lacks the key cannot recreate the group with it. Invite-only keeps the group closed.
+  // A client that doesn't know the group's key cannot recreate the group with that key. It asks for an invite-only
+  // group instead, so that strangers still cannot join.
   const access = info.access === 'key' && key === undefined ? 'invite' : info.access;
   const members = [...view.members, ...unreached].slice(0, namedMembersMax).map((member) => shortKey(member.key));
   const rules = { order, access, secret, ...defined({ isis, key, keyChanges, limit }) };
@@ -265,7 +266,7 @@ function refreshMembers(held: ClientGroup, members: readonly TrackerMember[]): r
   return members.map(safeMember).flatMap((member) => (hasChanged(member) ? [setMember(held, member)] : []));
 }
 
-/** Moves to the view that a succession describes. The caller must have verified the succession. */
+/** Switches to the view that a succession describes. The caller must have verified the succession. */
 export function applySuccession(held: ClientGroup, succession: Succession): TrackerEvent {
   const { successions } = held;
   const unreached = [...held.unreached, ...held.view.members.filter(({ id }) => succession.removed.includes(id))];

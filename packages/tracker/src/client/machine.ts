@@ -10,7 +10,7 @@
 //   It waits for the response, called the "welcome".
 // - `ready`: it sends requests and heartbeats.
 // - `waiting`: the connection has failed. After a backoff, the client dials again and returns to `greeting`.
-// - `stopped`: the client was refused before its first session, or told to stop while it was not ready.
+// - `stopped`: the client was refused permanently before its first session, or told to stop while it was not ready.
 //
 // After a `resume`, the tracker retransmits the notices that the client has missed. If the session has ended instead,
 // the client registers with `hello`, gets a new id, and rejoins its groups (`restore`).
@@ -352,13 +352,13 @@ function onJoined(state: ClientMachine, command: Extract<Command, { do: 'join' }
   for (const missed of groups.setInfo(group, info)) emit(state, missed);
   if (command.key !== undefined) group.key = lacksKey ? undefined : command.key;
   group.isJoined = true;
-  // The group had no entry, so the client has no view of it.
+  // If the group had no entry, the client has no view of it yet.
   if (known === undefined) requestIfReady(state, { do: 'view', group: command.group });
 }
 
 function onError(state: ClientMachine, pending: PendingRequest | undefined, error: GrpError): void {
-  // The error concerns the whole connection, which the tracker then closes, or a request that was given up. Only a
-  // version mismatch needs handling, because reconnecting would not help.
+  // An error without a pending request concerns either a request that was given up, or the whole connection, which the
+  // tracker then closes. Only a version mismatch is reported to the application, because a reconnect won't fix it.
   if (pending === undefined) return error.code === 'TRACKER_VERSION' ? onRefused(state, error) : undefined;
   const { command, caller } = pending;
   if (command.do === 'resume' && error.code === 'TRACKER_SESSION_UNKNOWN') {
@@ -551,9 +551,10 @@ function restore(state: ClientMachine, isResumed: boolean): void {
 }
 
 /**
- * Cleans up when a new session starts. The client's own requests are dropped, except for leaves, because `restore`
- * creates those that are still needed. Other requests that were already sent fail, unless they are `sessionless`: the
- * tracker detects duplicates only within a session, so it might execute them twice.
+ * Cleans up the pending requests when a new session starts.
+ * - Requests without a caller are dropped, because `restore` sends whatever the new session needs. A `leave` is exempt.
+ * - Of the rest, those that were already sent fail, unless they are `sessionless`. The tracker detects duplicates only
+ *   within a session, so it might execute a retransmitted request a second time.
  */
 function dropOldRequests(state: ClientMachine): void {
   for (const pending of state.requests.values()) {

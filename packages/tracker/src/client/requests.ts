@@ -4,7 +4,8 @@
 // A request stays in `state.requests` until it is answered, times out or is cancelled. It is sent as soon as the client
 // has a session on the current connection, unless it must wait for an earlier join or leave of the same group. There
 // are two ways in which a request is sent again:
-// - After a reconnect, it is retransmitted with the same id, so that the tracker can recognize it as a duplicate.
+// - After a reconnect, it is retransmitted with the same id, so that the tracker can recognize it as a duplicate. Some
+//   requests fail instead (see `notRepeated` and `dropOldRequests` in machine.ts).
 // - After a temporary refusal, such as a rate limit, a few essential requests are retried with a new id
 //   (`repeatLater`).
 //
