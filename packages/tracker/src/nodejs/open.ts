@@ -59,7 +59,7 @@ import {
 const defaultPort = 7_949;
 /** The placeholder address of a member that has no socket of its own. Port 9 is the discard port (RFC 863). */
 const placeholderAddress = '127.0.0.1:9';
-/** A "seed" is the secret key from which a member's Ed25519 key pair is derived. */
+/** The length of a seed, the secret key from which a member's Ed25519 key pair is derived. */
 const seedBytes = 32;
 /** The highest value that `openNetwork` accepts for `maxStreams` and `maxStreamsPerPeer`. */
 const networkStreamsMax = 65_536;
@@ -67,7 +67,7 @@ const networkStreamsMax = 65_536;
 /** The options of `openTracker`. Only `bind` is required. */
 export interface OpenTrackerOptions
   extends Pick<NetworkOptions, 'bind' | 'advertise' | 'allow' | 'clock'>, OpenOptions, TrackerOptions {
-  /** The directory that stores the groups and the tracker's secret key. Without it, both are lost at each stop. */
+  /** The directory for the groups and the tracker's secret key. Without it, both are lost when the tracker stops. */
   readonly dataDir?: string | undefined;
   /** The tracker's certificate. Without it, connections are not encrypted. */
   readonly tls?: TlsServerOptions | undefined;

@@ -32,7 +32,7 @@ export async function storedSeed(dataDir: string, nick: string): Promise<Uint8Ar
   return seed;
 }
 
-/** Creates the key file and returns its content. If two processes race, both get the key of the one that is first. */
+/** Creates the key file and returns its content. If two processes race, both get the winner's key. */
 async function create(dataDir: string, file: string): Promise<string> {
   await makeFolder(dataDir);
   const draft = `${file}.${randomBytes(8).toString('hex')}`;

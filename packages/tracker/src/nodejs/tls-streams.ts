@@ -107,7 +107,7 @@ export interface RenewableStreams extends Streams {
 const dialTimeoutMsDefault = 10_000;
 const handshakeTimeoutMsDefault = 5_000;
 const handshakesMaxDefault = 256;
-/** The limits of each `TlsSession`. A handshake needs none of ours, because OpenSSL limits the certificate chain. */
+/** The limits of each `TlsSession`. Handshakes need no limit here, because OpenSSL limits certificate chains. */
 const limits = { handshakeBytesMax: Infinity, unsentBytesMax: 16_777_216 };
 
 // The types say `string`, but Node.js also accepts PEM as bytes or as an array, so the check allows these too.
@@ -240,9 +240,8 @@ class TlsStreams implements RenewableStreams {
     const { peer } = stream;
     const { servername, fingerprint256 } = this.#options.client ?? {};
     const host = servername ?? tryParseAddress(peer)?.host ?? '';
-    // The error code to log if the stream fails now. While it is set, a failure is reported as `refused`, and otherwise
-    // as `reset`. It starts as ECONNRESET, because a handshake that fails without a TLS error was cut off by the
-    // server.
+    // The error code to log if the stream fails now. A failure is reported as `refused` if `code` is set, and otherwise
+    // as `reset`. It starts as ECONNRESET, because if the handshake fails without a TLS error, the server has hung up.
     let code: string | undefined = 'ECONNRESET';
     const failed = (): void => {
       if (code === undefined) return stream.fail('reset');

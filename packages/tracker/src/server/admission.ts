@@ -11,7 +11,7 @@ import type { Group, Person } from './state.ts';
 
 export const ranks: Readonly<Record<GroupRole, number>> = { member: 0, voice: 1, moderator: 2, owner: 3 };
 
-/** What speaks in favour of a person who wants to join a group. */
+/** The facts that can entitle a person to join a group. */
 interface Credentials {
   /** The person is still a member: if they have dropped out of the group, it was only because of an outage. */
   readonly isMember: boolean;
@@ -32,7 +32,8 @@ const orderedMembersMax = 256;
  *
  * Only newcomers must pass the group's `access`, `deny` and `limit`. Moderators and owners are not newcomers, and
  * neither are returning members, because an outage must not cost a member their place. For example, Bob joins an open
- * group, which then becomes invite-only. After an hour offline, he needs no invitation to return.
+ * group, which then becomes invite-only. After an hour offline, he needs no invitation to return. A command that
+ * removes an absent member, such as `kick`, does so when it is given, not when the member returns.
  */
 export function admissionOf(group: Group, person: Person, given: Credentials, membersMax: number): Admission {
   const { access, allow, deny, limit } = group.policy;
@@ -74,7 +75,8 @@ export function isForeignGroup(
   if (group.policy.access === 'open') return true;
 
   if (access === 'key' && given.hasKey) return false;
-  // Trust a group that an administrator created, or whose founder the client knows as a fellow member.
+  // Trust a group whose founder the client knows as a fellow member. Also trust a group without a recorded founder,
+  // which was created by an administrator or by a release up to 0.6.0.
   if (group.founder === undefined || members?.includes(group.founder) === true) return false;
 
   // The founder is not on the client's list. That is conclusive only if the list is complete: clients up to 0.5.0 send

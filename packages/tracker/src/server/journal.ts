@@ -63,7 +63,7 @@ export class Journal {
   #sequence = 0;
   /**
    * The hash of the first line, which identifies the file that `endFile` describes. Release 0.1.0 ignores `endFile`, so
-   * it can have compacted the journal and left a stale `endFile` behind.
+   * after a downgrade it may have compacted the journal and left a stale `endFile` behind.
    */
   #firstHash = '';
   /** The offset at which the last synced line begins. */
@@ -100,7 +100,7 @@ export class Journal {
     const bytes = names.includes(file) ? await disk.read(file, 0, await disk.size(file)) : undefined;
     const end = bytes === undefined ? 0 : this.#replay(bytes, entries);
     const isLastLineLost = names.includes(endFile) && (await this.#compareWithEndFile(bytes === undefined ? -1 : end));
-    if (names.includes(freshFile)) await disk.remove(freshFile); // A complete one would have been renamed above.
+    if (names.includes(freshFile)) await disk.remove(freshFile); // A usable file would have been renamed above.
     if (bytes === undefined) return entries;
 
     if (isLastLineLost) {
@@ -148,7 +148,8 @@ export class Journal {
 
   /**
    * Recovers from a crash during a compaction. If that compaction was repairing a damaged journal, `freshFile` may be
-   * the only good copy. So it replaces the journal if it is complete, or if neither the journal nor `endFile` is left.
+   * the only good copy. A complete `freshFile` therefore replaces the journal. An incomplete one is used only if both
+   * the journal and `endFile` are missing.
    */
   async #finishCompaction(): Promise<void> {
     const { disk, logger } = this.#options;
@@ -294,8 +295,8 @@ export class Journal {
       batch = [];
       size = 0;
     };
-    // Begin with a line without entries. Older releases never do, so `#firstHash` changes if one of them compacts
-    // this file again.
+    // Begin with a line without entries. Release 0.1.0 never does, so if it compacts this file again, `#firstHash`
+    // changes and reveals that `endFile` is stale.
     await flush();
     for (const [key, json] of this.#live) {
       batch.push([key, json]);

@@ -166,7 +166,10 @@ export function expel(tracker: TrackerState, group: Group, people: readonly Pers
   commitViews(tracker, group);
 }
 
-/** Applies a new `deny` list by expelling the absent members that it matches. Members in the view stay. */
+/**
+ * Applies a new `deny` list by expelling the absent members that it matches, except moderators and owners. Members in
+ * the view stay.
+ */
 export function expelDenied(tracker: TrackerState, group: Group, by: string): void {
   const isDenied = (person: Person): boolean =>
     admissionOf(group, person, { isMember: false, hasKey: false }, Infinity) === 'TRACKER_BANNED';
@@ -254,9 +257,8 @@ function takeExpected(tracker: TrackerState, group: Group, { key }: Person, comm
   founding.expected.splice(index, 1);
   if (back !== true) return false;
 
-  // The founder may have missed a change of the policy that this member knows about. Such a member can only make the
-  // rules stricter: it can revoke the founder's outdated key (unless that was replaced already), or make the group
-  // secret.
+  // This member may know of a policy change that the founder missed. It can only make the rules stricter, by revoking
+  // the founder's outdated key (unless that key has already been replaced) or by making the group secret.
   const before = group.policy;
   if (keyChanges > founding.keyChanges && before.keyHash === founding.keyHash) group.policy = withoutKey(before);
   if (secret && !before.secret) group.policy = { ...group.policy, secret };
