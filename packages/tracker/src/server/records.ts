@@ -1,3 +1,19 @@
+// Converts the tracker's state (state.ts) to journal records, and restores it from them at the next start.
+//
+// The journal (journal.ts) is a persistent key-value store. A command handler changes the state in memory, and then
+// calls one of the `save…` functions here. Nicks and group names appear in keys in their "folded" form, which is the
+// same for names that look alike (../names.ts) and never contains a slash. The keys are:
+// - `group/GROUP`: a group's settings, roles, bans and invitations.
+// - `view/GROUP` and `member/GROUP/SESSION`: the group's current view (its numbered list of members), stored as the
+//   view number and one record per member.
+// - `totals/GROUP`: the sum of the measurements that former members have reported.
+// - `session/SESSION`: a registered client.
+// - `nick/NICK`: the reservation of a nick.
+// - `departure/GROUP/NICK/KEY`: why a person is no longer in a group (see `Departure`).
+// - `floor`: the view number above which new groups start.
+// - `motd`: the message of the day.
+// - `run`: the "running time", which is how long the tracker has run in total. Empty groups and reserved nicks expire
+//   by this time instead of the wall clock, which may be wrong.
 import { isRecord, type NodeId } from '@grp/core';
 import {
   flag,
@@ -38,9 +54,6 @@ import {
   type TrackerState,
 } from './state.ts';
 
-// How the state is written to the journal, and read again at the next start.
-
-// Keys of the journal. Folded names have no slash.
 export const groupKey = (folded: string): string => `group/${folded}`;
 export const viewKey = (folded: string): string => `view/${folded}`;
 export const memberKey = (folded: string, id: NodeId): string => `member/${folded}/${id}`;
@@ -60,7 +73,9 @@ const sessionShape = {
   reflexive: optional(addressField),
   away: optional(text(256)),
   host: text(64),
+  /** The folded names of the groups that the session will rejoin when it is resumed (see `isReturning`). */
   back: listOf(text(512, 1), 1_000),
+  /** True if the record is only kept because a view still contains the session. */
   hasEnded: optional(flag),
 };
 
@@ -68,6 +83,7 @@ const nickShape = {
   nick: nameField,
   tokenHash: secretField,
   key: publicKeyField,
+  /** When the nick was last used: `usedAt` by the wall clock, and `usedAtRun` in running time. */
   usedAt: whole(),
   usedAtRun: optional(whole()),
 };
@@ -84,30 +100,37 @@ const groupShape = {
   roles: listOf(pair(publicKeyField, roleField), 8_192),
   bans: listOf(nested(banFields), 4_096),
   invited: listOf(text(512), 4_096),
-  /** In the order of `invited`. Releases up to 0.5.0 do not store them. */
+  /** The details of each entry in `invited`, in the same order. Releases up to 0.5.0 do not store them. */
   invitations: optional(listOf(nested(invitationFields), 4_096)),
+  /** When the group became empty: `emptySince` by the wall clock, and `emptySinceRun` in running time. */
   emptySince: optional(whole()),
   emptySinceRun: optional(whole()),
 };
 
+/** Stores a session, or deletes its record if the session has ended and no view contains it any more. */
 export function saveSession(tracker: TrackerState, session: Session): void {
   const { id, nick, folded, key, tokenHash, address, reflexive, away, host } = session;
   const back = [...session.groups.values()].filter((group) => isReturning(group, session)).map((group) => group.folded);
   const hasEnded = !tracker.sessions.has(id);
-  // An ended session is stored while views contain it, so that the views are the same after a restart.
+  // Keep an ended session for as long as a view contains it, so that a restart can restore that view unchanged.
   const record = { id, nick, folded, key, tokenHash, address, reflexive, away, host, back, hasEnded };
   tracker.persist(`session/${id}`, hasEnded && session.viewCount === 0 ? undefined : record);
 }
 
-/** Whether a session is out of one of its groups for now. No stored view shows that it belongs there. */
+/**
+ * Whether the session is temporarily out of the group's view, or about to be because it has timed out (`lost`). The
+ * session's own record must then name the group, because no `member/` record will. An ordinary join that is still
+ * waiting for the next view is not a return.
+ */
 function isReturning({ members, joining }: Group, { id, state }: Session): boolean {
   return state === 'lost' || (!members.has(id) && joining.get(id)?.isBack !== false);
 }
 
+/** Stores the reservation of a nick, or deletes the record if the nick is not reserved. */
 export function saveNick(tracker: TrackerState, folded: string, { nick, reserved }: Nick): void {
   const record = reserved && { nick, ...reserved, usedAt: reserved.usedAt.wallMs, usedAtRun: reserved.usedAt.runMs };
   tracker.persist(`nick/${folded}`, record);
-  if (reserved !== undefined) watchRunTime(tracker);
+  if (reserved !== undefined) scheduleRunTimeSave(tracker);
 }
 
 export function saveGroup(tracker: TrackerState, group: Group): void {
@@ -127,9 +150,13 @@ export function saveGroup(tracker: TrackerState, group: Group): void {
     ...lists,
     ...times,
   });
-  if (emptySince !== undefined) watchRunTime(tracker);
+  if (emptySince !== undefined) scheduleRunTimeSave(tracker);
 }
 
+/**
+ * Records why a person is no longer in a group, in memory and in the journal. If there are already `departuresMax`
+ * departures, the least needed one is dropped.
+ */
 export function saveDeparture(
   tracker: TrackerState,
   group: Group,
@@ -139,30 +166,41 @@ export function saveDeparture(
   const { departures, config } = tracker;
   const departure = { group: group.folded, name: group.name, id, nick, folded, key, host, reason, by, text: said };
   const recordKey = departureKey(group.folded, departure);
-  forgetDeparture(tracker, recordKey); // the new one comes last, also in the journal
-  // A script can come with a new key each time. A ban needs only the last one.
+  // Departures are ordered by age. Delete any earlier record first, so that the new one comes last, both in memory and
+  // in the journal.
+  forgetDeparture(tracker, recordKey);
+  // An automated client may use a new key for each connection. When it leaves, drop the nick's earlier dispensable
+  // departures from this group, because a ban needs only the latest one.
   for (const old of hasLeft(departure) ? departures.values() : []) {
     if (old.folded === folded && old.group === group.folded && isDispensable(tracker, old)) {
       forgetDeparture(tracker, departureKey(old.group, old));
     }
   }
-  if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeeded(tracker));
+  if (departures.size >= config.departuresMax) forgetDeparture(tracker, leastNeededDeparture(tracker));
 
   departures.set(recordKey, departure);
   tracker.persist(recordKey, departure);
   return departure;
 }
 
+/** Whether the person left voluntarily, as opposed to timing out or being removed. */
 function hasLeft({ reason }: Departure): boolean {
   return reason === 'leave' || reason === 'quit';
 }
 
-/** A role belongs to a key. To take it from somebody who has left, a command needs the nick of that key. */
+/**
+ * Whether the person left voluntarily and holds no role. The departure of a role holder is still needed: roles belong
+ * to keys, but the `role` command names a nick, so it takes this record to find the key and revoke the role.
+ */
 function isDispensable({ groups }: TrackerState, departure: Departure): boolean {
   return hasLeft(departure) && groups.get(departure.group)?.roles.has(departure.key) !== true;
 }
 
-function leastNeeded(tracker: TrackerState): string {
+/**
+ * Returns the key of the departure to drop at the limit: the oldest dispensable one, or else the oldest voluntary one,
+ * or else the oldest of all.
+ */
+function leastNeededDeparture(tracker: TrackerState): string {
   const { departures } = tracker;
   for (const [key, departure] of departures) if (isDispensable(tracker, departure)) return key;
   for (const [key, departure] of departures) if (hasLeft(departure)) return key;
@@ -173,11 +211,14 @@ export function forgetDeparture(tracker: TrackerState, key: string): void {
   if (tracker.departures.delete(key)) tracker.persist(key, undefined);
 }
 
-/** Stores how long the tracker has run, as long as anything ages. */
+/**
+ * Stores the running time and schedules the next save. Does nothing while there are no empty groups or reserved nicks,
+ * so that an idle tracker doesn't keep writing to its disk.
+ */
 export function saveRunTime(tracker: TrackerState): void {
   if (!isAnythingAging(tracker)) return;
   tracker.persist(runKey, tracker.runMs);
-  watchRunTime(tracker);
+  scheduleRunTimeSave(tracker);
 }
 
 function isAnythingAging({ groups, nicks }: TrackerState): boolean {
@@ -187,23 +228,31 @@ function isAnythingAging({ groups, nicks }: TrackerState): boolean {
   );
 }
 
-/** A crash loses at most this much of the running time, so things are kept that much longer. */
+/**
+ * The longest interval between two saves of the running time. A crash loses the time since the last save, which only
+ * delays the expiry of groups and nicks by as much.
+ */
 const runSaveMsMax = 600_000;
 
-function watchRunTime({ deadlines, now, config }: TrackerState): void {
+function scheduleRunTimeSave({ deadlines, now, config }: TrackerState): void {
   const waitMs = Math.min(runSaveMsMax, config.groupKeepMs / 64, config.nickKeepMs / 64);
   if (deadlines.get('run/') === undefined) deadlines.set('run/', now + waitMs);
 }
 
 /**
- * Restores the state from the journal. Sessions count as heard just now, so their clients have the usual time to
- * return. Invalid values are skipped, and their keys are returned. Their checksums were correct, so another version has
- * written them.
+ * Restores the state from the journal's entries. Every session is treated as if its client had just been heard from,
+ * which gives the clients the usual time to reconnect.
+ *
+ * Returns the keys of the entries that were skipped because they are invalid or refer to a missing group or session.
+ * Such entries have passed the journal's checksum, so they were probably written by a different release.
  */
 export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unknown>): readonly string[] {
   const { groups, nicks } = tracker;
   const refused: string[] = [];
-  /** `take` returns false if something is missing to which the value belongs. */
+  /**
+   * Passes each valid entry under `prefix` to `take`, along with the rest of its key. `take` returns false if the entry
+   * refers to a group or session that doesn't exist.
+   */
   function each<S extends Shape>(prefix: string, shape: S, take: (rest: string, value: ValueOf<S>) => boolean): void {
     for (const [key, value] of entries) {
       if (!key.startsWith(prefix)) continue;
@@ -216,6 +265,7 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
   tracker.viewFloor = whole().read(entries.get(floorKey)) ?? 0;
   const motd = entries.get(motdKey);
   if (typeof motd === 'string') tracker.motd = motd;
+  // The order matters: sessions refer to groups and nicks, and members refer to groups and sessions.
   each('group/', groupShape, (folded, read) => {
     groups.set(folded, groupOf(folded, read, stampOf));
     return true;
@@ -228,6 +278,7 @@ export function restore(tracker: TrackerState, entries: ReadonlyMap<string, unkn
     tracker.departures.set(departureKey(departure.group, departure), departure);
     return true;
   });
+  // Unlike `tracker.sessions`, this map includes the ended sessions that a view still contains.
   const all = new Map<NodeId, Session>();
   each('session/', sessionShape, (_, read) => {
     const session = new Session(tracker, read);
@@ -276,21 +327,27 @@ function groupOf(folded: string, read: ValueOf<typeof groupShape>, stampOf: Retu
 }
 
 /**
- * Returns a function that reads stored times. A record of release 0.1.0 has no running time; it is never older than the
- * running time that was counted since.
+ * Restores the running time, and returns a function that converts the stored times of a group or nick to a `Stamp`.
+ *
+ * Records from release 0.1.0 have only a wall-clock time. Their age is taken from the wall clock, but is capped at the
+ * running time counted since the upgrade, so that a wrong clock cannot expire them immediately.
  */
 function restoreRunTime(tracker: TrackerState, ranMs: number): (wallMs: number, runMs: number | undefined) => Stamp {
   tracker.ranMs = ranMs;
   return (wallMs, stored) => {
     const ageMs = tracker.wallMs - wallMs;
     const runMs = stored ?? (ageMs < 0 ? 0 : Math.max(0, ranMs - ageMs));
+    // The running time is only saved periodically, so a record can contain a later value.
     tracker.ranMs = Math.max(tracker.ranMs, runMs);
-    watchRunTime(tracker);
+    scheduleRunTimeSave(tracker);
     return { runMs, wallMs };
   };
 }
 
-/** Sorts members by the view in which they joined. The next view removes those that were leaving at the last stop. */
+/**
+ * Sorts the restored members by the view in which they joined. Then schedules a view that removes the members whose
+ * sessions have ended or are `lost`, because the tracker may have stopped before it could issue that view.
+ */
 function finishRemovals({ sessions, deadlines, now }: TrackerState, { folded, members, leaving }: Group): void {
   const sorted = [...members.values()].toSorted((a, b) => a.since - b.since);
   members.clear();

@@ -1,3 +1,12 @@
+// Collects the measurements that members report about their groups, and computes the tracker's metrics from them.
+//
+// Members normally exchange messages directly, so the tracker only knows what they tell it with the `report` command. A
+// report is cumulative: it covers one "stay", the time since the member joined the group. The tracker therefore keeps
+// just the latest report of each session for each group, in memory. When the session ends or joins the group again,
+// that report is added to the group's totals, which are stored in the journal. A group's metrics are these totals plus
+// the latest reports of the current sessions.
+//
+// Groups are looked up by their "folded" names, which are the same for names that look alike (../names.ts).
 import { defined, type LogFields } from '@grp/core';
 import { trackerError } from '../errors.ts';
 import { isBucket, LatencyHistogram, type LatencyBuckets } from '../histogram.ts';
@@ -9,12 +18,15 @@ import { pack } from './views.ts';
 
 /** The measurements of all current and former members of a group. */
 export type GroupMetrics = ReturnType<typeof metricsOf>;
-/** The health of the tracker. */
+/** The tracker's own state: its uptime, how many connections, sessions and groups it has, and its event counters. */
 export type TrackerHealth = ReturnType<typeof healthOf>;
 
-/** Stores a member's measurements. A later report replaces an earlier one of the same session. */
+/**
+ * Handles the `report` command. Each report replaces the session's previous report for the same group. A report is
+ * ignored unless the session is in the group or has reported on it before.
+ */
 export function report(tracker: TrackerState, { session }: MemberActor, { groups }: CommandBody<'report'>): Reply {
-  const wrong = groups.map(impossible).find((field) => field !== undefined);
+  const wrong = groups.map(findInvalidField).find((field) => field !== undefined);
   if (wrong !== undefined) throw trackerError('TRACKER_METRICS_INVALID', { field: wrong });
   const known = groups.filter(
     ({ group }) => session.groups.has(foldName(group)) || session.reports.has(foldName(group)),
@@ -24,8 +36,12 @@ export function report(tracker: TrackerState, { session }: MemberActor, { groups
   return { taken: known.length };
 }
 
-/** The name of an impossible field. Counts were already checked to be whole and not negative. */
-function impossible({ latency, received }: GroupReport): string | undefined {
+/**
+ * Returns the name of a field whose value is impossible, if there is one. Decoding has already checked the counts, so
+ * this only checks the histogram: its buckets must be valid and ascending, and it cannot hold more latencies than the
+ * member has received messages.
+ */
+function findInvalidField({ latency, received }: GroupReport): string | undefined {
   let last = -1;
   let count = 0;
   for (const [bucket, times] of latency as LatencyBuckets) {
@@ -41,13 +57,16 @@ export function addReports(tracker: TrackerState, session: Session): void {
   for (const folded of session.reports.keys()) addReport(tracker, session, folded);
 }
 
-/** A member that joins again counts from zero, so its next report must not replace that of its last stay. */
+/**
+ * Called before a join. A member that joins a group again counts from zero, so this moves the report of its previous
+ * stay into the totals before the next report can overwrite it.
+ */
 export function beginStay(tracker: TrackerState, session: Session, name: string): void {
   const folded = foldName(name);
   if (!session.groups.has(folded)) addReport(tracker, session, folded);
 }
 
-/** Logs the last report about a group, and adds it to the totals. */
+/** Logs the session's last report on a group, and moves it into the group's totals. */
 function addReport(tracker: TrackerState, { nick, reports }: Session, folded: string): void {
   const given = reports.get(folded);
   if (given === undefined) return;
@@ -55,11 +74,11 @@ function addReport(tracker: TrackerState, { nick, reports }: Session, folded: st
   const group = tracker.groups.get(folded);
   tracker.log('info', 'tracker.metrics', { nick, group: group?.name ?? folded, ...summaryOf(given) });
   if (group === undefined) return;
-  add(group.metrics, given);
+  addToTotals(group.metrics, given);
   tracker.persist(totalsKey(folded), group.metrics);
 }
 
-/** The latency is the median. It is missing if the member has measured none. */
+/** Summarizes a report for the log. `latencyMs` is the median, and is omitted if the member has measured nothing. */
 function summaryOf({ sent, received, durationMs, latency }: GroupReport): LogFields {
   const rounded = (value: number): number => Number(value.toPrecision(3));
   const exchanged = sent + received;
@@ -74,8 +93,8 @@ function summaryOf({ sent, received, durationMs, latency }: GroupReport): LogFie
   };
 }
 
-/** False reports can make a sum useless, but it stays a number. */
-function add(totals: GroupTotals, { latency, ...given }: GroupReport): void {
+/** Clients can report any numbers, so the sums are capped at the largest integer that can be stored and read back. */
+function addToTotals(totals: GroupTotals, { latency, ...given }: GroupReport): void {
   for (const name of ['sent', 'received', 'bytesSent', 'bytesReceived', 'durationMs'] as const) {
     totals[name] = Math.min(totals[name] + given[name], Number.MAX_SAFE_INTEGER);
   }
@@ -83,7 +102,10 @@ function add(totals: GroupTotals, { latency, ...given }: GroupReport): void {
   totals.latency.merge(latency);
 }
 
-/** One page of metrics; the first has the tracker's own health, too. */
+/**
+ * Handles the `metrics` command, which returns one page of group metrics. The first page also contains the tracker's
+ * health, so the groups may fill only part of the line.
+ */
 export function metrics(tracker: TrackerState, { isAdmin }: Actor, { after }: CommandBody<'metrics'>): Reply {
   if (!isAdmin) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'metrics' });
   const listed = groupMetrics(tracker).filter(({ group }) => foldName(group) > foldName(after ?? ''));
@@ -95,7 +117,7 @@ export function metrics(tracker: TrackerState, { isAdmin }: Actor, { after }: Co
   };
 }
 
-/** Of all groups, by folded name. */
+/** Returns the metrics of all groups, sorted by folded name. */
 export function groupMetrics({ groups, sessions }: TrackerState): readonly GroupMetrics[] {
   return [...groups.values()]
     .toSorted((a, b) => (a.folded < b.folded ? -1 : 1))
@@ -106,7 +128,7 @@ function metricsOf({ name, folded, metrics: ended, members, number: view }: Grou
   const totals: GroupTotals = { ...ended, latency: LatencyHistogram.from(ended.latency.toJSON()) };
   for (const session of sessions) {
     const given = session.reports.get(folded);
-    if (given !== undefined) add(totals, given);
+    if (given !== undefined) addToTotals(totals, given);
   }
   const { latency, durationMs, ...sums } = totals;
   const p50 = latency.quantile(0.5);
@@ -116,7 +138,7 @@ function metricsOf({ name, folded, metrics: ended, members, number: view }: Grou
     group: name,
     members: members.size,
     view,
-    /** `reports`: members that reported. */
+    // The sums include `reports`, the number of reports that were added up.
     ...sums,
     /** The mean number of messages per second that a reporting member received. */
     receivedPerSecond: durationMs === 0 ? 0 : (sums.received * 1_000) / durationMs,
@@ -124,21 +146,21 @@ function metricsOf({ name, folded, metrics: ended, members, number: view }: Grou
   };
 }
 
-/** @param now the current time in ms, because an idle tracker does not know it */
+/** @param now the current time. `tracker.now` is the time of the last step, which is stale if the tracker is idle. */
 export function healthOf(tracker: TrackerState, now = tracker.now) {
   const { options, connections, sessions, groups, nicks, record, durable, counts, refused } = tracker;
   const lost = [...sessions.values()].filter(({ state }) => state === 'lost').length;
   return {
-    /** Since the start. */
     uptimeMs: Math.round(now - options.now),
     connections: connections.size,
-    /** Connected and lost ones. */
+    /** The number of sessions that are active (`here`), and that have timed out but can still be resumed (`lost`). */
     sessions: { here: sessions.size - lost, lost },
     groups: groups.size,
     nicks: nicks.size,
+    /** The number of journal records that have not been synced to disk yet. */
     recordsWaiting: record - durable,
     counts: { ...counts },
-    /** Refused commands, by error code. */
+    /** The number of refused commands, by error code. */
     refused: Object.fromEntries(refused),
   };
 }

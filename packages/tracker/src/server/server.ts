@@ -1,3 +1,17 @@
+// Creates and runs a tracker, the server at which clients register a nick and join groups, and which tells the members
+// of each group about each other. PROTOCOL.md describes the protocol.
+//
+// The protocol logic is in `TrackerMachine` (machine.ts), a state machine without I/O. `TrackerServer` feeds it inputs
+// and performs the effects that it returns, using:
+// - `ConnectionEdge` (connections.ts), which accepts connections, enforces their limits and decodes their lines.
+// - `Journal` (journal.ts), which stores the state as numbered records. A response is held back until the records that
+//   its command wrote are "durable", that is, synced to disk.
+//
+// A server goes through these phases, and cannot be restarted:
+// - `new`: it has been created.
+// - `starting`: `start()` is loading the key and the journal.
+// - `running`: it accepts connections and commands.
+// - `stopped`: `close()` was called, or a fatal error such as a failed write has occurred.
 import {
   causeText,
   drive,
@@ -48,40 +62,47 @@ import { TrackerMachine } from './machine.ts';
 import type { GroupMetrics, TrackerHealth } from './reports.ts';
 import type { Effect, Input } from './state.ts';
 
-/** How often the tracker checks that its files exist. It reads the whole journal every hour. */
+/** How often the tracker checks that its key files are intact and its journal has the expected size. */
 const checkIntervalMs = 10_000;
+/** One check in this many, or one per hour, also reads the whole journal to detect corruption. */
 const checksPerScrub = 360;
-/** How long `recordsWaitingMax` may be exceeded. One `drop` writes records for thousands of absent members. */
+/**
+ * How long the journal's backlog may exceed `recordsWaitingMax` before the tracker stops. Short bursts are normal: a
+ * single `drop` command can write records for thousands of absent members.
+ */
 const burstMs = 1_000;
 
-/** The ports of a tracker. */
+/** The interfaces through which a tracker reaches the network, the disk and the rest of its environment. */
 export interface TrackerPorts {
   readonly streams: Streams;
   readonly crypto: TrackerCrypto;
   /**
-   * The tracker's own directory. Without it, the tracker loses its data when it stops, and has a new key after each start.
+   * A directory that only this tracker uses. Without it, the tracker loses its data when it stops, and gets a new key
+   * at each start.
    */
   readonly disk?: Disk | undefined;
   readonly clock?: Clock | undefined;
-  /** The source of secrets. Outside of tests, it must be a cryptographic one (default: `systemRandom`). */
+  /** Generates keys and tokens, so it must be cryptographically secure outside of tests (default: `systemRandom`). */
   readonly random?: Random | undefined;
   readonly logger?: Logger | undefined;
 }
 
 /** The options of a tracker. */
 export interface TrackerOptions extends Pick<OpenOptions, 'onError'> {
-  /** Message of the day, at most 1,000 characters. */
+  /** The message of the day, truncated to 1,000 characters. A message set with the `motd` command takes precedence. */
   readonly motd?: string | undefined;
-  /** Clients with this token are administrators. Without it, only this process is. */
+  /** Clients that present this token become administrators. Without it, only `execute` has administrator rights. */
   readonly adminToken?: string | undefined;
   readonly config?: Partial<TrackerConfig> | undefined;
 }
 
-/** The measurements of a tracker: its health, refused connections, and the members' reports by group. */
+/** A snapshot of a tracker's measurements. */
 export interface TrackerMetrics {
   readonly health: TrackerHealth;
+  /** The number of open connections, the bytes transferred, and counts of what was refused or dropped, by reason. */
   readonly edge: ReturnType<ConnectionEdge['counts']>;
   readonly journalBytes: number;
+  /** The measurements that the members of each group have reported. */
   readonly groups: readonly GroupMetrics[];
 }
 
@@ -94,20 +115,33 @@ export interface TrackerFault {
 /** A tracker that runs in this process. */
 export interface Tracker extends Listenable<TrackerFault>, Closable {
   readonly address: Address;
-  /** The public key with which members check tickets, 32 bytes. */
+  /**
+   * The public key (32 bytes) with which members verify tickets, the tracker's signed proofs of membership. Reading it
+   * throws `TRACKER_STOPPED` if the tracker has not been started.
+   */
   readonly publicKey: Uint8Array;
-  /** Reads the journal, then listens. @throws GrpError TRACKER_JOURNAL_CORRUPT, TRACKER_JOURNAL_NEWER, DISK_IO */
+  /**
+   * Loads the tracker's key and journal from the disk, and then accepts connections. Can be called only once.
+   * @throws GrpError TRACKER_KEY_DAMAGED, TRACKER_JOURNAL_CORRUPT, TRACKER_JOURNAL_NEWER, DISK_IO
+   */
   start(): Promise<void>;
   /**
-   * Ends all connections and stops. Sessions and groups stay on disk. Once it has resolved, the tracker writes nothing more,
-   * even if it was still starting. Only a slow disk can delay this.
+   * Closes all connections and stops the tracker. Sessions and groups stay on disk for the next start. It waits for
+   * writes in progress, so a slow disk can delay it. Once it has resolved, the tracker writes nothing more, even if it
+   * was still starting.
    */
   close(): Promise<void>;
   /** @deprecated Use `close`. */
   stop(): Promise<void>;
+  /** Returns the current measurements. @throws GrpError TRACKER_STOPPED if the tracker has not been started */
   metrics(): TrackerMetrics;
+  /** Lists all groups, including secret ones. */
   groups(): readonly GroupInfo[];
-  /** Executes a command as an administrator: `kick`, `ban`, `policy`, `motd`, … @throws GrpError TRACKER_* */
+  /**
+   * Executes a command such as `kick`, `ban`, `policy` or `motd` as an administrator. Resolves with the response once
+   * the command's changes are on disk. Commands that need a client's session, such as `join`, are refused.
+   * @throws GrpError TRACKER_*
+   */
   execute(command: Command, options?: WaitOptions): Promise<Readonly<Record<string, unknown>>>;
   /** @deprecated Use `on('fault', listener)`. */
   onFault(listener: (fault: TrackerFault) => void): Cancel;
@@ -144,8 +178,8 @@ export function createTracker(ports: TrackerPorts, options: TrackerOptions = {})
   );
 }
 
-/** Commands of this process that wait for their response. */
-const localMax = 256;
+/** The maximum number of `execute` calls that may be waiting for their response. */
+const localCommandsMax = 256;
 
 class TrackerServer implements Tracker {
   readonly #ending = new Ending();
@@ -158,10 +192,13 @@ class TrackerServer implements Tracker {
   readonly #random: Random;
   readonly #logger: Logger;
   readonly #faults: Events<TrackerFault>;
+  /** The `execute` calls that are waiting for their response. */
   readonly #callers = new Set<Caller>();
-  /** Responses to `#callers` that wait for the disk. */
+  /** Responses to `#callers` that are held back until their records are durable. */
   readonly #held = new Set<Extract<Effect, { type: 'answer' }>>();
+  /** The number of the last durable journal record. */
   #durable = 0;
+  /** When a record was last added without taking the journal's backlog above `recordsWaitingMax`. */
   #belowLimitAt = 0;
   #phase: 'new' | 'starting' | 'running' | 'stopped' = 'new';
   #signer: Signer | undefined;
@@ -169,8 +206,9 @@ class TrackerServer implements Tracker {
   #driver: Driver<Input> | undefined;
   #journal: Journal | undefined;
   #cancelCheck = (): void => {};
+  /** The latest check of the files. It may rewrite a key file, so `close()` waits for it. */
   #checking: Promise<void> | undefined;
-  /** The start may create the key files and repair the journal, so `close()` waits for it. */
+  /** Starting may create the key files and repair the journal, so `close()` waits for it. */
   #starting: Promise<void> | undefined;
   readonly #edge: ConnectionEdge;
 
@@ -272,7 +310,7 @@ class TrackerServer implements Tracker {
     const { do: name, ...fields } = given;
     const command = buildCommand('tracker.execute', name, fields);
     const wait = checkOptions('tracker.execute', options, waitChecks);
-    if (this.#callers.size >= localMax) throw trackerError('TRACKER_BUSY', { what: 'commands under way' });
+    if (this.#callers.size >= localCommandsMax) throw trackerError('TRACKER_BUSY', { what: 'commands under way' });
     const timedOut = (timeoutMs: number): Error =>
       trackerError('TRACKER_TIMEOUT', { address: this.address, command: name, timeoutMs });
     const run = (): Promise<Body> =>
@@ -323,6 +361,7 @@ class TrackerServer implements Tracker {
     }
   }
 
+  /** Passes a record to the journal. Stops the tracker if the disk cannot keep up, which bounds the backlog. */
   #persist({ record, key, value }: Extract<Effect, { type: 'persist' }>): void {
     if (this.#journal === undefined) return this.#onDurable(record);
     this.#journal.put(record, key, value);
@@ -334,35 +373,44 @@ class TrackerServer implements Tracker {
     }
   }
 
-  /** The tracker has everything in memory, so it can write a corrupt file again as long as it runs. */
+  /**
+   * Checks the tracker's files periodically. The whole state is in memory, so a running tracker can rewrite a file that
+   * was deleted or corrupted, which would otherwise only be noticed at the next start.
+   */
   #watchFiles(restoreKeys: () => Promise<readonly string[]>, count = 1): void {
     const check = async (): Promise<void> => {
       this.#journal?.check(count % checksPerScrub === 0 ? 'content' : 'size');
       const hint =
         'The file was corrupt, missing, or not the one that the tracker wrote. The tracker has written it again.';
-      // After an error, the next check tries again.
+      // A disk error is ignored here, because the next check tries again.
       for (const file of await restoreKeys().catch(() => [])) {
         this.#logger.log('error', 'tracker.damage', { file, hint });
       }
       if (!this.#isStopped()) this.#watchFiles(restoreKeys, count + 1);
     };
-    this.#cancelCheck = this.#clock.wakeAt(this.#clock.now() + checkIntervalMs, () => void (this.#checking = check()));
+    this.#cancelCheck = this.#clock.wakeAt(this.#clock.now() + checkIntervalMs, () => {
+      this.#checking = check();
+    });
   }
 
+  /**
+   * Stops the tracker after a fatal error. The error goes to the `fault` listeners, or is reported if there are none.
+   */
   #fail(error: Error): void {
     if (this.#phase === 'stopped') return;
     this.#logger.log('error', 'tracker.fault', { message: error.message });
-    this.#halt(error).catch(() => {}); // `closed` has the first error
-    const isHeard = this.#faults.listenerCount > 0;
+    this.#halt(error).catch(() => {}); // `closed` already reports the original error
+    const hasListener = this.#faults.listenerCount > 0;
     this.#faults.emit({ type: 'fault', error });
     this.#faults.close();
-    if (!isHeard) this.#report(faultError('The tracker', error));
+    if (!hasListener) this.#report(faultError('The tracker', error));
   }
 
   #isStopped(): boolean {
     return this.#phase === 'stopped';
   }
 
+  /** Releases all resources. Later calls only wait for the first call to finish. */
   #halt(error?: Error): Promise<void> {
     return this.#ending.end(async () => {
       this.#phase = 'stopped';
@@ -370,7 +418,7 @@ class TrackerServer implements Tracker {
       this.#cancelCheck();
       const disconnected = this.#edge.stop();
       const written = this.#journal?.close();
-      // The last write still confirms its commands.
+      // On a clean shutdown, wait for the last write, so that the commands in it succeed instead of being rejected.
       if (error === undefined && this.#held.size > 0) await Promise.allSettled([written]);
       for (const { reject } of this.#callers) reject(trackerError('TRACKER_STOPPED'));
       this.#callers.clear();

@@ -1,4 +1,17 @@
-// The commands about sessions and nicks, and what happens when a client is silent.
+// Handles the commands that concern sessions and nicks, and the timeout of silent clients. machine.ts dispatches to
+// these functions, most of which are named after their command in PROTOCOL.md.
+//
+// A session is the tracker's record of one client. It outlives connections and restarts of the tracker:
+// - `hello` creates the session in the state `here`. The client then sends a heartbeat (`beat`) every `beatMs`.
+// - After `lostMs` of silence, the session becomes `lost`, and is removed from the views (the numbered member lists) of
+//   its groups.
+// - `resume` attaches the session to a new connection and makes it `here` again. The tracker retransmits the "notices"
+//   (the messages that it sends on its own initiative) that the client has missed, and puts it back into its views.
+// - The session ends after `bye`, after `sessionKeepMs` of silence, when another client reclaims its nick, or when it
+//   is disconnected and the tracker needs room for a new session.
+//
+// A nick belongs to one session at a time. A client can also reserve its nick, which keeps it for the client's key
+// between sessions. Nicks are compared in their "folded" form, which is the same for names that look alike.
 import { sanitizeText, tryParseAddress, type Address, type GrpError, type NodeId } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { fromBase64, isSigned, sameBytes, statement, toBase64 } from '../encoding.ts';
@@ -26,13 +39,14 @@ import {
 } from './state.ts';
 import { memberChanged, removeMember, sendState, sendTickets } from './views.ts';
 
+/** Registers a client and creates its session. The response contains the token that `resume` requires. */
 export function hello(tracker: TrackerState, { connection }: Actor, command: CommandBody<'hello'>): Reply {
   if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
   const { key, proof, address: given, reserve: isAsked = false } = command;
   const name = checkName(command.nick);
   if (typeof name === 'string') throw trackerError('TRACKER_NICK_INVALID', { problem: name });
-  if (!isOwnAddress(given, connection.peer)) throw foreign(given);
-  if (!hasKey(tracker, connection, key, proof, [command.nick, given])) {
+  if (!isOwnAddress(given, connection.peer)) throw foreignAddressError(given);
+  if (!isProofValid(tracker, connection, key, proof, [command.nick, given])) {
     throw trackerError('TRACKER_PROOF_INVALID', { problem: 'hello' });
   }
   const { name: nick, folded } = name;
@@ -47,7 +61,7 @@ export function hello(tracker: TrackerState, { connection }: Actor, command: Com
   addSession(tracker, session);
   connection.session = session;
   session.enforcesModeration = command.enforcesModeration === true;
-  const nickToken = reserve(tracker, session, isAsked);
+  const nickToken = renewOrReserveNick(tracker, session, { isAsked });
   saveSession(tracker, session);
   tracker.counts.hellos++;
   tracker.log('info', 'tracker.hello', { nick, session: id, host: session.host });
@@ -56,6 +70,7 @@ export function hello(tracker: TrackerState, { connection }: Actor, command: Com
   return nickToken === undefined ? answer : { ...answer, nickToken };
 }
 
+/** Attaches an existing session to this connection. The client must have both the session's token and its key. */
 export function resume(tracker: TrackerState, { connection, answer }: Actor, command: CommandBody<'resume'>): Reply {
   if (connection === undefined || connection.session !== undefined) throw trackerError('TRACKER_REGISTERED');
   const session = tracker.sessions.get(command.session);
@@ -63,13 +78,15 @@ export function resume(tracker: TrackerState, { connection, answer }: Actor, com
     throw trackerError('TRACKER_SESSION_UNKNOWN');
   }
   const { id, nick, key } = session;
-  if (!hasKey(tracker, connection, key, command.proof, [id])) {
+  if (!isProofValid(tracker, connection, key, command.proof, [id])) {
     throw trackerError('TRACKER_PROOF_INVALID', { problem: 'resume' });
   }
   const wasLost = session.state === 'lost';
   const hasMoved = session.host !== connection.host;
-  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
-  tracker.causedBy = tracker.record; // the notices that are sent again below may not be synced yet
+  if (session.connection !== undefined) disconnect(tracker, session.connection);
+  // The notices that `catchUp` retransmits may describe changes that are not on disk yet. Hold back everything that
+  // this command sends until all journal records so far are synced.
+  tracker.causedBy = tracker.record;
   connection.session = session;
   session.connection = connection;
   session.heardAt = tracker.now;
@@ -82,23 +99,37 @@ export function resume(tracker: TrackerState, { connection, answer }: Actor, com
   if (wasLost) tracker.counts.back++;
   tracker.log('info', 'tracker.resume', { nick, session: id, wasLost });
   tracker.effects.push({ type: 'registered', connection: connection.number });
+  // Respond here instead of returning the response, so that the client receives it before the missed notices.
   answer(welcome(tracker, connection, session));
   catchUp(tracker, session, connection, command.seen);
   return 'later';
 }
 
-/** Whether the client has signed these texts for this connection. */
-function hasKey({ options }: TrackerState, { nonce }: Connection, key: string, proof: string, said: readonly string[]) {
-  return isSigned(options.crypto, key, statement(helloDomain, [options.signer.publicKey, nonce, ...said]), proof);
+/**
+ * Whether `proof` is the client's signature over `parts`. The signature also covers the tracker's key and this
+ * connection's nonce, so it cannot be replayed on another connection.
+ */
+function isProofValid(
+  { options }: TrackerState,
+  { nonce }: Connection,
+  key: string,
+  proof: string,
+  parts: readonly string[],
+) {
+  return isSigned(options.crypto, key, statement(helloDomain, [options.signer.publicKey, nonce, ...parts]), proof);
 }
 
+/** Builds the response to `hello` or `resume`. Its signature proves to the client that the tracker holds its key. */
 function welcome(tracker: TrackerState, { nonce, peer }: Connection, { id, nick, key }: Session): Body {
   const message = statement(welcomeDomain, [nonce, fromBase64(key) ?? new Uint8Array(0), id]);
   const proof = toBase64(tracker.options.signer.sign(message));
   return { session: id, nick, observed: peer, wallMs: tracker.wallMs, proof };
 }
 
-/** Sends the missed notices again, and adds the session to the groups from which it was removed. */
+/**
+ * Retransmits the notices after number `seen`, and returns the session to the views from which it was removed. If some
+ * of those notices are no longer available, sends a `gap` notice and the full state of each group instead.
+ */
 function catchUp(tracker: TrackerState, session: Session, connection: Connection, seen: number): void {
   const missed = session.notices.after(seen);
   if (missed === 'gap') {
@@ -112,7 +143,8 @@ function catchUp(tracker: TrackerState, session: Session, connection: Connection
   sendTickets(tracker, session);
 }
 
-function replaceConnection(tracker: TrackerState, connection: Connection, reason = 'replaced'): void {
+/** Detaches a connection from its session, sends it a `bye` notice with the reason, and closes it. */
+function disconnect(tracker: TrackerState, connection: Connection, reason = 'replaced'): void {
   const { session } = connection;
   if (session !== undefined) session.connection = undefined;
   connection.session = undefined;
@@ -120,6 +152,10 @@ function replaceConnection(tracker: TrackerState, connection: Connection, reason
   tracker.send(connection);
 }
 
+/**
+ * Handles a heartbeat, which acknowledges the notices up to `seen`. Also renews the session's tickets, the signed
+ * proofs of membership that it shows to other members, if they are due.
+ */
 export function beat(tracker: TrackerState, { session }: MemberActor, { seen }: CommandBody<'beat'>): Reply {
   tracker.counts.beats++;
   session.notices.confirm(seen);
@@ -127,6 +163,7 @@ export function beat(tracker: TrackerState, { session }: MemberActor, { seen }: 
   return { wallMs: tracker.wallMs };
 }
 
+/** Ends the session at the client's request. Responds first and then closes the connection. */
 export function bye(tracker: TrackerState, actor: MemberActor, { reason }: CommandBody<'bye'>): Reply {
   endSession(tracker, actor.session, 'quit', safeReason(reason));
   actor.answer({});
@@ -134,6 +171,7 @@ export function bye(tracker: TrackerState, actor: MemberActor, { reason }: Comma
   return 'later';
 }
 
+/** Sets the member's status message, or clears it if the text is empty. */
 export function away(tracker: TrackerState, { session }: MemberActor, { text = '' }: CommandBody<'away'>): Reply {
   const safe = sanitizeText(text, { lengthMax: textLimits.away }).trim();
   session.away = safe === '' ? undefined : safe;
@@ -142,23 +180,25 @@ export function away(tracker: TrackerState, { session }: MemberActor, { text = '
   return {};
 }
 
+/** Sets the member's reflexive address, which is its address as seen from outside its own network. */
 export function address(tracker: TrackerState, actor: MemberActor, { reflexive }: CommandBody<'address'>): Reply {
   const { session, connection } = actor;
-  if (connection === undefined || !isOwnAddress(reflexive, connection.peer)) throw foreign(reflexive);
+  if (connection === undefined || !isOwnAddress(reflexive, connection.peer)) throw foreignAddressError(reflexive);
   if (session.reflexive === reflexive) return {};
   session.reflexive = reflexive;
-  session.ticketsAt.clear(); // tickets contain the address
+  session.ticketsAt.clear(); // tickets contain the address, so they must be reissued
   saveSession(tracker, session);
   memberChanged(tracker, session, session.groups.values());
   sendTickets(tracker, session);
   return {};
 }
 
-function foreign(given: Address): GrpError {
+function foreignAddressError(given: Address): GrpError {
   const shown = tryParseAddress(given) === undefined ? 'given' : sanitizeText(given, { lengthMax: 64 });
   return trackerError('TRACKER_ADDRESS_FOREIGN', { address: shown });
 }
 
+/** Makes the session an administrator. This is not stored in the journal, so clients repeat it after reconnecting. */
 export function admin(tracker: TrackerState, { session }: MemberActor, { token }: CommandBody<'admin'>): Reply {
   if (tracker.hashOf(token) !== tracker.adminHash) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'admin' });
   session.isAdmin = true;
@@ -174,7 +214,9 @@ export function setMotd(tracker: TrackerState, { isAdmin }: Actor, { text }: Com
 }
 
 /**
- * The session was silent for too long. Removes it from its views, and deletes it if the client does not return in time.
+ * Handles the expiry of a session's timer. Marks the session as lost after `lostMs` of silence, and ends it after
+ * `sessionKeepMs`. Incoming lines only update `heardAt` and don't reset the timer, so it also fires for an active
+ * session, and is then just set again.
  */
 export function onSilence(tracker: TrackerState, session: Session): void {
   const { now, config, deadlines } = tracker;
@@ -192,7 +234,7 @@ export function onSilence(tracker: TrackerState, session: Session): void {
   for (const group of session.groups.values()) {
     removeMember(tracker, group, session, { reason: 'lost', mayReturn: true });
   }
-  if (session.connection !== undefined) replaceConnection(tracker, session.connection);
+  if (session.connection !== undefined) disconnect(tracker, session.connection);
 }
 
 /**
@@ -208,7 +250,8 @@ function endSession(tracker: TrackerState, session: Session, reason: LeaveReason
   saveSession(tracker, session);
   const known = tracker.nicks.get(folded);
   if (known?.session === session) {
-    reserve(tracker, session, false);
+    // Renew the reservation, if there is one, so that `nickKeepMs` is measured from the end of the session.
+    renewOrReserveNick(tracker, session, { isAsked: false });
     known.session = undefined;
     if (known.reserved === undefined) tracker.nicks.delete(folded);
   }
@@ -219,8 +262,10 @@ function endSession(tracker: TrackerState, session: Session, reason: LeaveReason
 }
 
 /**
- * Releases a nick if another session has it and this client has its key or token.
- * @throws GrpError the nick is taken
+ * Makes a nick available to the client that sent `hello`. If another session is using it, the client can reclaim it
+ * with the same key, or with the key or token of the reservation, which ends that session. A client that sets `yields`
+ * does not reclaim the nick from a session that is still connected.
+ * @throws GrpError TRACKER_NICK_OWNED if the nick is reserved for someone else, TRACKER_NICK_TAKEN if it is in use
  */
 function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'hello'>): void {
   const { key, nickToken: token, yields, nick } = command;
@@ -238,14 +283,18 @@ function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'h
   }
   const { connection } = session;
   endSession(tracker, session, 'reclaimed', '');
-  if (connection !== undefined) replaceConnection(tracker, connection, 'reclaimed');
+  if (connection !== undefined) disconnect(tracker, connection, 'reclaimed');
 }
 
 /**
- * Renews the reservation of a session's nick, or reserves it if the client has asked. Only a new reservation returns a
- * token.
+ * Renews the reservation of a session's nick. If there is none, creates one if the client has asked for it and
+ * `nicksMax` allows it. Returns the token of a new reservation, and otherwise undefined.
  */
-function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boolean): string | undefined {
+function renewOrReserveNick(
+  tracker: TrackerState,
+  { folded, key }: Session,
+  { isAsked }: { isAsked: boolean },
+): string | undefined {
   const known = tracker.nicks.get(folded);
   if (known === undefined || (known.reserved === undefined && !isAsked)) return undefined;
   const usedAt = tracker.stamp;
@@ -261,6 +310,10 @@ function reserve(tracker: TrackerState, { folded, key }: Session, isAsked: boole
   return token;
 }
 
+/**
+ * Whether another nick may be reserved. At the limit, first deletes the expired reservations. `nicks` also contains the
+ * nicks that are merely in use, including the one to be reserved.
+ */
 function hasRoomForNick(tracker: TrackerState): boolean {
   const { nicks, config } = tracker;
   if (nicks.size <= config.nicksMax) return true;
@@ -273,17 +326,17 @@ function forgetNick(tracker: TrackerState, folded: string, nick: Nick): void {
   saveNick(tracker, folded, { ...nick, reserved: undefined });
 }
 
-/** Ends the disconnected session that has been silent for longest. False: all sessions are connected. */
+/** Ends the disconnected session that has been silent for longest. Returns false if all sessions are connected. */
 function makeRoom(tracker: TrackerState): boolean {
-  const lost = [...tracker.sessions.values()].filter(({ connection }) => connection === undefined);
-  const [oldest] = lost.toSorted((a, b) => a.heardAt - b.heardAt);
+  const disconnected = [...tracker.sessions.values()].filter(({ connection }) => connection === undefined);
+  const [oldest] = disconnected.toSorted((a, b) => a.heardAt - b.heardAt);
   if (oldest !== undefined) endSession(tracker, oldest, 'lost', '');
   return oldest !== undefined;
 }
 
 const idLetters = 'abcdefghijkmnpqrstuvwxyz23456789';
 
-/** A new session id: twelve random letters (60 bits), never used again. */
+/** Returns a new session id of twelve random characters. With 60 bits, a repeat of an earlier id is very unlikely. */
 function freshId({ options, sessions }: TrackerState): NodeId {
   for (;;) {
     const letters = Array.from({ length: 12 }, () => idLetters.charAt(options.random.nextU32() >>> 27));

@@ -1,3 +1,16 @@
+// Defines the tracker's in-memory state, and the inputs and effects of its state machine (machine.ts). The command
+// handlers are functions in the neighbouring files, which take a `TrackerState` as their first argument. They do no
+// I/O. Instead, they append effects to the state, and server.ts performs those after the step.
+//
+// These terms are used throughout:
+// - A "session" is the tracker's record of one client. It survives reconnects and restarts of the tracker.
+// - A "view" is a numbered list of a group's members. Joins and leaves take effect with the next view (views.ts).
+// - A "notice" is a message that the tracker sends on its own initiative. Like a response, it is one line of JSON.
+// - A "ticket" is a signed proof of membership, which a member shows to its peers (../ticket.ts).
+// - A "folded" nick or group name is the form used for lookups. It is the same for names that look alike (../names.ts).
+//
+// A client should not be told about a change that a crash could still undo. `persist` therefore numbers each journal
+// record, and `send` holds a line back until the records that the current input has written are "durable" (synced).
 import {
   Deadlines,
   defined,
@@ -34,70 +47,81 @@ import {
 import { Responses } from './responses.ts';
 import { flag, listOf, optional, text, whole, type ValueOf } from '../wire/fields.ts';
 
-// What the tracker knows, and what goes into and out of its machine. The rules are functions in the other files: each takes
-// this state first.
-
 export interface TrackerMachineOptions {
   readonly config: TrackerConfig;
   readonly crypto: TrackerCrypto;
   readonly signer: Signer;
   readonly random: Random;
-  /** Converts a time of the machine into wall-clock time. */
+  /** Converts a time of the monotonic clock, such as `now`, to wall-clock time. */
   readonly wallMs: (at: Millis) => number;
-  /** Time of the start. */
+  /** The time at which the tracker starts. */
   readonly now: Millis;
-  /** The values from the journal; empty on the first start. */
+  /** The journal's contents, from which the state is restored. Empty on the first start. */
   readonly entries?: ReadonlyMap<string, unknown> | undefined;
-  /** Clients with this token are administrators. Without it, only this process is. */
+  /** Clients that present this token become administrators. Without it, only local commands have that right. */
   readonly adminToken?: string | undefined;
-  /** The message for all clients. A later command `motd` replaces it. */
+  /** The message of the day. A message set with the `motd` command takes precedence, even after a restart. */
   readonly motd?: string | undefined;
 }
 
-/** The most rate limits that are kept by name. The least recently used one is removed first. */
+/** The maximum number of token buckets that `bucketOf` keeps. Beyond it, the least recently used bucket is dropped. */
 const bucketsMax = 8_192;
 
-/** Everything that the tracker knows, and what it does in this step. */
+/** The tracker's whole state, together with the effects of the current step. */
 export class TrackerState {
   readonly options: TrackerMachineOptions;
   readonly config: TrackerConfig;
+  /** The tracker's public key, in base64url. */
   readonly trackerKey: string;
   /** The time of this step. */
   now: Millis;
   /** The effects of this step, in order. */
   effects: Effect[] = [];
+  /**
+   * The timers, by key:
+   * - `session/ID` checks whether the session has been silent for too long.
+   * - `view/GROUP` issues the group's next view.
+   * - `group/GROUP` deletes the group, which has been empty for too long.
+   * - `run/` saves `runMs` to the journal.
+   */
   readonly deadlines = new Deadlines<string>();
   readonly connections = new Map<number, Connection>();
   readonly sessions = new Map<NodeId, Session>();
-  /** By folded nick. */
+  /** The nicks that are in use or reserved, by folded nick. */
   readonly nicks = new Map<string, Nick>();
-  /** By folded name. */
+  /** The groups, by folded name. */
   readonly groups = new Map<string, Group>();
-  /** By their key in the journal, oldest first. */
+  /** Why former members are no longer in their groups, by journal key, oldest first. */
   readonly departures = new Map<string, Departure>();
   /**
-   * New groups start above this view number, so that they never repeat numbers of an earlier group with the same name.
+   * The highest view number of any deleted group. New groups start above it, so that they don't reuse the view numbers
+   * of an earlier group with the same name.
    */
   viewFloor = 0;
   motd = '';
-  /** How long the tracker has run before this start. */
+  /** The total time that the tracker had run before this start (see `runMs`). */
   ranMs = 0;
   readonly adminHash: string | undefined;
-  /** Notices are numbered from here, so that they cannot be mistaken for notices from before a restart. */
+  /**
+   * Each session's notices are numbered from just above this value. It is derived from the start time, so that numbers
+   * from before a restart are not reused.
+   */
   readonly noticesBefore: number;
-  /** Rate limits by name, sorted by last use. */
+  /** The token buckets of `bucketOf`, least recently used first. */
   readonly #buckets = new Map<string, TokenBucket>();
+  /** Counts of events since the tracker started. */
   readonly counts = {
-    /** Accepted connections, and sessions that started, were resumed, were lost, came back and ended. */
     connections: 0,
     hellos: 0,
     resumes: 0,
+    /** Sessions that timed out. */
     lost: 0,
+    /** Sessions that were resumed after they had timed out. */
     back: 0,
     ended: 0,
     beats: 0,
     views: 0,
-    /** Views on which members agreed without the tracker. */
+    /** Views that the members agreed on without the tracker, and that the tracker then accepted. */
     adopted: 0,
     notices: 0,
     tickets: 0,
@@ -105,18 +129,19 @@ export class TrackerState {
     relayedBytes: 0,
     reports: 0,
   };
-  /** Refused commands, by error code. */
+  /** The number of refused commands, by error code. */
   readonly refused = new Map<string, number>();
 
-  /** The last record, and the last one that is synced. */
+  /** The number of the last journal record. */
   record = 0;
+  /** The number of the last record that has been synced to disk. */
   durable = 0;
   /**
-   * The last journal record that the current input has written. Lines that are sent from now on wait until it is
-   * synced.
+   * The record that must be durable before a line passed to `send` may go out. machine.ts resets it to 0 for each input
+   * and timer, and `persist` advances it.
    */
   causedBy = 0;
-  /** Connections with lines that wait until a record is synced. */
+  /** The connections that have lines in `held`. */
   readonly #holding = new Set<Connection>();
 
   constructor(options: TrackerMachineOptions) {
@@ -125,7 +150,8 @@ export class TrackerState {
     this.config = config;
     this.now = now;
     this.trackerKey = toBase64(signer.publicKey);
-    // This allows a thousand notices per millisecond, and stays below 2^53 for two centuries.
+    // The next start begins with higher numbers as long as a session gets fewer than 1,000 notices per millisecond. The
+    // product stays below 2^53 for another two centuries.
     this.noticesBefore = Math.round(wallMs(now)) * 1_000;
     this.adminHash = adminToken === undefined ? undefined : this.hashOf(adminToken);
   }
@@ -136,8 +162,8 @@ export class TrackerState {
   }
 
   /**
-   * How long the tracker has run with this journal. Empty groups and reserved nicks age by this time, so a wrong wall
-   * clock neither deletes them nor keeps them.
+   * The total time that the tracker has run with this journal, across restarts. Empty groups and reserved nicks expire
+   * by this time, so that a wrong wall clock neither deletes them early nor keeps them for too long.
    */
   get runMs(): number {
     return this.ranMs + Math.round(this.now - this.options.now);
@@ -151,13 +177,13 @@ export class TrackerState {
     this.effects.push({ type: 'log', level, event, fields });
   }
 
-  /** Writes a value under a key, or removes it if it is undefined. */
+  /** Writes a journal record that stores `value` under `key`, or deletes the key if `value` is undefined. */
   persist(key: string, value: unknown): void {
     this.causedBy = ++this.record;
     this.effects.push({ type: 'persist', record: this.record, key, value });
   }
 
-  /** All records up to this one are synced, so lines that have waited for them are sent. */
+  /** Notes that all records up to `record` are durable, and sends the lines that were waiting for them. */
   onDurable(record: number): void {
     this.durable = Math.max(this.durable, record);
     for (const connection of this.#holding) {
@@ -168,8 +194,8 @@ export class TrackerState {
   }
 
   /**
-   * Sends a line after the records on which it depends are synced. Later lines of the connection wait, too, so the order
-   * stays the same. Without a line, closes the connection after the last one was sent.
+   * Sends a line as soon as the record `causedBy` is durable. Later lines for the same connection queue up behind it,
+   * which preserves their order. If `line` is omitted, closes the connection after the earlier lines have been sent.
    */
   send(connection: Connection, line?: string): void {
     if (connection.held.length === 0 && this.causedBy <= this.durable) return this.#emit(connection, line);
@@ -181,14 +207,17 @@ export class TrackerState {
     this.effects.push(line === undefined ? { type: 'close', connection } : { type: 'send', connection, line });
   }
 
-  /** The connection has closed. */
+  /** Removes a connection that has closed, and discards the lines that were held for it. */
   forget(connection: Connection): void {
     connection.held.length = 0;
     this.#holding.delete(connection);
     this.connections.delete(connection.number);
   }
 
-  /** Sends a notice to these sessions. It is repeated after a resume until the client confirms it. */
+  /**
+   * Sends a numbered notice to each session. The session keeps the notice until its client acknowledges it, so that a
+   * client that is disconnected now receives it after `resume`.
+   */
   notify(sessions: Iterable<Session>, on: NoticeName, body: Body): void {
     const notice = JSON.stringify({ on, ...body });
     const viewOf = on === 'view' || on === 'members' ? String(body['group']) : undefined;
@@ -199,6 +228,7 @@ export class TrackerState {
     }
   }
 
+  /** Sends an error in response to the command with the id `re`, or about the whole connection if `re` is undefined. */
   refuse(connection: Connection, re: number | undefined, error: GrpError): void {
     this.countRefusal(error);
     this.send(connection, lineOf(re, { error: toWire(error) }));
@@ -208,7 +238,7 @@ export class TrackerState {
     this.refused.set(code, (this.refused.get(code) ?? 0) + 1);
   }
 
-  /** 256 bits, base64url. */
+  /** Returns 256 random bits in base64url. */
   newSecret(): string {
     return toBase64(randomBytes(this.options.random, 32));
   }
@@ -217,10 +247,10 @@ export class TrackerState {
     return toBase64(this.options.crypto.digest(utf8(secret)));
   }
 
-  /** The rate limit of this name, such as a host. */
+  /** Returns the token bucket for a rate limit that doesn't belong to a session, such as `hello/HOST`. */
   bucketOf(name: string, burst: number): TokenBucket {
     const bucket = this.#buckets.get(name) ?? new TokenBucket(burst);
-    this.#buckets.delete(name); // moves it to the end
+    this.#buckets.delete(name); // reinserting moves the bucket to the end of the map
     this.#buckets.set(name, bucket);
     const [oldest] = this.#buckets.keys();
     if (this.#buckets.size > bucketsMax && oldest !== undefined) this.#buckets.delete(oldest);
@@ -232,11 +262,12 @@ export class TrackerState {
 export interface Connection {
   readonly number: number;
   readonly peer: Address;
-  /** The peer's address without the port; for IPv6, the first 64 bits. */
+  /** The host to which rate limits and bans apply: the peer's IPv4 address, or its IPv6 /64 prefix. */
   readonly host: string;
+  /** The random challenge from the tracker's greeting, which the client must sign in `hello` or `resume`. */
   readonly nonce: Uint8Array;
   session: Session | undefined;
-  /** Lines that wait until a record is synced, in order. Undefined: the connection is closed then. */
+  /** The lines that are waiting for the record `after` to become durable. An undefined `line` closes the connection. */
   readonly held: { readonly after: number; readonly line: string | undefined }[];
 }
 
@@ -247,16 +278,16 @@ export interface Nick {
   reserved: { readonly tokenHash: string; readonly key: string; readonly usedAt: Stamp } | undefined;
 }
 
-/** A reservation ages only while the nick is not in use. */
+/** Whether the nick's reservation has expired. It cannot expire while a session is using the nick. */
 export function isExpired({ config, runMs }: TrackerState, { session, reserved }: Nick): boolean {
   return session === undefined && reserved !== undefined && reserved.usedAt.runMs + config.nickKeepMs < runMs;
 }
 
-/** What the rules of a group know about somebody, with or without a session. */
+/** The identity to which a group's roles, bans and lists apply. Both a `Session` and a `Departure` provide it. */
 export type Person = Pick<Session, 'id' | 'nick' | 'folded' | 'key' | 'host'>;
 
 export const departureFields = {
-  /** The folded name of the group, and the one that is shown. */
+  /** `group` is the group's folded name, and `name` is its name for display. */
   group: text(512, 1),
   name: nameField,
   id: idField,
@@ -265,50 +296,67 @@ export const departureFields = {
   key: text(64),
   host: text(64),
   reason: leftField,
+  /** Who removed the person, or empty. */
   by: text(256),
+  /** The explanation given with the command, or empty. */
   text: text(256),
 };
 
 /**
- * Why somebody's last session is no longer in a group. After an outage, the person returns as a member. After a kick or
- * a ban, the client learns of it. In each case, a later ban finds the key and the host here.
+ * Records why a person is no longer in a group. It outlives the person's session, and has three uses:
+ * - A person who dropped out because of an outage is readmitted as a member, even with a new session.
+ * - A person who was kicked or banned while disconnected is told so on returning.
+ * - A later ban of the nick finds the person's key and host here.
  */
 export type Departure = ValueOf<typeof departureFields>;
 
 type Identity = Pick<Session, 'id' | 'nick' | 'folded' | 'key' | 'tokenHash' | 'address' | 'host'>;
 
-/** One registered client. A session survives lost connections and restarts of the tracker. */
+/** One registered client. sessions.ts describes its life cycle. */
 export class Session {
   readonly id: NodeId;
   readonly nick: string;
   readonly folded: string;
-  /** Base64url. */
+  /** The client's public key, in base64url. */
   readonly key: string;
-  /** Base64url of the SHA-256 of its token. */
+  /** The SHA-256 hash, in base64url, of the token that `resume` requires. */
   readonly tokenHash: string;
+  /** The address at which other members can reach the client, as given in `hello`. */
   readonly address: Address;
+  /** The `host` of its latest connection. */
   host: string;
+  /** Its address as seen from outside its own network, if the client has reported one. */
   reflexive: Address | undefined;
+  /** The member's status message. */
   away: string | undefined;
-  /** `here`: heard recently, connected or not. `lost`: removed from its views, but can still return. */
+  /**
+   * `here` means that the client was heard from recently, even if it has no connection now. `lost` means that it was
+   * taken out of its views, and returns to them if it resumes in time.
+   */
   state: 'here' | 'lost' = 'here';
   connection: Connection | undefined;
+  /** When the last line from the client arrived. */
   heardAt: Millis;
   isAdmin = false;
-  /** Its client drops the messages of members that may not speak. */
+  /** Whether the client itself drops messages from members that may not speak in a moderated group. */
   enforcesModeration = false;
-  /** The number of current views that contain it. */
+  /** The number of current views that contain the session. Its journal record is kept until this is 0. */
   viewCount = 0;
-  /** The groups that it is in or will return to. */
+  /** The groups that the session is in, is joining or will return to, by folded name. */
   readonly groups = new Map<string, Group>();
   readonly notices: NoticeLog;
-  /** Responses to commands that change something, so that a repeated command is executed only once. */
+  /** The responses to commands that change something, so that a retransmitted command is not executed twice. */
   readonly answers = new Responses();
-  /** The ids of such commands that are still running. */
+  /** The ids of such commands that have not been answered yet. */
   readonly pending = new Set<number>();
+  /** The latest measurements that the client has reported for each group, by folded name. */
   readonly reports = new Map<string, GroupReport>();
-  /** When its ticket for each group was issued. In wall-clock time, like the ticket's expiry. */
+  /**
+   * When the session's ticket for each group was issued, by the wall clock. Deleting an entry makes `sendTickets` issue
+   * a new ticket.
+   */
   readonly ticketsAt = new Map<string, number>();
+  /** This field and the next three are the session's rate limits. */
   readonly joins: TokenBucket;
   readonly changes: TokenBucket;
   readonly reads: TokenBucket;
@@ -332,7 +380,7 @@ export class Session {
   }
 }
 
-/** Stores a session by id and nick. Its timeout starts. */
+/** Indexes a session by its id and its nick, and starts its timeout. */
 export function addSession({ sessions, nicks, deadlines, now, config }: TrackerState, session: Session): void {
   const { id, nick, folded } = session;
   sessions.set(id, session);
@@ -345,6 +393,7 @@ export function addSession({ sessions, nicks, deadlines, now, config }: TrackerS
 /** The membership of a session in a group. */
 export interface Membership {
   readonly session: Session;
+  /** The number of the view in which the session joined. */
   readonly since: number;
 }
 
@@ -352,63 +401,77 @@ export interface Group {
   readonly name: string;
   readonly folded: string;
   readonly order: GroupOrder;
+  /** Whether the members establish the total order with the ISIS algorithm instead of a sequencer. */
   readonly isis: boolean;
+  /** The hash of the owner token, with which a client can `claim` the group. */
   readonly ownerHash: string;
-  /** The short key of the client that has created it. Undefined: an administrator has, or a release up to 0.6.0. */
+  /**
+   * The `shortKey` of the client that created the group. Undefined if an administrator created it, or if it was stored
+   * by a release up to 0.6.0.
+   */
   readonly founder?: string | undefined;
   policy: ValueOf<typeof policyFields>;
   topic: string;
-  /** By public key, so that a role belongs to a person, not to a nick. */
+  /** The roles above `member`, by public key, so that a role stays with the person instead of the nick. */
   readonly roles: Map<string, GroupRole>;
   bans: readonly ValueOf<typeof banFields>[];
-  /** By folded nick. */
+  /** The invitations, by folded nick. */
   readonly invited: Map<string, ValueOf<typeof invitationFields>>;
   /** The value of `number` before the first view. */
   readonly firstNumber: number;
   /** The number of the current view. */
   number: number;
-  /** A view number that the tracker may have used and then forgotten. The next view gets a higher one. */
+  /**
+   * A view number that the tracker may have issued before it lost its data. The next view gets a higher number (see
+   * `skipForgottenViews`).
+   */
   forgottenNumber?: number;
   founding?: Founding;
-  /** When the current view began; -Infinity before the first one. */
+  /** When the current view was issued, or -Infinity if none has been issued since the tracker started. */
   viewedAt: Millis;
   /** How many members joined or left with the current view. */
   changes: number;
-  /** The current view; those that joined first come first. */
+  /** The members of the current view, in the order in which they joined. */
   readonly members: Map<NodeId, Membership>;
-  /** The changes for the next view. */
+  /** `joining` and `leaving` collect the changes for the next view. */
   readonly joining: Map<NodeId, Joining>;
   readonly leaving: Map<NodeId, Leaving>;
   readonly metrics: GroupTotals;
   emptySince: Stamp | undefined;
 }
 
-/** What the member knew that has recreated a group. It is not in the journal. */
+/**
+ * Describes a group that the tracker had lost, as it was known to the returning member that recreated it. The other
+ * former members are readmitted on this basis (see `takeExpected` in membership.ts). It is not stored in the journal.
+ */
 interface Founding {
-  /** The short keys of the members that have not returned yet. */
+  /** The `shortKey` of each former member that has not returned yet. */
   readonly expected: string[];
+  /** The number of the last view that the recreating member knew. */
   readonly view: number;
+  /** How often, as far as that member knew, the group's key (its password) had been replaced. */
   readonly keyChanges: number;
+  /** The hash of the key with which the group was recreated. */
   readonly keyHash: string | undefined;
 }
 
-/** When something began to age. */
+/** The time at which a group became empty or a reserved nick was last used. */
 export interface Stamp {
-  /** Decides when it expires: see `TrackerState.runMs`. */
+  /** The value of `TrackerState.runMs` at that time, which determines the expiry. */
   readonly runMs: number;
-  /** For releases that know only the wall clock. */
+  /** The wall-clock time, which is stored for older releases that don't know `runMs`. */
   readonly wallMs: number;
 }
 
-/** The rules of a group, as the journal has them. */
+/** A group's policy, in the form in which the journal stores it. `policyShape` in messages.ts explains the settings. */
 export const policyFields = {
   access: accessField,
-  /** Base64url of a salted SHA-256. */
+  /** The SHA-256 hash of the group's key (its password), salted with the group's name, in base64url. */
   keyHash: optional(text(64)),
   keyChanges: optional(whole()),
   allow: listOf(text(512), 64),
   deny: listOf(text(512), 64),
-  /** The same lists before folding. Releases up to 0.5.0 do not store them. */
+  /** `allow` and `deny` as the user typed them, before folding. Releases up to 0.5.0 do not store them. */
   allowTyped: optional(patternsField),
   denyTyped: optional(patternsField),
   limit: whole(),
@@ -416,22 +479,30 @@ export const policyFields = {
   secret: flag,
 };
 
-/** The host is absent for loopback, because it would ban everybody on this host. */
+/**
+ * A ban. `key` is empty if the tracker didn't know the person. `host` is absent if it is unknown or a loopback address,
+ * because banning that would ban every client on the tracker's own host.
+ */
 export const banFields = { nick: nameField, folded: text(512), key: text(64), host: optional(text(64)) };
 
-/** `byMember`: the inviter, unless that was a moderator. Such an invitation ends when the group is closed. */
+/**
+ * An invitation. `byMember` is the inviter's nick if the inviter was not a moderator. Such an invitation is revoked
+ * when the group's access stops being `open`.
+ */
 export const invitationFields = { nick: text(512), byMember: optional(nameField) };
 
+/** A join that is waiting for the next view. */
 export interface Joining {
   readonly session: Session;
-  /** The member returns with the same session. */
+  /** True if the tracker is putting the session back into the view, without a `join` command. */
   readonly isBack: boolean;
-  /** It returns with the same session or a new one. */
+  /** True if the member was in the group before an outage, either with this session or with an earlier one. */
   readonly isReturn: boolean;
-  /** Called with the result of the join. */
+  /** Called when the view has been issued, or with an error if the session is removed before that. */
   readonly done: ((refusal?: GrpError) => void)[];
 }
 
+/** A removal that is waiting for the next view. The `done` callbacks are called when that view has been issued. */
 export interface Leaving {
   readonly reason: LeaveReason;
   readonly text: string;
@@ -447,10 +518,10 @@ const noTotals = () => ({
   durationMs: 0,
   latency: new LatencyHistogram(),
 });
-/** The sum of the measurements of ended sessions. */
+/** The sum of the final reports of a group's former members (see reports.ts). */
 export type GroupTotals = ReturnType<typeof noTotals>;
 
-/** A group without members. */
+/** Creates a group without members. */
 export function newGroup(
   given: Omit<Group, 'number' | 'viewedAt' | 'changes' | 'members' | 'joining' | 'leaving' | 'metrics'> & {
     readonly number?: number;
@@ -464,7 +535,7 @@ export function sessionsOf({ members }: Group): readonly Session[] {
   return [...members.values()].map(({ session }) => session);
 }
 
-/** The public data of a group. */
+/** Returns the description of a group that is sent to clients. */
 export function groupInfo({ name, order, isis, policy, topic, members }: Group): GroupInfo {
   const { access, moderated, secret, limit, keyChanges } = policy;
   const rules = { access, ...defined({ keyChanges }), moderated, secret, limit };
@@ -472,8 +543,9 @@ export function groupInfo({ name, order, isis, policy, topic, members }: Group):
 }
 
 /**
- * The notices of one session that its client has not confirmed. They are sent again after a `resume`. If there are too
- * many, all are dropped, and the client gets complete views instead.
+ * The notices of one session that its client has not acknowledged, kept for retransmission after a `resume`. If they
+ * exceed the size limit, all are dropped. A client that has missed any of them then gets its groups' full state
+ * instead.
  */
 class NoticeLog {
   readonly #bytesMax: number;
@@ -481,10 +553,10 @@ class NoticeLog {
   #bytes = 0;
   /** The number of the last notice. */
   last: number;
-  /** Notices up to this number were dropped. */
+  /** Notices up to this number cannot be retransmitted, because they were dropped or predate this start. */
   #forgotten: number;
 
-  /** @param before the first notice has the next number. It is different after each start of the tracker. */
+  /** @param before the first notice gets the number `before + 1` (see `TrackerState.noticesBefore`) */
   constructor(bytesMax: number, before: number) {
     this.#bytesMax = bytesMax;
     this.last = before;
@@ -492,8 +564,10 @@ class NoticeLog {
   }
 
   /**
-   * Gives the notice its number. `body` is a JSON object; the line is without its newline.
-   * @param viewOf the name of the group, if the notice is a view
+   * Numbers a notice and keeps it. Returns the line to send, without a newline.
+   * @param body the notice as a serialized JSON object. The number is spliced into this text, so that a notice for many
+   * sessions is serialized only once.
+   * @param viewOf the group's name, if the notice describes a view
    */
   add(body: string, viewOf: string | undefined): string {
     const n = ++this.last;
@@ -507,7 +581,7 @@ class NoticeLog {
     return line;
   }
 
-  /** The client has seen everything up to this one. */
+  /** Discards the notices up to number `seen`, which the client has acknowledged. */
   confirm(seen: number): void {
     for (let [first] = this.#kept; first !== undefined && first.n <= seen; [first] = this.#kept) {
       this.#bytes -= first.line.length;
@@ -515,13 +589,16 @@ class NoticeLog {
     }
   }
 
-  /** The client is out of this group. It must not get the views that still contain it when it returns. */
+  /**
+   * Discards the notices that describe views of a group from which the session was removed. Otherwise, a resuming
+   * client would receive stale views that still list it as a member.
+   */
   dropViews(group: string): void {
     this.#kept = this.#kept.filter(({ viewOf }) => viewOf !== group);
     this.#bytes = this.#kept.reduce((sum, { line }) => sum + line.length, 0);
   }
 
-  /** The notices after `seen`, or `gap` if some of them were dropped. */
+  /** Returns the notices after number `seen`, or `gap` if some are unavailable or `seen` is not from this log. */
   after(seen: number): readonly string[] | 'gap' {
     if (seen > this.last || seen < this.#forgotten) return 'gap';
     return this.#kept.filter(({ n }) => n > seen).map(({ line }) => line);
@@ -529,18 +606,18 @@ class NoticeLog {
 }
 
 /**
- * The result of a handler: the fields of the response, or `later` if it calls `answer` of the actor. It throws an error
- * to refuse.
+ * The result of a command handler: the fields of the response, or `later` if the handler itself calls `Actor.answer`,
+ * now or later. To refuse a command, a handler throws a `GrpError`.
  */
 export type Reply = Body | 'later';
 
 /** The sender of a command. */
 export interface Actor {
-  /** Absent for a command of this process. */
+  /** Undefined for a local command, which comes from `Tracker.execute`. */
   readonly connection: Connection | undefined;
   readonly session: Session | undefined;
   readonly isAdmin: boolean;
-  /** For a handler that has returned `later`. */
+  /** Sends the response. Only a handler that returns `later` needs to call this. */
   readonly answer: (body: Body) => void;
 }
 
@@ -549,7 +626,7 @@ export interface MemberActor extends Actor {
   readonly session: Session;
 }
 
-/** @param re the id of the command that gets the response */
+/** Encodes a line for a client. `re` is the id of the command that the line responds to, if any. */
 export function lineOf(re: number | undefined, body: Body): string {
   return JSON.stringify({ v: protocolVersion, ...(re !== undefined && { re }), ...body });
 }
@@ -560,26 +637,32 @@ export type Input =
   | { readonly type: 'line'; readonly connection: number; readonly decoded: DecodedCommand }
   /** The connection was closed or has failed. */
   | { readonly type: 'closed'; readonly connection: number }
-  /** The connection must be closed, and the client should learn the reason. */
+  /** The connection has exceeded a limit. The machine tells the client why, and closes it. */
   | { readonly type: 'evict'; readonly connection: number; readonly why: EvictReason }
-  /** All records up to this one are synced. */
+  /** All journal records up to `record` have been synced. */
   | { readonly type: 'durable'; readonly record: number }
-  /** A command of this process, as an administrator. */
+  /** A command from `Tracker.execute`, which runs with administrator rights. */
   | { readonly type: 'local'; readonly caller: Caller; readonly command: Command }
   /** Ends all connections. Sessions are kept for the next start. */
   | { readonly type: 'stop' };
 
+/**
+ * Why a connection is evicted: it took too long to finish a line (`line`) or to register (`hello`), sent an oversized
+ * line (`too-long`), or kept sending while it was rate-limited (`flood`). `slow` is unused, because connections.ts
+ * aborts a slow reader without telling it why.
+ */
 export type EvictReason = 'line' | 'hello' | 'slow' | 'too-long' | 'flood';
 
-/** An effect of the machine. The host performs effects in order. */
+/** An effect of the machine. server.ts performs the effects in order. */
 export type Effect =
-  /** One line without its newline. If the client reads too slowly, a droppable line is not sent. */
+  /** Sends a line, given without its newline. A droppable line is discarded if the client reads too slowly. */
   | { readonly type: 'send'; readonly connection: number; readonly line: string; readonly isDroppable?: true }
-  /** Closes the connection after all lines were sent. */
+  /** Closes the connection after all earlier lines have been sent. */
   | { readonly type: 'close'; readonly connection: number }
+  /** The connection now has a session, so its `helloTimeoutMs` no longer applies. */
   | { readonly type: 'registered'; readonly connection: number }
-  /** Writes a value under a key, or removes it. The numbers rise by one. */
+  /** Stores a value in the journal, or deletes the key if the value is undefined. Record numbers are consecutive. */
   | { readonly type: 'persist'; readonly record: number; readonly key: string; readonly value: unknown }
-  /** The caller gets it when the record `after` is synced. */
+  /** Answers a local command as soon as the record `after` is durable. */
   | { readonly type: 'answer'; readonly caller: Caller; readonly answer: Body | GrpError; readonly after: number }
   | { readonly type: 'log'; readonly level: LogLevel; readonly event: string; readonly fields: LogFields };

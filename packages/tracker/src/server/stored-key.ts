@@ -1,14 +1,18 @@
+// Stores the tracker's signing key in its data directory. Clients can pin this key and members verify tickets with it,
+// so it must stay the same across restarts. The secret key is stored as its 32-byte "seed".
 import { GrpError, type Disk } from '@grp/core';
 import { fromBase64, toBase64 } from '../encoding.ts';
 import { trackerError } from '../errors.ts';
 
 const keyFile = 'tracker.key';
-/** Any 32 bytes are a valid key, so only the public key shows that one has changed. */
+/** Any 32 bytes are a valid seed, so the public key is stored too, to detect a corrupt `keyFile`. */
 const publicFile = 'tracker.pub';
 
 /**
- * Reads the tracker's secret key. In a new directory, it syncs the fresh one before that is used.
- * @throws GrpError TRACKER_KEY_DAMAGED
+ * Returns the stored seed. If neither file exists, stores `fresh` durably and returns it. If only the public key is
+ * missing, as after a crash between the two writes, it is derived from the seed again.
+ * @throws GrpError TRACKER_KEY_DAMAGED if the seed is malformed or doesn't match the public key, or if only the public
+ * key exists
  */
 export async function storedSeed(
   disk: Disk,
@@ -19,7 +23,8 @@ export async function storedSeed(
   const read = async (file: string): Promise<string | undefined> =>
     names.includes(file) ? new TextDecoder().decode(await disk.read(file, 0, 64)).trim() : undefined;
   const [secret, known] = [await read(keyFile), await read(publicFile)];
-  const seed = (secret ?? known) === undefined ? fresh : fromBase64(secret ?? '');
+  const isFirstStart = secret === undefined && known === undefined;
+  const seed = isFirstStart ? fresh : fromBase64(secret ?? '');
   if (seed?.length !== 32 || (known !== undefined && known !== toBase64(publicOf(seed)))) {
     throw trackerError('TRACKER_KEY_DAMAGED');
   }
@@ -28,7 +33,9 @@ export async function storedSeed(
   return seed;
 }
 
-/** Writes the files again that no longer have the keys of the running tracker, and returns their names. */
+/**
+ * Rewrites each key file that is missing or differs from the running tracker's key. Returns the names of those files.
+ */
 export async function restoreKeyFiles(disk: Disk, seed: Uint8Array, publicKey: Uint8Array): Promise<readonly string[]> {
   const restored: string[] = [];
   for (const [file, key] of [
@@ -48,6 +55,7 @@ export async function restoreKeyFiles(disk: Disk, seed: Uint8Array, publicKey: U
   return restored;
 }
 
+/** Replaces the file atomically, so that a crash cannot leave a partial key. */
 async function write(disk: Disk, file: string, key: Uint8Array): Promise<void> {
   await disk.write(`${file}.new`, 0, new TextEncoder().encode(`${toBase64(key)}\n`));
   await disk.sync(`${file}.new`);

@@ -1,3 +1,14 @@
+// Issues the views of groups, and tells the members about them. A view is a numbered list of a group's members.
+//
+// Joins and leaves are batched, because every view is sent to every member:
+// - `addMember` and `removeMember` queue a change in `group.joining` or `group.leaving`, and set a timer.
+// - When the timer fires, or when a caller cannot wait for it, `commitViews` turns the queued changes into views.
+// - `install` writes each view to the journal and sends "notices", the tracker's unsolicited messages. Existing members
+//   get a `view` notice with the changes. New members get the full list in `members` notices, and a "ticket", the
+//   signed proof of membership that they show to their peers.
+//
+// The tracker's view numbers are multiples of `viewStride`. The numbers in between are for views that the members agree
+// on while the tracker is unreachable (../succession.ts), which `adoptView` installs afterwards.
 import { below, defined, type NodeId } from '@grp/core';
 import { utf8 } from '@grp/core/wire';
 import { trackerError } from '../errors.ts';
@@ -15,43 +26,46 @@ import {
   type TrackerState,
 } from './state.ts';
 
-// The next view of a group, and what its members are told.
-
-/** Bytes for the content of one notice. */
+/** How many bytes the list in a notice may take. The rest of the line is left for the other fields. */
 const noticeBytesMax = lineBytesMax - 1_024;
 
-/** A client could send any number as `after`. With this limit, 2^53 is never reached. */
+/**
+ * Larger values of `after` are ignored, so that a client cannot push the view numbers to 2^53, where they are inexact.
+ */
 const afterMax = 2 ** 48;
 
 /**
- * An earlier group with this name has used the numbers up to `after`, and this client ignores views with them. Members that
- * return later may know higher ones, also from another restart, so the tracker skips a random number of further views.
+ * Makes the group's next view number higher than `after`, the last view number that a joining client knows. This
+ * matters if the tracker has lost its data, because the client ignores views whose numbers are not new to it. Members
+ * that return later may know still higher numbers, so the tracker skips another 100 to 999 views, chosen at random.
  */
 export function skipForgottenViews({ options }: TrackerState, group: Group, after: number): void {
   if (after <= Math.max(group.number, group.forgottenNumber ?? 0) || after > afterMax) return;
   group.forgottenNumber = after + (100 + below(options.random, 900)) * viewStride;
 }
 
-/** Puts a session into a group with the next view. */
+/** Queues a session to join the group with the next view. */
 export function addMember(tracker: TrackerState, group: Group, joiner: Joining): void {
   const { session, done } = joiner;
   session.groups.set(group.folded, group);
   const earlier = group.joining.get(session.id);
   if (earlier === undefined) group.joining.set(session.id, joiner);
   else earlier.done.push(...done);
-  schedule(tracker, group);
+  scheduleView(tracker, group);
 }
 
 export interface Removal {
   readonly reason: LeaveReason;
+  /** Who removed the member. */
   readonly by?: string;
   readonly text?: string;
+  /** Called when the member is out of the view. */
   readonly done?: () => void;
-  /** The member returns to the group when its session is resumed. */
+  /** If true, the session keeps the group, and returns to its view when it is resumed. */
   readonly mayReturn?: boolean;
 }
 
-/** Takes a session out of a group with the next view. */
+/** Queues a session to leave the group with the next view. If it is still waiting to join, that join fails. */
 export function removeMember(tracker: TrackerState, group: Group, session: Session, removal: Removal): void {
   const { reason, text = '', done = () => {}, mayReturn = false } = removal;
   const { id } = session;
@@ -67,17 +81,18 @@ export function removeMember(tracker: TrackerState, group: Group, session: Sessi
   const earlier = group.leaving.get(id);
   if (earlier === undefined) group.leaving.set(id, { reason, text, done: [done] });
   else earlier.done.push(done);
-  schedule(tracker, group);
+  scheduleView(tracker, group);
 }
 
-function schedule({ deadlines, now, config }: TrackerState, { folded, viewedAt, members, changes }: Group): void {
+/** Sets the timer for the next view, unless it is already set. Larger groups wait longer between views. */
+function scheduleView({ deadlines, now, config }: TrackerState, { folded, viewedAt, members, changes }: Group): void {
   if (deadlines.get(`view/${folded}`) !== undefined) return;
-  // If several members joined with the last view, more of them will follow.
+  // If the last view had several changes, more are likely to follow, so wait longer and batch them.
   const paceMs = (config.viewPaceMs * members.size * (changes > 1 ? 10 : 1)) / 100;
   deadlines.set(`view/${folded}`, Math.max(now + config.viewDelayMs, viewedAt + paceMs));
 }
 
-/** Creates the next views. Each contains as many changes as fit into one notice. */
+/** Turns all queued changes into views. Each view takes as many changes as fit into one notice. */
 export function commitViews(tracker: TrackerState, group: Group): void {
   tracker.deadlines.delete(`view/${group.folded}`);
   while (group.joining.size > 0 || group.leaving.size > 0) commitView(tracker, group);
@@ -85,6 +100,8 @@ export function commitViews(tracker: TrackerState, group: Group): void {
 
 function commitView(tracker: TrackerState, group: Group): void {
   const number = (Math.floor(Math.max(group.number, group.forgottenNumber ?? 0) / viewStride) + 1) * viewStride;
+  // Take the removals first, and always at least one change. The extra 80 and 40 bytes are an allowance for the parts
+  // of each entry that `sizeOf` doesn't see here.
   let room = noticeBytesMax;
   const leaving: (readonly [NodeId, Leaving])[] = [];
   for (const [id, leaver] of group.leaving) {
@@ -103,7 +120,7 @@ function commitView(tracker: TrackerState, group: Group): void {
   install(tracker, group, number, joining, leaving);
 }
 
-/** Uses a view on which members agreed without the tracker. */
+/** Installs a view that the members agreed on without the tracker. The caller must have verified it. */
 export function adoptView(tracker: TrackerState, group: Group, number: number, removed: readonly NodeId[]): void {
   const gone: Leaving = { reason: 'agreed', text: '', done: [] };
   const leavers = removed.map((id) => [id, group.leaving.get(id) ?? gone] as const);
@@ -112,6 +129,10 @@ export function adoptView(tracker: TrackerState, group: Group, number: number, r
   install(tracker, group, number, [], leavers);
 }
 
+/**
+ * Makes a view the current one: updates the members, stores the changes, sends the notices, and then calls the
+ * callbacks of the joins and removals. A joining client therefore has the view before it gets the response to its join.
+ */
 function install(
   tracker: TrackerState,
   group: Group,
@@ -128,9 +149,11 @@ function install(
     session.notices.dropViews(name);
     tracker.persist(memberKey(folded, id), undefined);
     removed.push({ session, leaver });
-    // Deletes an ended session when no view contains it any more.
-    if (--session.viewCount === 0 && !tracker.sessions.has(id)) saveSession(tracker, session);
-    else if (session.state === 'here' && session.groups.has(folded)) saveSession(tracker, session); // it may return
+    // Saving deletes the record of an ended session that is in no view any more. For an active session that still
+    // belongs to the group, it records that the session will return.
+    session.viewCount--;
+    if (session.viewCount === 0 && !tracker.sessions.has(id)) saveSession(tracker, session);
+    else if (session.state === 'here' && session.groups.has(folded)) saveSession(tracker, session);
   }
   const stayed = sessionsOf(group);
   for (const { session, isBack } of joining) {
@@ -144,7 +167,7 @@ function install(
   group.viewedAt = tracker.now;
   group.changes = joining.length + leaving.length;
   tracker.persist(viewKey(folded), { number });
-  noteEmpty(tracker, group);
+  updateEmptySince(tracker, group);
   tracker.counts.views++;
   const came = joining.map(({ session, isBack }) => ({ member: memberOf(group, session, number), back: isBack }));
   const left = removed.map(({ session: { id, nick }, leaver: { reason, text } }) => ({
@@ -160,7 +183,8 @@ function install(
   for (const { done } of joining) for (const call of done) call();
 }
 
-function noteEmpty(tracker: TrackerState, group: Group): void {
+/** Starts the group's expiry timer when it becomes empty, and cancels the timer when it gets a member again. */
+function updateEmptySince(tracker: TrackerState, group: Group): void {
   const isEmpty = group.members.size === 0;
   if (isEmpty === (group.emptySince !== undefined)) return;
   group.emptySince = isEmpty ? tracker.stamp : undefined;
@@ -169,7 +193,7 @@ function noteEmpty(tracker: TrackerState, group: Group): void {
   saveGroup(tracker, group);
 }
 
-/** Informs a group, or all groups of the member, about its new data. */
+/** Tells the members of `groups` about the session's new role, status message or address. */
 export function memberChanged(tracker: TrackerState, session: Session, groups: Iterable<Group>): void {
   for (const group of groups) {
     const since = group.members.get(session.id)?.since;
@@ -183,11 +207,12 @@ export function memberOf(group: Group, session: Session, since: number): Tracker
   return { id, nick, key, address, since, role: group.roles.get(key) ?? 'member', ...defined({ reflexive, away }) };
 }
 
-/** Sends new tickets if they are missing or have passed half of their time, or if the clock was set. */
+/** Sends the session a new ticket for each of its views, unless it has one that is less than half of `ticketMs` old. */
 export function sendTickets(tracker: TrackerState, session: Session): void {
   const { config, wallMs, options, counts } = tracker;
   const { id, nick, key, address, reflexive = '', ticketsAt } = session;
   for (const { name: group, folded, members, roles, number: view } of session.groups.values()) {
+    // The absolute value also renews the ticket if the wall clock has been set back.
     const isFresh = Math.abs(wallMs - (ticketsAt.get(folded) ?? -Infinity)) < config.ticketMs / 2;
     if (isFresh || !members.has(id)) continue;
     ticketsAt.set(folded, wallMs);
@@ -198,7 +223,10 @@ export function sendTickets(tracker: TrackerState, session: Session): void {
   }
 }
 
-/** Sends the whole present state of a group. A newcomer finds the settings in the response to its join. */
+/**
+ * Sends a member the group's full view and a new ticket. A returning member (`isReturn`) also gets the group's
+ * settings, which may have changed while it was away. A new member finds them in the response to its join.
+ */
 export function sendState(tracker: TrackerState, group: Group, session: Session, isReturn: boolean): void {
   if (isReturn) tracker.notify([session], 'policy', { group: group.name, info: groupInfo(group), back: true });
   sendSnapshot(tracker, group, session);
@@ -206,7 +234,7 @@ export function sendState(tracker: TrackerState, group: Group, session: Session,
   sendTickets(tracker, session);
 }
 
-/** Sends the whole view, in as many lines as necessary. */
+/** Sends the full view, split into as many `members` notices as necessary. */
 export function sendSnapshot(tracker: TrackerState, group: Group, session: Session): void {
   const { name, number } = group;
   const parts = pack([...group.members.values()].map((member) => memberOf(group, member.session, member.since)));
@@ -215,7 +243,10 @@ export function sendSnapshot(tracker: TrackerState, group: Group, session: Sessi
   }
 }
 
-/** Splits a list into parts that each fit into one notice. Returns at least one part, which can be empty. */
+/**
+ * Splits a list into parts of up to `bytesMax` bytes of JSON. An item that is larger gets a part of its own. Returns at
+ * least one part, which is empty if the list is.
+ */
 export function pack<Item>(items: readonly Item[], bytesMax = noticeBytesMax): readonly (readonly Item[])[] {
   const parts: Item[][] = [[]];
   let room = bytesMax;

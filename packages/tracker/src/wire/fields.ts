@@ -1,7 +1,14 @@
+// The building blocks for decoding the tracker's protocol, in which every message is one line of JSON.
+//
+// `LineReader` splits a byte stream into lines. The rest of the file is a small schema library that validates untrusted
+// JSON. A `Field` checks one value, and a `Shape` maps the names of an object's properties to their fields. For
+// example, `{ nick: text(32), limit: optional(whole()) }` is a shape. `readShape` checks an object against a shape, and
+// `ValueOf` derives the TypeScript type. messages.ts defines the shapes of the messages, and tickets and journal
+// records use the same library.
 import { isRecord } from '@grp/core';
 import { joined } from '@grp/core/wire';
 
-/** Reads one field of a JSON object. Undefined: the value is invalid. */
+/** Validates one JSON value. `read` returns the value, or undefined if it is invalid. */
 export interface Field<Value> {
   readonly read: (value: unknown) => Value | undefined;
 }
@@ -21,8 +28,9 @@ export type ValueOf<S extends Shape> = {
 } & { readonly [N in OptionalNames<S>]?: ValueIn<S[N]> };
 
 /**
- * Returns the fields of the shape, or the name of the first invalid one. Other fields are ignored, so that later
- * versions can add some.
+ * Returns a copy of `object` with the shape's fields, or `{ wrong }` with the name of the first missing or invalid
+ * field. Unknown fields are ignored, so that later versions can add fields. A shape must not have a field named
+ * `wrong`.
  */
 export function readShape<S extends Shape>(
   shape: S,
@@ -51,17 +59,18 @@ function fieldIf<Value>(isValid: (value: unknown) => boolean): Field<Value> {
   return { read: (value) => (isValid(value) ? (value as Value) : undefined) };
 }
 
-/** A text with at most this many UTF-16 units. It must be sanitised before it is printed. */
+/** A string whose length, in UTF-16 code units, is within the bounds. It must be sanitized before it is printed. */
 export function text(lengthMax: number, lengthMin = 0): Field<string> {
   return fieldIf((value) => typeof value === 'string' && value.length >= lengthMin && value.length <= lengthMax);
 }
 
-/** Exactly this many bytes as base64url. */
+/** A base64url string, without padding, that encodes exactly this many bytes. */
 export function base64(bytes: number): Field<string> {
   const length = Math.ceil((bytes * 4) / 3);
   return fieldIf((value) => typeof value === 'string' && value.length === length && /^[\w-]+$/.test(value));
 }
 
+/** An integer from `min` to `max`, inclusive. */
 export function whole(max: number = Number.MAX_SAFE_INTEGER, min = 0): Field<number> {
   return fieldIf((value) => Number.isSafeInteger(value) && Number(value) >= min && Number(value) <= max);
 }
@@ -97,7 +106,7 @@ export function nested<S extends Shape>(shape: S): Field<ValueOf<S>> {
   };
 }
 
-/** Exactly two values. */
+/** An array of exactly two values. */
 export function pair<One, Other>(one: Field<One>, other: Field<Other>): Field<readonly [One, Other]> {
   return {
     read: (value) => {
@@ -111,12 +120,14 @@ export function pair<One, Other>(one: Field<One>, other: Field<Other>): Field<re
 
 const newline = 10;
 
-/** The result of `LineReader.next`: a line without its newline, an incomplete line, or a line that is too long. */
+/** The result of `LineReader.next`: a line without its newline, or the reason why there is none. */
 export type Line = { readonly bytes: Uint8Array } | 'incomplete' | 'too-long';
 
 /**
- * Splits a byte stream into lines. It stores a copy of an incomplete line, but never more than the longest allowed
- * line. If a line is too long, it stores nothing of it.
+ * Splits a byte stream into lines. Pass each chunk to `push`, and then call `next` until it returns no more lines.
+ *
+ * Once `next` finds a line that is too long, even an incomplete one, the reader discards its buffer and all further
+ * input, and keeps returning `too-long`. A peer therefore cannot fill the memory by never sending a newline.
  */
 export class LineReader {
   readonly #lineBytesMax: number;
@@ -127,7 +138,7 @@ export class LineReader {
     this.#lineBytesMax = lineBytesMax;
   }
 
-  /** The number of stored bytes. */
+  /** The number of buffered bytes that `next` has not returned yet. */
   get heldBytes(): number {
     return this.#bytes.length;
   }

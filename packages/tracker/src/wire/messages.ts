@@ -1,3 +1,16 @@
+// Defines the messages between the tracker and its clients, and decodes them. PROTOCOL.md describes what they do.
+//
+// Each message is one line of JSON, and is one of these:
+//   command   {"v":1,"id":7,"do":"join","group":"tea"}    from a client
+//   response  {"v":1,"re":7,…}                            from the tracker, to the command with the id 7
+//   error     {"v":1,"re":7,"error":{"code":…}}           the same, if the command is refused
+//   notice    {"v":1,"n":12,"on":"view",…}                from the tracker, on its own initiative
+//
+// The fields of each message are declared as a "shape" (fields.ts), which both validates the message and gives it its
+// type. The tracker reads lines with `decodeCommand`, and clients use `decodeReply` and `readResult`.
+//
+// A "session" is the tracker's record of one client, and a "view" is a numbered list of a group's members. Note that
+// `key` means a public key where it describes a client or the tracker, but a password where it describes a group.
 import { parseRecord, type Address, type GrpError, type NodeId, sanitizeText } from '@grp/core';
 import { trackerError, type WireError } from '../errors.ts';
 import type { Body } from '../ports.ts';
@@ -18,21 +31,32 @@ import {
   type ValueOf,
 } from './fields.ts';
 
-/** The `v` of every line. */
+/** The value of the field `v` in every line. */
 export const protocolVersion = 1;
-/** A line without its newline. */
+/** The maximum length of a line, excluding its newline. */
 export const lineBytesMax = 8_192;
 
 /**
- * `fifo`: the messages of one sender arrive in its order. `total`: in addition, all messages have the same order at
- * every member.
+ * The order in which a group delivers messages. With `fifo`, each sender's messages arrive in the order in which it
+ * sent them. With `total`, all members also receive all messages in the same order.
  */
 export type GroupOrder = 'fifo' | 'total';
-/** Who may join: everybody, clients with the key, invited clients, or clients on the list. */
+/**
+ * Who may join a group: everybody (`open`), clients that know its password (`key`), invited clients (`invite`), or
+ * clients on its allow list (`allow`). An invitation also admits a client under `key` and `allow`.
+ */
 export type GroupAccess = 'open' | 'key' | 'invite' | 'allow';
-/** In a moderated group only `voice` and above may speak. */
+/** A member's role in a group, from highest to lowest. In a moderated group, only `voice` and above may speak. */
 export type GroupRole = 'owner' | 'moderator' | 'voice' | 'member';
-/** Why a member left a view: it left the group or the tracker, was silent for too long, or was removed. */
+/**
+ * Why a member is no longer in a group's view:
+ * - `leave`: it left the group.
+ * - `quit`: it ended its session at the tracker.
+ * - `lost`: the tracker did not hear from it for too long.
+ * - `kick`, `ban`: it was kicked or banned. `kick` is also used if the group was deleted, or was full on its return.
+ * - `reclaimed`: another client took over its nick with the same key or the nick's token.
+ * - `agreed`: the other members agreed to remove it, without the tracker.
+ */
 export type LeaveReason = 'leave' | 'quit' | 'lost' | 'kick' | 'ban' | 'reclaimed' | 'agreed';
 
 export const nameField = text(256, 1);
@@ -48,35 +72,44 @@ export const orderField: Field<GroupOrder> = oneOf(['fifo', 'total']);
 export const accessField: Field<GroupAccess> = oneOf(['open', 'key', 'invite', 'allow']);
 export const roleField: Field<GroupRole> = oneOf(['owner', 'moderator', 'voice', 'member']);
 export const leftField: Field<LeaveReason> = oneOf(['leave', 'quit', 'lost', 'kick', 'ban', 'reclaimed', 'agreed']);
-/** An entry of a list: a nick, `key:` and a public key, or `host:` and an address. */
+/** An allow or deny list. Each entry is a nick, `key:` followed by a public key, or `host:` followed by an address. */
 export const patternsField = listOf(text(256, 1), 64);
 
-/** The limits of texts, in UTF-16 units. */
+/** The lengths to which texts are truncated, in UTF-16 code units. The shapes accept longer texts than these. */
 export const textLimits = { topic: 400, reason: 120, away: 80, motd: 1_000 } as const;
 
+/** Makes a message of the day safe to print, keeping its line breaks. */
 export function safeMotd(text: string): string {
   return sanitizeText(text, { lengthMax: textLimits.motd, lines: true });
 }
 
-/** With 96 bits of each public key, the members of the largest channel fit into one line. */
+/** The length of a short key: 96 bits in base64url, so that `namedMembersMax` of them fit into one line. */
 const shortKeyLength = 16;
+/** The maximum number of members that a `join` command can list. */
 export const namedMembersMax = 256;
 
+/** Returns the "short key" that identifies a member in a `join` command: a prefix of its public key. */
 export function shortKey(key: string): string {
   return key.slice(0, shortKeyLength);
 }
 
 export const policyShape = {
   access: optional(accessField),
+  /** The group's password. Setting it also sets `access` to `key`, unless `access` is given too. */
   key: optional(text(128, 1)),
+  /** Who may join if `access` is `allow`. */
   allow: optional(patternsField),
+  /** Who may not join. This does not remove the members of the current view. */
   deny: optional(patternsField),
+  /** The number of members at which the group refuses newcomers. */
   limit: optional(whole(1_000_000, 1)),
+  /** If true, only members with the role `voice` or above may speak. */
   moderated: optional(flag),
+  /** If true, the group is hidden from outsiders. */
   secret: optional(flag),
 };
 
-/** Changes of a policy. Missing fields stay unchanged. */
+/** A change to a group's policy. Omitted fields keep their values. */
 export type PolicyChange = ValueOf<typeof policyShape>;
 
 export const totalsShape = {
@@ -93,7 +126,8 @@ const reportShape = { group: nameField, ...totalsShape };
 export type GroupReport = ValueOf<typeof reportShape>;
 
 /**
- * All commands with their fields. The machine checks nicks and group names, so that the response contains the reason.
+ * The fields of each command. For nicks and group names, only the length is checked here. The command handlers check
+ * the rest, so that their error can say what is wrong with the name.
  */
 export const commandShapes = {
   hello: {
@@ -101,8 +135,10 @@ export const commandShapes = {
     key: publicKeyField,
     proof: signatureField,
     address: addressField,
+    /** The token of the nick's reservation, which lets a client with a different key use the nick. */
     nickToken: optional(secretField),
     reserve: optional(flag),
+    /** If true, the command fails instead of taking the nick over from a client that is still connected. */
     yields: optional(flag),
     enforcesModeration: optional(flag),
   },
@@ -110,6 +146,7 @@ export const commandShapes = {
     session: idField,
     token: secretField,
     proof: signatureField,
+    /** The number `n` of the last notice that the client has received. The same applies to `beat`. */
     seen: numberField,
     enforcesModeration: optional(flag),
   },
@@ -127,16 +164,21 @@ export const commandShapes = {
   join: {
     group: nameField,
     key: optional(text(128)),
+    /** If true, a group that doesn't exist is created with the settings in this command. */
     create: optional(flag),
     order: optional(orderField),
     isis: optional(flag),
     access: optional(accessField),
     limit: policyShape.limit,
+    /** The last view number that the client knows for this group. The tracker continues above it. */
     after: optional(numberField),
     secret: optional(flag),
-    /** True: the client was in the group with an earlier session, and knows of no removal. */
+    /** True if the client was in the group with an earlier session and, as far as it knows, has not been removed. */
     back: optional(flag),
-    /** With `back`, for a tracker that has lost the group: the short keys of the last view, and the last `keyChanges`. */
+    /**
+     * `members` and `keyChanges` accompany `back`, in case the tracker has lost the group. They are the short keys of
+     * the members that the client last knew, and the last value of `GroupInfo.keyChanges`.
+     */
     members: optional(listOf(text(shortKeyLength), namedMembersMax)),
     keyChanges: optional(numberField),
   },
@@ -181,22 +223,25 @@ export const memberShape = {
   nick: nameField,
   key: publicKeyField,
   address: addressField,
+  /** The member's address as seen from outside its own network, if it has reported one. */
   reflexive: optional(addressField),
+  /** The number of the view in which the member joined. */
   since: numberField,
   role: roleField,
+  /** The member's status message. */
   away: optional(text(256)),
 };
 
-/** The data of a member for the others of its group. */
+/** A member of a group, as the other members see it. */
 export type TrackerMember = ValueOf<typeof memberShape>;
 
 export const groupInfoShape = {
   group: nameField,
   order: orderField,
-  /** True: the members agree on the total order with ISIS. Otherwise, a sequencer may order the messages. */
+  /** If true, the members establish the total order with the ISIS algorithm. Otherwise, they may use a sequencer. */
   isis: optional(flag),
   access: accessField,
-  /** How often the key was replaced since the group was created. Absent: never. */
+  /** How often the group's password has been replaced. Absent if it never has. */
   keyChanges: optional(numberField),
   moderated: flag,
   secret: flag,
@@ -205,12 +250,15 @@ export const groupInfoShape = {
   topic: text(1_000),
 };
 
-/** The public data of a group. */
+/** A group's name, settings, topic and number of members. */
 export type GroupInfo = ValueOf<typeof groupInfoShape>;
 
 export const leaverShape = { id: idField, nick: nameField, reason: leftField, text: optional(text(256)) };
 
-/** All notices with their fields. Notices that are sent again after a `resume` have a number `n`. */
+/**
+ * The fields of each notice. All notices except `greeting`, `relay` and `bye` also carry a sequence number `n`, and are
+ * retransmitted after a `resume` if the client has missed them.
+ */
 export const noticeShapes = {
   greeting: {
     nonce: secretField,
@@ -260,14 +308,21 @@ const listedShape = {
   idleMs: optional(whole()),
 };
 
-/** A member in a list. Only members of the group get key and address. */
+/** An entry in the response to `members`. Outsiders don't get the member's key, addresses or idle time. */
 export type ListedMember = ValueOf<typeof listedShape>;
 
-/** Clients refuse a response with a longer list, or with a longer entry in it. */
+/**
+ * The limits on the lists of texts in a response: the number of entries, and the length of each entry. Clients reject a
+ * response that exceeds them.
+ */
 export const shownLimits = { count: 64, length: 256 } as const;
 const textsField = optional(listOf(text(shownLimits.length), shownLimits.count));
 const anything: Field<unknown> = { read: (value) => value };
 
+/**
+ * The fields that the responses to `hello` and `resume` share. `observed` is the client's address as the tracker sees
+ * it.
+ */
 const welcomeShape = { session: idField, nick: nameField, observed: addressField, wallMs: whole(), proof: base64(64) };
 
 /** The fields of the tracker's responses, by command. Other fields are ignored. */
@@ -300,11 +355,11 @@ const resultShapes = {
     deny: textsField,
     bans: textsField,
     invited: textsField,
-    /** Members that are out of the view because of an outage, and may return. */
+    /** The members that are out of the view because of an outage, and may return. */
     absent: textsField,
-    /** Allowed nicks that anybody can take while their people are away. */
+    /** The nicks on the allow list that are not reserved, so that anybody can take them while they are not in use. */
     unreserved: textsField,
-    /** The lists continue: pass this as `after`. */
+    /** Present if the lists have more entries. Pass it as `after` to get the next page. */
     next: optional(numberField),
   },
   topic: { topic: text(1_000) },
@@ -317,18 +372,18 @@ const resultShapes = {
 /** The response to a command. */
 export type ResultOf<Name extends CommandName> = ValueOf<(typeof resultShapes)[Name]>;
 
-/** Reads the response to a command; undefined if it is invalid. */
+/** Validates the response to a command. Returns undefined if it is invalid. */
 export function readResult<Name extends CommandName>(name: Name, body: Body): ResultOf<Name> | undefined {
   const result = readShape(resultShapes[name] as Shape, body);
   return isWrong(result) ? undefined : (result as ResultOf<Name>);
 }
 
-/** A decoded line of a client: a command with its request id, or why it is refused. */
+/** A decoded line from a client: a command with its request id, or the error with which to refuse it. */
 export type DecodedCommand =
   | { readonly id: number; readonly command: Command }
   | { readonly id: number | undefined; readonly refusal: GrpError };
 
-/** Decodes one line of a client. Never throws; invalid bytes give an error. */
+/** Decodes one line from a client. An invalid line yields a `refusal` instead of an exception. */
 export function decodeCommand(bytes: Uint8Array): DecodedCommand {
   const object = parseRecord(bytes);
   if (object === undefined) return { id: undefined, refusal: trackerError('TRACKER_LINE_INVALID') };
@@ -347,7 +402,10 @@ export function decodeCommand(bytes: Uint8Array): DecodedCommand {
   return { id, command: { do: name, ...body } as Command };
 }
 
-/** A decoded line of a tracker: a response, a notice, or a line to drop and count. */
+/**
+ * A decoded line from the tracker. An `error` without `re` concerns the whole connection. `malformed` includes notices
+ * that this version doesn't know, which the client ignores.
+ */
 export type DecodedReply =
   | { readonly type: 'answer'; readonly re: number; readonly body: Readonly<Record<string, unknown>> }
   | { readonly type: 'error'; readonly re: number | undefined; readonly error: WireError }
@@ -362,7 +420,7 @@ const errorField = nested({
   retryAfterMs: optional(whole(86_400_000)),
 });
 
-/** Decodes one line of a tracker. Never throws. */
+/** Decodes one line from the tracker. An invalid line yields `malformed` instead of an exception. */
 export function decodeReply(bytes: Uint8Array): DecodedReply {
   const object = parseRecord(bytes);
   if (object === undefined) return { type: 'malformed' };
