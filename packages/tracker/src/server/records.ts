@@ -169,8 +169,8 @@ export function saveDeparture(
   // Departures are ordered by age. Delete any earlier record first, so that the new one comes last, both in memory and
   // in the journal.
   forgetDeparture(tracker, recordKey);
-  // An automated client may use a new key for each connection. When it leaves, drop the nick's earlier dispensable
-  // departures from this group, because a ban needs only the latest one.
+  // An automated client may use a new key for each connection. When it leaves, drop the nick's earlier departures
+  // from this group (see `isDispensable`), because a ban needs only the latest one.
   for (const old of hasLeft(departure) ? departures.values() : []) {
     if (old.folded === folded && old.group === group.folded && isDispensable(tracker, old)) {
       forgetDeparture(tracker, departureKey(old.group, old));
@@ -190,7 +190,7 @@ function hasLeft({ reason }: Departure): boolean {
 
 /**
  * Whether the person left voluntarily and holds no role. The departure of a role holder is still needed: roles belong
- * to keys, but the `role` command names a nick, so it takes this record to find the key and revoke the role.
+ * to keys, but the `role` command names a nick, so revoking the role requires this record to find the key.
  */
 function isDispensable({ groups }: TrackerState, departure: Departure): boolean {
   return hasLeft(departure) && groups.get(departure.group)?.roles.has(departure.key) !== true;

@@ -104,7 +104,7 @@ function addToTotals(totals: GroupTotals, { latency, ...given }: GroupReport): v
 
 /**
  * Handles the `metrics` command, which returns one page of group metrics. The first page also contains the tracker's
- * health, so the groups may fill only part of the line.
+ * health, so the page size leaves room for it within the maximum line length.
  */
 export function metrics(tracker: TrackerState, { isAdmin }: Actor, { after }: CommandBody<'metrics'>): Reply {
   if (!isAdmin) throw trackerError('TRACKER_ADMIN_ONLY', { command: 'metrics' });

@@ -64,7 +64,7 @@ import type { Effect, Input } from './state.ts';
 
 /** How often the tracker checks that its key files are intact and its journal has the expected size. */
 const checkIntervalMs = 10_000;
-/** One check in this many, or one per hour, also reads the whole journal to detect corruption. */
+/** Every 360th check (once per hour) also reads the whole journal to detect corruption. */
 const checksPerScrub = 360;
 /**
  * How long the journal's backlog may exceed `recordsWaitingMax` before the tracker stops. Short bursts are normal: a
@@ -394,7 +394,8 @@ class TrackerServer implements Tracker {
   }
 
   /**
-   * Stops the tracker after a fatal error. The error goes to the `fault` listeners, or is reported if there are none.
+   * Stops the tracker after a fatal error. The error goes to the `fault` listeners. If there are none, it goes to
+   * `onError`, or else becomes a process warning.
    */
   #fail(error: Error): void {
     if (this.#phase === 'stopped') return;

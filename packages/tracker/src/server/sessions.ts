@@ -119,7 +119,7 @@ function isProofValid(
   return isSigned(options.crypto, key, statement(helloDomain, [options.signer.publicKey, nonce, ...parts]), proof);
 }
 
-/** Builds the response to `hello` or `resume`. Its signature proves to the client that the tracker holds its key. */
+/** Builds the response to `hello` or `resume`. The signature proves that the tracker owns the key in its greeting. */
 function welcome(tracker: TrackerState, { nonce, peer }: Connection, { id, nick, key }: Session): Body {
   const message = statement(welcomeDomain, [nonce, fromBase64(key) ?? new Uint8Array(0), id]);
   const proof = toBase64(tracker.options.signer.sign(message));
@@ -262,9 +262,9 @@ function endSession(tracker: TrackerState, session: Session, reason: LeaveReason
 }
 
 /**
- * Makes a nick available to the client that sent `hello`. If another session is using it, the client can reclaim it
- * with the same key, or with the key or token of the reservation, which ends that session. A client that sets `yields`
- * does not reclaim the nick from a session that is still connected.
+ * Makes a nick available to the client that sent `hello`, and ends the session that is using it, if there is one. A
+ * reserved nick requires the reservation's key or token. An unreserved nick that is in use requires the key of the
+ * session that uses it. A client that sets `yields` does not reclaim the nick from a session that is still connected.
  * @throws GrpError TRACKER_NICK_OWNED if the nick is reserved for someone else, TRACKER_NICK_TAKEN if it is in use
  */
 function freeNick(tracker: TrackerState, folded: string, command: CommandBody<'hello'>): void {

@@ -228,7 +228,10 @@ export class TrackerState {
     }
   }
 
-  /** Sends an error in response to the command with the id `re`, or about the whole connection if `re` is undefined. */
+  /**
+   * Sends an error in response to the command with the id `re`. `re` is undefined if the error concerns the connection,
+   * or a line that has no readable id.
+   */
   refuse(connection: Connection, re: number | undefined, error: GrpError): void {
     this.countRefusal(error);
     this.send(connection, lineOf(re, { error: toWire(error) }));
@@ -340,7 +343,7 @@ export class Session {
   isAdmin = false;
   /** Whether the client itself drops messages from members that may not speak in a moderated group. */
   enforcesModeration = false;
-  /** The number of current views that contain the session. Its journal record is kept until this is 0. */
+  /** The number of current views that contain the session. An ended session stays in the journal until this is 0. */
   viewCount = 0;
   /** The groups that the session is in, is joining or will return to, by folded name. */
   readonly groups = new Map<string, Group>();
@@ -647,9 +650,12 @@ export type Input =
   | { readonly type: 'stop' };
 
 /**
- * Why a connection is evicted: it took too long to finish a line (`line`) or to register (`hello`), sent an oversized
- * line (`too-long`), or kept sending while it was rate-limited (`flood`). `slow` is unused, because connections.ts
- * aborts a slow reader without telling it why.
+ * Why a connection is evicted:
+ * - `line`: it took too long to finish a line.
+ * - `hello`: it took too long to register, or was the oldest of more than `strangersMax` unregistered connections.
+ * - `too-long`: it sent an oversized line.
+ * - `flood`: it kept sending while it was rate-limited.
+ * - `slow` is unused, because connections.ts aborts a slow reader without telling it why.
  */
 export type EvictReason = 'line' | 'hello' | 'slow' | 'too-long' | 'flood';
 

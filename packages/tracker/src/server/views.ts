@@ -30,7 +30,8 @@ import {
 const noticeBytesMax = lineBytesMax - 1_024;
 
 /**
- * Larger values of `after` are ignored, so that a client cannot push the view numbers to 2^53, where they are inexact.
+ * The highest view number that `skipForgottenViews` accepts from a client. It keeps a client from pushing the view
+ * numbers to 2^53, beyond which they are inexact.
  */
 const afterMax = 2 ** 48;
 
@@ -100,8 +101,8 @@ export function commitViews(tracker: TrackerState, group: Group): void {
 
 function commitView(tracker: TrackerState, group: Group): void {
   const number = (Math.floor(Math.max(group.number, group.forgottenNumber ?? 0) / viewStride) + 1) * viewStride;
-  // Take the removals first, and always at least one change. The extra 80 and 40 bytes are an allowance for the parts
-  // of each entry that `sizeOf` doesn't see here.
+  // Take the removals first, and always at least one change. The extra 80 and 40 bytes allow for the fields that
+  // `install` adds to each entry of the notice, such as a leaver's `id` and a joiner's `back`.
   let room = noticeBytesMax;
   const leaving: (readonly [NodeId, Leaving])[] = [];
   for (const [id, leaver] of group.leaving) {
@@ -207,7 +208,10 @@ export function memberOf(group: Group, session: Session, since: number): Tracker
   return { id, nick, key, address, since, role: group.roles.get(key) ?? 'member', ...defined({ reflexive, away }) };
 }
 
-/** Sends the session a new ticket for each of its views, unless it has one that is less than half of `ticketMs` old. */
+/**
+ * Sends the session a new ticket for each group whose view contains it, unless its current ticket for that group is
+ * less than half of `ticketMs` old.
+ */
 export function sendTickets(tracker: TrackerState, session: Session): void {
   const { config, wallMs, options, counts } = tracker;
   const { id, nick, key, address, reflexive = '', ticketsAt } = session;

@@ -146,7 +146,7 @@ export const commandShapes = {
     session: idField,
     token: secretField,
     proof: signatureField,
-    /** The number `n` of the last notice that the client has received. The same applies to `beat`. */
+    /** The number `n` of the last notice that the client has received. It has the same meaning in `beat`. */
     seen: numberField,
     enforcesModeration: optional(flag),
   },
@@ -403,8 +403,8 @@ export function decodeCommand(bytes: Uint8Array): DecodedCommand {
 }
 
 /**
- * A decoded line from the tracker. An `error` without `re` concerns the whole connection. `malformed` includes notices
- * that this version doesn't know, which the client ignores.
+ * A decoded line from the tracker. An `error` without `re` concerns the connection, or a line that had no readable id.
+ * `malformed` includes notices that this version doesn't know, which the client ignores.
  */
 export type DecodedReply =
   | { readonly type: 'answer'; readonly re: number; readonly body: Readonly<Record<string, unknown>> }
