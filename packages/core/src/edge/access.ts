@@ -1,18 +1,30 @@
-// Who may use a port for clients: the format of token files, and what a server needs from the listener of its node.
+// Access control for the ports on which a node serves clients.
+//
+// Clients authenticate with tokens. A token is a shared secret with a "right", which says how much its holder may do.
+// This file has three parts:
+// - `parseTokens` reads and validates the token file of a node.
+// - `TokenFile` reads the same format for a client, which needs only one token.
+// - `ClientListener` and the other interfaces describe how a protocol server, such as the HTTP API, gets its
+//   connections and checks tokens. `@grp/host` implements the listener.
 import type { HostPort } from '../address.ts';
 import type { Cancel } from '../ports.ts';
 import { decodeText } from '../text.ts';
 
-/** The rights of tokens. Each includes those before it. */
+/** The rights that a token can have, from weakest to strongest. Each includes the rights before it. */
 export const tokenRights = ['metrics', 'read', 'all'] as const;
 
-/** `metrics`: only metrics and status. `read`: also data, but no backups, secrets or private messages. `all`: everything. */
+/**
+ * What the holder of a token may do:
+ * - `metrics`: read metrics and status.
+ * - `read`: also read data, except for backups, secrets and private messages.
+ * - `all`: everything.
+ */
 export type TokenRight = (typeof tokenRights)[number];
 
 /** One line of a token file. */
 export interface Token {
   readonly secret: string;
-  /** For the log. Default: `line-N`. */
+  /** Identifies the token in the log. The default is `line-N`, where N is its line number in the file. */
   readonly name: string;
   readonly right: TokenRight;
 }
@@ -25,8 +37,10 @@ export function includesRight(held: TokenRight, needed: TokenRight): boolean {
 const tokensMax = 100;
 
 /**
- * Reads a token file. Each line is `TOKEN [name=NAME] [right=RIGHT] [# COMMENT]`, empty, or a comment that starts with `#`.
- * @param invalid makes the error for a problem, whose text never contains a part of the file
+ * Parses a token file. Each line is `TOKEN [name=NAME] [right=RIGHT] [# COMMENT]`, an empty line, or a comment that
+ * starts with `#`. A token without `right=` has all rights. Throws if a line is invalid, or if the file has no token or
+ * more than 100.
+ * @param invalid creates the error to throw. The `problem` never quotes the file, so it cannot leak a token.
  */
 export function parseTokens(text: string, invalid: (problem: string) => Error): readonly [Token, ...Token[]] {
   const tokens: Token[] = [];
@@ -48,7 +62,11 @@ export function parseTokens(text: string, invalid: (problem: string) => Error): 
   return [first, ...others];
 }
 
-/** As `echo "$TOKEN name=ci"` writes them if the variable is empty. In `name=a name=b`, the first word is a token. */
+/**
+ * Whether a line has only attributes and no token, which is what `echo "$TOKEN name=ci"` writes if the variable is
+ * empty. Otherwise, a guessable word such as `name=deploy-pipeline` would become the secret. A real token may start
+ * with `name=` too, so in `name=a name=b`, where the key repeats, the first word is taken as the token.
+ */
 function areAttributes(words: readonly string[]): boolean {
   const keys = words.map((word) => /^(name|right)=/.exec(word)?.[1]);
   return keys[0] !== undefined && !keys.includes(keys[0], 1);
@@ -66,9 +84,9 @@ interface TokenLine {
   readonly comment: readonly string[];
 }
 
-/** The lines that are neither empty nor comments. */
+/** Splits the lines of a token file into words, skipping empty lines and comment lines. */
 function tokenLines(text: string): readonly TokenLine[] {
-  // The only word of a file is its token, also if it starts with `#`.
+  // If the whole file is a single word, that word is the token, even if it starts with `#`.
   const hasComments = /\s/.test(text.trim());
   return text.split('\n').flatMap((line, index) => {
     const [secret = '', ...words] = line.trim().split(/\s+/);
@@ -92,27 +110,33 @@ function isRight(text: string): text is TokenRight {
   return (tokenRights as readonly string[]).includes(text);
 }
 
-// Not imported, so that a browser can load this file.
+// `node:fs` is loaded on demand instead of imported, so that a browser can load this file.
 const fs = () => globalThis.process.getBuiltinModule('node:fs');
 
-/** The token of a client, which is the first one of its file. The node decides whether it is valid. */
+/** Holds the token that a client sends, which is the first one in its file. Validating it is left to the node. */
 export class TokenFile {
   readonly #file: string;
   token: string;
 
-  /** @param text its content, if the caller has read it @throws Error if the file cannot be read */
+  /**
+   * @param text the content of the file, if the caller has already read it
+   * @throws Error if the file cannot be read
+   */
   constructor(file: string, text = readText(file)) {
     this.#file = file;
     this.token = firstToken(text);
   }
 
-  /** Reads the file again after a node has refused a token. True: it now has another one, so ask again. */
+  /**
+   * Reads the file again after a node has refused the token `refused`, in case the token was rotated. Returns true if
+   * `token` now differs from the refused one, so that the request is worth retrying.
+   */
   renew(refused: string | undefined): boolean {
     try {
-      // A pipe gives its content only once, and would block.
+      // Only a regular file is read again. A pipe delivers its content once, and a second read would block.
       if (fs().statSync(this.#file).isFile()) this.token = firstToken(readText(this.#file)) || this.token;
     } catch {
-      // The caller reports the refusal.
+      // Keep the old token. If that is the refused one, the caller reports the refusal.
     }
     return this.token !== refused;
   }
@@ -126,55 +150,66 @@ function firstToken(text: string): string {
   return tokenLines(text)[0]?.secret ?? '';
 }
 
-/** Why a token is not enough. `right`: it is valid, but its right is too small. */
+/** Why a token check failed. `right` means that the token is valid, but its right is too weak for the request. */
 export type TokenRefusal = 'no-token' | 'wrong-token' | 'right';
 
 /**
- * Why a client is refused. `network`: its address is not allowed. `tls`: the handshake failed. `certificate`: its
- * certificate is missing or not trusted. `denied`: its password, session or S3 key is not valid, or does not allow the
- * request.
+ * Why a client is refused. In addition to the failures of the token check, the reasons are:
+ * - `network`: its address is not in an allowed network.
+ * - `tls`: the TLS handshake failed.
+ * - `certificate`: its certificate is missing or not trusted.
+ * - `denied`: its password, session or S3 key is invalid, or does not allow the request.
  */
 export type RefusalReason = TokenRefusal | 'network' | 'tls' | 'certificate' | 'denied';
 
-/** The current tokens of a node. */
+/** Checks the tokens that clients send against the current tokens of a node, which can change while it runs. */
 export interface TokenCheck {
-  /** False: the node has no token, so every client has all rights. */
+  /** False if the node has no tokens. Every client then has all rights. */
   readonly isNeeded: boolean;
-  /** Undefined: a client that sends this token may do what needs this right. */
+  /** Returns why the token `sent` does not grant `right`, or undefined if the client is allowed. */
   refusalOf(sent: string | undefined, right: TokenRight): TokenRefusal | undefined;
-  /** Undefined: it is not a token of the node. */
+  /** Returns the name of a token, or undefined if it is not one of the node's tokens. */
   nameOf(sent: string | undefined): string | undefined;
-  /** Calls the listener when a token was removed or has lost a right, so that it ends what was opened with it. */
+  /**
+   * Calls `listener` when a token is removed or loses a right, so that the server can end the requests and streams that
+   * the token no longer allows.
+   */
   onWithdrawn(listener: () => void): Cancel;
 }
 
-/** What serves the connections of one port. */
+/** The protocol server that handles the connections of one port. */
 export interface ClientService<Socket> {
-  /** Gets each connection that has passed the network check and the TLS handshake. */
+  /** Called with each connection that has passed the network check and, if TLS is used, the handshake. */
   readonly accept: (socket: Socket) => void;
   /** Protocols for ALPN, the preferred one first. */
   readonly protocols?: readonly string[] | undefined;
-  /** Further connections are closed (default: no limit of its own). */
+  /** Connections beyond this number are closed. By default, the service sets no limit. */
   readonly connectionsMax?: number | undefined;
 }
 
 /** A port that accepts clients. */
 export interface ClientPort {
   readonly port: number;
-  /** Accepts no more connections. Resolves when the open ones have ended. */
+  /** Stops accepting connections. Resolves when the open connections have ended. */
   close(): Promise<void>;
   /** Ends all connections. */
   abort(): void;
 }
 
-/** The listener of a node, for one of its ports. It checks networks and client certificates, and does TLS. */
+/** Accepts clients on one of a node's ports. It handles TLS, and checks each client's address and certificate. */
 export interface ClientListener<Socket> {
   /** Whether connections use TLS. */
   readonly isSecure: boolean;
-  /** The server checks tokens itself, because each protocol sends them in its own way. */
+  /** The protocol server must check tokens itself, because each protocol sends them in its own way. */
   readonly tokens: TokenCheck;
-  /** Listens on all addresses of the host's name. Port 0 takes a free one. Rejects with the error of the system. */
+  /**
+   * Listens on every address that the host name resolves to. Port 0 picks a free port. Rejects with the operating
+   * system's error if it cannot listen.
+   */
   listen(at: HostPort, service: ClientService<Socket>): Promise<ClientPort>;
-  /** Counts and logs a refusal. @param detail must contain no secret */
+  /**
+   * Counts and logs a refused client.
+   * @param detail goes to the log, so it must not contain a secret
+   */
   refused(address: string | undefined, reason: RefusalReason, detail?: string): void;
 }

@@ -1,12 +1,18 @@
-// What every public call of a client passes through: its errors name the caller, tracing tools can see it, a
-// loop of it lets the event loop run, and `close` waits for it.
+// Wrappers for the public calls of grp's clients, such as `kv.get`. They take care of four things:
+// - Useful stack traces. An error is often created in a socket or timer callback, so its stack says nothing about the
+//   application. `namingCaller` appends the functions that await the call.
+// - Fairness. `namingCaller` also keeps a loop of calls that settle immediately from starving the event loop.
+// - Tracing. `traced` does the same as `namingCaller`, and publishes the call on a diagnostics channel.
+// - Graceful shutdown. `RunningCalls` counts the calls in flight, so that `close` can wait for them.
+//
+// See docs/adr/0036-one-edge-for-all-calls.md.
 import { withResolvers, type Resolvers } from '../compat.ts';
 import { GrpError } from '../errors.ts';
 import type { Clock, Millis } from '../ports.ts';
 import { nodeProcess } from './context.ts';
 import { settlesWithin } from './handle.ts';
 
-/** The message on the tracing channel. It has no arguments and no result, because they can be secret. */
+/** The message on the tracing channel. It omits the call's arguments and result, because they may contain secrets. */
 interface CallMessage {
   readonly name: string;
   error?: Error;
@@ -16,16 +22,20 @@ const channels = nodeProcess
   ?.getBuiltinModule?.('node:diagnostics_channel')
   .tracingChannel<unknown, CallMessage>('grp.call');
 
-/** Numbers the calls in the order of their start. */
+/** How many calls have started. Each call takes the next number, so a lower number means an earlier start. */
 let callCount = 0;
-/** Like the event loop, these limits belong to the whole thread. A failure costs far more time, because of its stack. */
+/**
+ * All clients in a thread share these limits, because they share its event loop. The limit for failures is lower,
+ * because building a stack trace makes a failure far more expensive than a success.
+ */
 const successes: TurnLimit = { callsMax: 2_000, unwatchedMax: 500, count: 0 };
 const failures: TurnLimit = { callsMax: 100, unwatchedMax: 0, count: 0 };
 
 /**
- * Runs a public call. If it fails with a `GrpError`, the stack gets the functions that await the call. `work` begins at
- * once, in the caller's context.
- * @param options those of the call, even if they are invalid. The reason of their `signal` is thrown unchanged.
+ * Runs a public call. If it fails with a `GrpError`, the functions that await the call are appended to the error's
+ * stack. `work` starts synchronously, in the caller's async context.
+ * @param options the call's options, which need not be valid. If the call fails with the abort reason of their
+ *   `signal`, that reason is rethrown unchanged, because it belongs to the application.
  */
 export async function namingCaller<Result>(
   options: unknown,
@@ -41,26 +51,33 @@ export async function namingCaller<Result>(
     const turn = turnToAwait(failures, call, callCount);
     if (turn !== undefined) await turn;
 
-    const { signal = options } = Object(options) as { readonly signal?: unknown }; // older forms take only a signal
-    const isReason = cause === (signal as Partial<AbortSignal> | null | undefined)?.reason;
-    throw cause instanceof GrpError && !isReason ? withCallers(cause, call) : cause;
+    // Older signatures take a bare signal in place of the options.
+    const { signal = options } = Object(options) as { readonly signal?: unknown };
+    const isAbortReason = cause === (signal as Partial<AbortSignal> | null | undefined)?.reason;
+    throw cause instanceof GrpError && !isAbortReason ? withCallers(cause, call) : cause;
   }
 }
 
 /**
  * Like `namingCaller`, and publishes the call on the tracing channel `grp.call`.
- * @param name such as `kv.get`
+ * @param name the name of the call, such as `kv.get`
  */
 export function traced<Result>(
   name: string,
   options: unknown,
   work: () => Result | PromiseLike<Result>,
 ): Promise<Result> {
-  return namingCaller(options, channels?.hasSubscribers === true ? () => published(channels, { name }, work) : work);
+  return namingCaller(
+    options,
+    channels?.hasSubscribers === true ? () => runAndPublish(channels, { name }, work) : work,
+  );
 }
 
-/** The events of `tracePromise`, which itself would publish the result and the whole error. */
-async function published<Result>(
+/**
+ * Runs `work` and publishes the same events as Node's `tracePromise`. That method is not used because it would publish
+ * the result and the whole error, which may contain secrets.
+ */
+async function runAndPublish<Result>(
   { start, end, error, asyncStart, asyncEnd }: NonNullable<typeof channels>,
   message: CallMessage,
   work: () => Result | PromiseLike<Result>,
@@ -85,7 +102,7 @@ async function published<Result>(
   }
 }
 
-/** An error with only a code. The message, context and cause of the real one can quote a value. */
+/** Returns an error that has only a code, because the real error's message, context and cause may quote user data. */
 function redacted(cause: unknown): Error {
   const name = (cause as { readonly name?: unknown } | null | undefined)?.name;
   const otherCode = name === 'AbortError' || name === 'TimeoutError' ? name : 'Error';
@@ -93,31 +110,40 @@ function redacted(cause: unknown): Error {
   return Object.assign(new Error(code), { code, stack: `Error: ${code}` });
 }
 
-// No loop of calls starves the event loop.
+// The following code keeps a loop of calls from starving the event loop.
 //
-// Invariant: only a limited number of calls begin and settle within one turn of the event loop. Further ones settle in the
-// next turn. For example, a worker repeats a call until its handle has closed. The closing handle refuses at once, so
-// without a turn, the timers and sockets that `close` waits for would never run.
+// Suppose a worker repeats a call until its client has closed. While the client is closing, each call is rejected
+// immediately, so the loop runs on microtasks alone. The timers and sockets that `close` waits for would never get to
+// run. To prevent this, only a limited number of calls may both start and settle within one turn of the event loop.
+// Further calls settle in the next turn.
 
-/** Unlike `setImmediate`, no fake timers replace its `yield`. Undefined in browsers. */
+/** `scheduler.yield` is used because fake timers replace `setImmediate`. The scheduler is undefined in browsers. */
 const scheduler = nodeProcess?.getBuiltinModule?.('node:timers/promises').scheduler;
 
+/** Limits how many calls settle in one turn of the event loop. To "watch" a turn is to find out when it ends. */
 interface TurnLimit {
+  /** Once `count` exceeds this, new calls wait for the end of the watched turn before they settle. */
   readonly callsMax: number;
-  /** So many calls settle before a turn is watched, which costs a timer. */
+  /** Watching a turn costs a timer, so it starts only after this many calls have settled. */
   readonly unwatchedMax: number;
+  /** How many calls have been counted since the last watched turn ended. */
   count: number;
+  /** The turn that is being watched. `lastCallBefore` is the newest call that had started when the watch began. */
   turn?: { readonly ended: Promise<void>; readonly lastCallBefore: number } | undefined;
 }
 
 /**
- * Counts a call that settles. Returns the end of the turn if the call must wait for it.
- * @param call its number; `lastCall` is that of the newest one
+ * Counts a call that is about to settle. If the call must wait, returns a promise for the end of the current turn.
+ * @param call the number of this call
+ * @param lastCall the number of the call that started most recently
  */
 function turnToAwait(limit: TurnLimit, call: number, lastCall: number): Promise<void> | undefined {
   const { turn } = limit;
-  if (turn !== undefined) return call > turn.lastCallBefore && ++limit.count > limit.callsMax ? turn.ended : undefined;
-  if (++limit.count <= limit.unwatchedMax || scheduler?.yield === undefined) return undefined;
+  // Calls that started before the watch are exempt, so that a large batch of concurrent calls is not delayed.
+  if (turn !== undefined && call <= turn.lastCallBefore) return undefined;
+  limit.count++;
+  if (turn !== undefined) return limit.count > limit.callsMax ? turn.ended : undefined;
+  if (limit.count <= limit.unwatchedMax || scheduler?.yield === undefined) return undefined;
 
   const ended = scheduler.yield().then(() => {
     limit.turn = undefined;
@@ -127,16 +153,20 @@ function turnToAwait(limit: TurnLimit, call: number, lastCall: number): Promise<
   return undefined;
 }
 
-/** For each error that a call has thrown: the latest such call, and the stack without callers. */
+/** For each error that has been thrown, the number of a call that threw it, and its stack without the callers. */
 const thrown = new WeakMap<GrpError, { readonly call: number; readonly ownStack: string }>();
 
 /**
- * Adds the functions that await the present call to the stack. V8 finds them only after an `await`, so a call that
- * succeeds pays nothing.
+ * Appends the functions that await the current call to the error's stack, and returns the error or a copy of it. V8
+ * reconstructs these frames from the chain of promises after an `await`. So nothing has to be captured when a call
+ * starts, and a successful call pays nothing.
  *
- * Invariant: an error that an earlier call has thrown stays as it is. For example, `close()` fails ten calls with one
- * error: the first throws that error, and the others throw copies. An error of a later call can come from a callback of
- * this one, as in `withLock`, so it keeps its identity.
+ * Several calls can fail with the same error object:
+ * - If a call that started earlier has thrown it, this call throws a copy, so that the earlier caller's stack stays
+ *   intact. For example, when `close()` fails ten calls with one error, the first throws that error and the others
+ *   throw copies.
+ * - If a call that started later has thrown it, that call may have run inside a callback of this one, as in `withLock`.
+ *   The application expects to catch the same object, so its stack is extended in place.
  */
 function withCallers(error: GrpError, call: number): GrpError {
   const callers = awaitingFrames();
@@ -157,7 +187,7 @@ function withCallers(error: GrpError, call: number): GrpError {
   return result;
 }
 
-/** The lines of the present stack that V8 has found by following promises. */
+/** Returns the async frames of the current stack, which V8 finds by following promises. */
 function awaitingFrames(): string[] {
   const lines = String(new Error('callers').stack).split('\n');
   return lines.filter((line) => line.startsWith('    at async '));
@@ -169,10 +199,13 @@ function copyError(error: GrpError): GrpError {
   return Object.defineProperties(copy, fields as PropertyDescriptorMap);
 }
 
-/** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
+/**
+ * How long `close` waits for calls in flight. This is long enough to try a second server and to elect a leader, and far
+ * shorter than the grace period that platforms give a process to exit.
+ */
 const finishMs: Millis = 3_000;
 
-/** The calls that `close` lets finish. */
+/** Counts the calls in flight, so that `close` can let them finish. */
 export class RunningCalls {
   #count = 0;
   #idle: Resolvers<void> | undefined;
@@ -193,8 +226,10 @@ export class RunningCalls {
     }
   }
 
-  /** Resolves when no call runs, or after 3 seconds. */
+  /** Resolves when no call is in flight, or after 3 seconds, whichever comes first. */
   async finished(clock: Clock): Promise<void> {
-    if (this.#count > 0) await settlesWithin(clock, (this.#idle ??= withResolvers()).promise, { ms: finishMs });
+    if (this.#count === 0) return;
+    this.#idle ??= withResolvers();
+    await settlesWithin(clock, this.#idle.promise, { ms: finishMs });
   }
 }

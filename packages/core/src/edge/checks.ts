@@ -1,36 +1,57 @@
-// Checks of the arguments and options that a program passes. They run at the call, before a value enters a machine.
-// They refuse what would lose data, split replicas or run without protection, and what cannot work. Of other mistakes
-// they warn once.
+// Validates the arguments and options of grp's public calls at run time, before they reach the protocol code.
+//
+// A `Check` describes one valid value, and `is` builds the common checks. A public function passes an argument to
+// `checkValue`, or its options and a table with one check per option to `checkOptions`:
+//
+//     const options = checkOptions('example.open', given, { name: required(is.name), timeoutMs: is.timeout });
+//
+// A mistake is an error if the call cannot work, or could lose data, make replicas diverge or run unprotected. Other
+// mistakes cause a one-time warning. For example:
+// - `timeoutMs: '500'` is converted to a number, with a warning.
+// - An unknown option is ignored, with a warning that suggests the nearest known name.
+// - An unknown option that looks like a missing key, token or TLS option is an error, because ignoring it would leave
+//   the application unprotected.
+//
+// Throughout this file, `call` is the name of the public function and `name` is the path of the value, such as
+// `tls.cert`. Both appear in error messages.
 import { shareSignal } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import { edgeError } from './errors.ts';
 import { isThenable, warnOnce } from './guard.ts';
 
-/** What a value must be. `is` has the usual checks. */
+/** Describes the valid values of an argument or option. `is` provides the common checks. */
 export interface Check {
   /** Completes the sentence "It must be …". */
   readonly wanted: string;
+  /** Whether the value is valid, not counting its `parts`. */
   holds(value: unknown): boolean;
-  /** Checks the parts of a value for which `holds` is true. */
+  /** Checks the items or properties of a value that has passed `holds`, and throws if one is invalid. */
   readonly parts?: (call: string, name: string, value: never, isSecret: boolean) => void;
-  /** What grp takes for a value for which `holds` is true. Default: the value. */
+  /** Normalizes a value that has passed `holds`. By default, the value is used as it is. */
   readonly read?: (value: never, call: string, name: string) => unknown;
-  /** What a wrong value of an option stands for, such as 5 for `'5'`. It counts as that, with a warning. */
+  /** Guesses what an invalid option was meant to be, such as 5 for `'5'`. A valid guess is used, with a warning. */
   readonly convert?: (value: unknown) => unknown;
   readonly isRequired?: boolean;
   readonly isSecret?: boolean;
 }
 
-/** A check for each option, so that the compiler notices an option without one. */
+/** A table with one check per option. The compiler reports an option that has no check. */
 export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check };
 
-/** How `checkOptions` treats names that it does not know. */
+/** Adjusts how `checkOptions` treats unknown names and values of the wrong type. */
 export interface OptionRules {
-  /** Default: a process warning. A likely misspelling of a missing option for keys, tokens or TLS is always refused. */
+  /**
+   * What to do with an unknown option. The default, `warn`, emits a process warning, and `refuse` throws.
+   * `refuse-misspelt` throws only if the name looks like a misspelling of an option that is not set. A name that looks
+   * like a missing key, token or TLS option is refused in every mode.
+   */
   readonly unknown?: 'warn' | 'refuse-misspelt' | 'refuse';
-  /** For names that people try, the option that they mean, if it is spelled quite differently. */
+  /** Maps names that people often try to the real option, where the spelling is too different to guess. */
   readonly meant?: Readonly<Record<string, string>>;
-  /** The caller continues with the object that it was given, so no value can be converted. */
+  /**
+   * Set this if the caller keeps using the original object instead of the result. A converted value would be lost then,
+   * so a value of the wrong type is refused instead.
+   */
   readonly isKept?: boolean;
 }
 
@@ -56,14 +77,17 @@ const booleans = new Map<unknown, boolean>([
   ['true', true],
 ]);
 
-/** The usual checks. They do not use `instanceof`, which fails for values of another realm, as under Jest. */
+/** The common checks. They do not rely on `instanceof`, which fails for values from another realm, as under Jest. */
 export const is: {
-  /** Any other rule. */
+  /** A custom check. `wanted` completes the sentence "It must be …". */
   such(wanted: string, holds: (value: unknown) => boolean): Check;
   /** For a value that is checked elsewhere. */
   readonly anything: Check;
   readonly boolean: Check;
-  /** A boolean, for which released programs also pass numbers and texts. All but 0 and 1 give a warning. */
+  /**
+   * A boolean option to which existing applications also pass numbers and strings. These are converted to a boolean,
+   * with a warning unless the value is 0 or 1.
+   */
   readonly flag: Check;
   readonly function: Check;
   readonly string: Check;
@@ -71,26 +95,26 @@ export const is: {
   readonly name: Check;
   /** A `Uint8Array`, which includes `Buffer`. */
   readonly bytes: Check;
-  /** Any number of calls may wait with one signal. */
+  /** An `AbortSignal`. The check lifts Node's limit on its listeners, so that any number of calls can share it. */
   readonly signal: Check;
   /** Milliseconds, from 0 to `Infinity`. */
   readonly duration: Check;
-  /** Milliseconds to wait. Less than 0 counts as 0, because `deadline - Date.now()` can be that. */
+  /** Milliseconds to wait. A negative value is treated as 0, because `deadline - Date.now()` can be negative. */
   readonly timeout: Check;
-  /** Finite, unless a bound is `Infinity`. */
+  /** A number in this range. It must be finite, unless a bound is infinite. */
   number(range?: Range): Check;
-  /** From 0, unless `min` says otherwise. With `max: Infinity`, that value is allowed, too. */
+  /** An integer in this range, where `min` defaults to 0. With `max: Infinity`, `Infinity` itself is allowed too. */
   whole(range?: Range): Check;
-  /** A number, or its text, as programs get it from the environment. The value is passed on as it was given. */
+  /** Extends a check for numbers to numeric strings, as found in environment variables. Does not convert them. */
   numeric(check: Check): Check;
   oneOf(...words: readonly (string | number | boolean)[]): Check;
   either(...checks: readonly Check[]): Check;
   listOf(item: Check, length?: Range): Check;
-  /** A plain object with any names. */
+  /** A plain object with arbitrary keys, whose values all pass `item`. */
   recordOf(item: Check): Check;
   /** An object that has these methods. */
   objectWith(...methods: readonly string[]): Check;
-  /** Nested options. */
+  /** An object with nested options. They are validated, but not converted or normalized. */
   options(table: Table, rules?: OptionRules): Check;
 } = {
   such,
@@ -175,29 +199,33 @@ function parseFlag(value: boolean | number | string, call: string, name: string)
   return isSet;
 }
 
-/** The option must be given. */
+/** Marks an option as required. */
 export function required(check: Check): Check {
   return { ...check, isRequired: true };
 }
 
-/** The option is a key, a token or TLS: errors do not show its value, and a misspelt name cannot stand in for it. */
+/**
+ * Marks an option that protects the application, such as a key, a token or TLS settings. Errors do not show its value.
+ * If it is missing and an unknown option seems to be meant for it, the call is refused.
+ */
 export function secret(check: Check): Check {
   return { ...check, isSecret: true };
 }
 
 /**
  * Checks one argument.
- * @param call the function as a program writes it, such as `swim.join`
- * @returns the value, as the check reads it
+ * @param call the name of the public function, such as `swim.join`
+ * @returns the value, normalized by the check's `read`
  * @throws GrpError ARGUMENT_INVALID
  */
 export function checkValue<Value>(call: string, name: string, value: Value, check: Check): Value {
-  return checkPart(call, name, value, check, false) as Value;
+  return checkPart(call, name, value, check) as Value;
 }
 
 /**
- * Checks the names and values of options. `undefined` and `null` count as not given.
- * @returns a plain object with the options as their checks read them, without a `null` that their check does not allow
+ * Checks the names and values of a call's options. An option that is `undefined` or `null` is treated as not given.
+ * @returns a plain object with the converted and normalized options, in which `null` has become `undefined` unless the
+ *   option's check allows `null`. This is `given` itself if nothing had to change.
  * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
  */
 export function checkOptions<Options extends object>(
@@ -207,21 +235,27 @@ export function checkOptions<Options extends object>(
   rules: OptionRules = {},
 ): Options {
   const options = (given ?? {}) as Record<string, unknown>;
-  if (isPlain(options)) return checkTable(call, '', options, table, rules, false) as Options;
-  // An AbortController or a Request has a `signal`, so it fits the type of the options.
+  if (isPlain(options)) return checkTable(call, '', options, table, rules) as Options;
+  // An `AbortController` or a `Request` has a `signal`, so TypeScript accepts it as the options. Use only its signal.
   const { signal } = options;
-  if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules, false) as Options;
+  if (is.signal.holds(signal)) return checkTable(call, '', { signal }, table, rules) as Options;
+  // The value is not an options object at all. Ignore it if that is safe. An integer is probably the index that `map`
+  // or `forEach` passes to its callback.
   const isIndex = Number.isSafeInteger(options);
-  const isSilent = isInPassing(options);
+  const isSilent = meansNoOptions(options);
   if (!isIndex && !isSilent && !isHarmless(options, table)) throw invalid(call, 'options', 'an object', shown(options));
-  const none = checkTable(call, '', {}, table, rules, false) as Options;
+  const none = checkTable(call, '', {}, table, rules) as Options;
   if (!isSilent) warnOnce(invalid(call, 'options', 'an object', typeText(options)), 'It is ignored.');
   return none;
 }
 
 /**
- * Whether a call can do without this value in the place of its options, as in `put(key, text, 'utf8')` and
- * `.catch(swim.leave)`. A promise or a `Map` may hold a condition, and a text for an opener may be its directory or key.
+ * Whether it is safe to ignore this value, which was passed in place of the options. Examples are the string in
+ * `put(key, text, 'utf8')` and the error in `.catch(swim.leave)`.
+ *
+ * A promise or a `Map` is not safe to ignore, because it may hold real options, such as the condition of a write. Nor
+ * is a string if the call has required or secret options, as calls that open something do, because the string may be
+ * meant as the directory or the key.
  */
 function isHarmless(value: unknown, table: Table): boolean {
   if (tagOf(value) === 'Error' || value instanceof Error) return true;
@@ -229,32 +263,44 @@ function isHarmless(value: unknown, table: Table): boolean {
   return !isOpener && (typeof value === 'string' || value === true);
 }
 
-/** What stands for no options in `isLocal && { local: true }`, and in `process.on('SIGTERM', node.stop)`. */
-function isInPassing(value: unknown): boolean {
+/**
+ * Whether the value comes from a common idiom that passes no options, and so deserves no warning. Examples are `false`
+ * in `isLocal && { local: true }`, and the signal name in `process.on('SIGTERM', node.stop)`.
+ */
+function meansNoOptions(value: unknown): boolean {
   return value === false || (typeof value === 'string' ? /^(?:SIG[A-Z\d]+)?$/.test(value) : tagOf(value) === 'Event');
 }
 
-function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret: boolean): unknown {
+/**
+ * Checks a value and its parts, and returns it normalized. If `isInSecret` is set, the value is nested in a secret
+ * option, so errors show only its type.
+ */
+function checkPart(call: string, name: string, value: unknown, check: Check, isInSecret = false): unknown {
   const isSecret = isInSecret || check.isSecret === true;
   if (!check.holds(value)) throw invalid(call, name, check.wanted, isSecret ? typeText(value) : shown(value));
   check.parts?.(call, name, value as never, isSecret);
   return check.read === undefined ? value : check.read(value as never, call, name);
 }
 
+/**
+ * Checks an options object against its table, and returns the normalized options. It copies `given` instead of
+ * modifying it. `prefix` is the path of nested options, such as `tls.`.
+ */
 function checkTable(
   call: string,
   prefix: string,
   given: Record<string, unknown>,
   table: Table,
   rules: OptionRules,
-  isSecret: boolean,
+  isSecret = false,
 ): object {
   const isInstance = Object.getPrototypeOf(given) !== Object.prototype;
   let options = isInstance ? fieldsOf(given, table) : given;
-  // Names first: a misspelt name explains why a required option is missing.
+  // Check the names first, because a misspelt name explains why a required option is missing.
   for (const name in given) {
     if (Object.hasOwn(table, name)) continue;
-    // A getter for another purpose may throw, so nobody may call it.
+    // An unknown getter may throw, so avoid calling it. Continue with a copy that lacks it, because a later spread of
+    // the options would call it too.
     const hasGetter = isGetter(given, name);
     if (hasGetter && options === given) options = fieldsOf(given, table);
     if (hasGetter || given[name] !== undefined) {
@@ -266,7 +312,7 @@ function checkTable(
     const check = table[name] as Check;
     const value = options[name];
     if ((value !== undefined && value !== null) || check.isRequired === true) {
-      const taken = rules.isKept === true ? value : converted(call, name, value, check);
+      const taken = rules.isKept === true ? value : convertOrKeep(call, name, value, check);
       const read = checkPart(call, prefix + name, taken, check, isSecret);
       if (!Object.is(read, value)) options = { ...options, [name]: read };
     } else if (value === null && !check.holds(null)) options = { ...options, [name]: undefined };
@@ -274,7 +320,10 @@ function checkTable(
   return options;
 }
 
-/** A plain copy, because a spread would lose inherited fields, and the getters and methods of a class. */
+/**
+ * Copies options into a plain object. A spread would lose inherited properties, including the getters and methods of a
+ * class. Inherited methods are bound to the original object, and getters that are not options are left out.
+ */
 function fieldsOf(given: Record<string, unknown>, table: Table): Record<string, unknown> {
   const others = Object.keys(given).filter((name) => !Object.hasOwn(table, name) && !isGetter(given, name));
   const fields = Object.fromEntries(others.map((name) => [name, given[name]]));
@@ -292,7 +341,8 @@ function isGetter(object: object | null, name: string): boolean {
   return property === undefined ? isGetter(Object.getPrototypeOf(object) as object | null, name) : 'get' in property;
 }
 
-function converted(call: string, name: string, value: unknown, check: Check): unknown {
+/** Converts an invalid value, with a warning, if that makes it valid. Otherwise returns the value unchanged. */
+function convertOrKeep(call: string, name: string, value: unknown, check: Check): unknown {
   if (check.convert === undefined || check.holds(value)) return value;
   const meant = check.convert(value);
   if (!check.holds(meant)) return value;
@@ -300,38 +350,47 @@ function converted(call: string, name: string, value: unknown, check: Check): un
   return meant;
 }
 
-/** What other libraries call their options for keys, tokens and TLS, in lower case and without separators. */
+/** Matches the names that other libraries use for key, token and TLS options, after `normalizeName`. */
 const secretNames =
   /^(?:encrypt|encryption|secret|shared|cluster|gossip|auth|use)?(?:keys?|tokens?|tls|ssl)(?:ring|file|path|cert|key|ca|options)*$/;
 
-/** Options of one kind give the same protection. */
+/** Returns the kind of protection that an option name suggests: `tls`, `token`, `key`, or undefined for none. */
 function kindOf(name: string): string | undefined {
-  return /^(?:use)?(?:tls|ssl)/i.test(name) ? 'tls' : /token|key/.exec(folded(name))?.[0];
+  return /^(?:use)?(?:tls|ssl)/i.test(name) ? 'tls' : /token|key/.exec(normalizeName(name))?.[0];
 }
 
-/** The options for keys, tokens and TLS that an unknown name probably stands for. Any of them gives that protection. */
+/**
+ * Returns the secret options that the unknown option `name` was probably meant to be. Setting any one of them gives the
+ * protection that the user wanted. The result is empty if `name` does not seem to ask for protection.
+ * @param near the known option that is most similar to `name`, if any
+ */
 function secretsMeant(name: string, near: string | undefined, isMisspelt: boolean, table: Table): readonly string[] {
   const secrets = Object.keys(table).filter((one) => table[one]?.isSecret === true);
   const ofKind = (kind: string | undefined): string[] => secrets.filter((one) => kindOf(one) === kind);
-  const isSecretName = secretNames.test(folded(name));
+  const isSecretName = secretNames.test(normalizeName(name));
   if (near !== undefined && secrets.includes(near) && (isMisspelt || isSecretName)) {
     return near.startsWith('key') ? secrets.filter((one) => one.startsWith('key')) : [near];
   }
   if (!isSecretName) return [];
   const kind = kindOf(name);
   if (kind === 'token' || ofKind(kind).length > 0) return ofKind(kind);
-  return ofKind(kind === 'tls' ? 'key' : 'tls'); // both encrypt
+  // The call has no option of this kind. Keys and TLS both encrypt, so a user who asks for one needs the other.
+  return ofKind(kind === 'tls' ? 'key' : 'tls');
 }
 
-/** A field that is no option. */
+/** A property of the options object that is not in the call's table. */
 interface Unknown {
   readonly call: string;
   readonly prefix: string;
   readonly name: string;
-  /** Its value is `false` or the like, so it asks for nothing. */
+  /** Whether its value is falsy, as in `ssl: false`. Such an option usually asks for nothing. */
   readonly isOff: boolean;
 }
 
+/**
+ * Warns about an unknown option, or throws OPTION_UNKNOWN if ignoring it would leave the application unprotected or
+ * `rules` forbid it. The message suggests the option that was probably meant.
+ */
 function reportUnknown(
   { call, prefix, name, isOff }: Unknown,
   given: Record<string, unknown>,
@@ -343,7 +402,7 @@ function reportUnknown(
   const near = meant ?? nearestName(name, known);
   const isMisspelt = meant !== undefined || (near !== undefined && isMisspelling(name, near));
   const secrets = secretsMeant(name, near, isMisspelt, table);
-  // For a switch such as `createsBuckets`, `false` is the protection.
+  // A falsy value does ask for protection if the secret option is a boolean, as in `createsBuckets: false`.
   const asksForNothing = isOff && secrets.every((one) => table[one]?.wanted !== is.boolean.wanted);
   const isUnprotected = secrets.length > 0 && !asksForNothing && secrets.every((one) => !given[one]);
   const fallback = isUnprotected ? choiceText(secrets.map((one) => prefix + one)) : undefined;
@@ -359,27 +418,35 @@ function reportUnknown(
   warnOnce(error, `It is ignored. ${advice}`);
 }
 
-/** The known name that somebody has probably meant: one with a slip in its spelling, or with more or fewer words. */
+/**
+ * Returns the known name that was probably meant, or undefined if none is similar. It prefers a name that differs by a
+ * typo. Failing that, it accepts one that starts or ends with the given name, or the other way round.
+ */
 export function nearestName(name: string, known: readonly string[]): string | undefined {
-  const given = folded(name);
+  const given = normalizeName(name);
   const isPart = (part: string, whole: string): boolean =>
     part.length >= 3 && (whole.startsWith(part) || whole.endsWith(part));
-  const byDistance = known.toSorted((one, other) => distance(given, folded(one)) - distance(given, folded(other)));
+  const byDistance = known.toSorted(
+    (one, other) => distance(given, normalizeName(one)) - distance(given, normalizeName(other)),
+  );
   return (
     byDistance.find((one) => isMisspelling(name, one)) ??
-    byDistance.find((one) => isPart(given, folded(one)) || isPart(folded(one), given))
+    byDistance.find((one) => isPart(given, normalizeName(one)) || isPart(normalizeName(one), given))
   );
 }
 
 function isMisspelling(name: string, known: string): boolean {
-  return distance(folded(name), folded(known)) <= (known.length <= 5 ? 1 : 2);
+  return distance(normalizeName(name), normalizeName(known)) <= (known.length <= 5 ? 1 : 2);
 }
 
-function folded(name: string): string {
+function normalizeName(name: string): string {
   return name.slice(0, 64).toLowerCase().replaceAll(/[-_]/g, '');
 }
 
-/** How many letters must be added, removed, changed, or swapped with their neighbour. */
+/**
+ * The edit distance: how many letters must be added, removed, changed or swapped with a neighbour to turn one string
+ * into the other (the "optimal string alignment" variant of Damerau-Levenshtein).
+ */
 function distance(one: string, other: string): number {
   const rows = [Array.from({ length: other.length + 1 }, (_, column) => column)];
   const at = (row: number, column: number): number => rows[row]?.[column] ?? Infinity;
@@ -400,16 +467,20 @@ function invalid(call: string, name: string, wanted: string, given: string): Grp
   return edgeError('ARGUMENT_INVALID', { context: { call, name, wanted, given } });
 }
 
-/** The built-in class of a value, such as `Map`, in any realm. */
+/** Returns the name of the built-in class of a value, such as `Map`. This also works for values from another realm. */
 export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice('[object '.length, -1);
 }
 
-/** An object that is no array, Map, promise, signal or the like. A module counts, as options from a file. */
+/**
+ * Whether the value can serve as an options object. Class instances can, and so can modules, because options may be
+ * imported from a file. Built-in objects such as arrays, maps, promises and signals cannot.
+ */
 function isPlain(value: unknown): boolean {
   if (typeof value !== 'object' || value === null) return false;
   if (Object.getPrototypeOf(value) === Object.prototype) return true;
   const tag = tagOf(value);
+  // A library class may set its own `Symbol.toStringTag`. Unlike the tags of built-in classes, it names no global.
   const hasOwnTag = !(tag in globalThis) && Object.keys(value).length > 0;
   return (tag === 'Object' || tag === 'Module' || hasOwnTag) && !is.signal.holds(value);
 }
@@ -429,6 +500,7 @@ function choiceText(choices: readonly string[]): string {
   return choices.length < 2 ? choices.join('') : `${choices.slice(0, -1).join(', ')} or ${choices.at(-1)}`;
 }
 
+/** Formats a value for an error message. Strings, numbers and booleans are shown, and other values by their type. */
 function shown(value: unknown): string {
   if (typeof value === 'string') return JSON.stringify(value.length > 40 ? `${value.slice(0, 40)}…` : value);
   return typeof value === 'number' || typeof value === 'boolean' ? String(value) : typeText(value);

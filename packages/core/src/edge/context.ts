@@ -1,10 +1,15 @@
-// The async context: what AsyncLocalStorage holds for a request, such as its tenant, transaction or span.
+// Controls which async context code runs in. The async context is what `AsyncLocalStorage` holds for a request, such as
+// its tenant, transaction or tracing span.
 //
-// Invariant: a function of the program runs in the context of the call that registered it, or in none. Whatever several
-// callers share runs in none. For example, request A opens a connection, and request B uses it later. If the socket had
-// the context of A, it would keep A in memory, and the listeners of B would run as A.
+// Node.js gives a socket or timer the context of the code that creates it. Suppose request A opens a connection that
+// request B later reuses. The socket would keep A in memory, and B's listeners would run as if they were part of A. To
+// prevent this, grp follows two rules:
+// - An application's callback runs in the context of the call that registered it (`bindContext`), or in none.
+// - Anything that several callers share runs without a context (`detached`).
 //
-// Only AsyncResource is used, which does not enable async hooks. Browsers have no contexts.
+// A "scope" below is an `AsyncResource` that has captured a context. `AsyncResource` is all that this file needs, and
+// using it does not enable async hooks. Browsers have no async contexts, so there the callbacks are simply called. See
+// docs/adr/0036-one-edge-for-all-calls.md.
 // oxlint-disable-next-line no-restricted-imports -- only types, so a browser can load this file
 import type { AsyncResource } from 'node:async_hooks';
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
@@ -19,13 +24,16 @@ const Resource = nodeProcess?.getBuiltinModule?.('node:async_hooks').AsyncResour
 
 const timers = nodeProcess?.getBuiltinModule?.('node:timers');
 
-/** The timers of Node.js when this module was loaded. Fake timers replace them later, and seldom before. */
+/**
+ * Node's timer functions as they were when this module was loaded. These are usually the real ones, because tests
+ * rarely install fake timers that early.
+ */
 export const firstTimers: { readonly [Name in 'setImmediate' | 'setTimeout']: (typeof Timers)[Name] | undefined } = {
   setImmediate: timers?.setImmediate,
   setTimeout: timers?.setTimeout,
 };
 
-/** Without `hasRef`, tools such as `jest --detectOpenHandles` report each scope as a handle that keeps the process alive. */
+/** Without `hasRef`, tools such as `jest --detectOpenHandles` would report each scope as keeping the process alive. */
 const Scope =
   Resource &&
   class extends Resource {
@@ -34,12 +42,16 @@ const Scope =
     }
   };
 
-/** Not `requireManualDestroy`: a tracer with async hooks keeps a context for each scope until that is destroyed. */
+/**
+ * Captures the current context. `requireManualDestroy` must stay off, because a tracer that uses async hooks keeps each
+ * scope's context until the scope is destroyed, and grp leaves that to the garbage collector.
+ */
 const currentScope = (): AsyncResource | undefined => Scope && new Scope('grp');
 
 /**
- * A scope without a context, even if a request has loaded this module. Node.js has no function for that. It keeps the
- * context in symbol properties of the resource, beside its two ids.
+ * Creates a scope without a context. Capturing the context at load time is not enough, because a request may be what
+ * loads this module. Node.js has no API for an empty context, so this clears the resource's symbol properties, where
+ * Node.js stores the context, and keeps only the two async ids.
  */
 function emptyScope(): AsyncResource | undefined {
   const scope = currentScope();
@@ -54,7 +66,10 @@ function emptyScope(): AsyncResource | undefined {
 
 const empty = emptyScope();
 
-/** Returns a function that calls `callback` in the present context, whoever calls it. It keeps that context alive. */
+/**
+ * Returns a function that runs `callback` in the context that is current now, no matter who calls it later. The
+ * returned function keeps that context in memory.
+ */
 export function bindContext<Args extends readonly unknown[], Result>(
   callback: (...args: Args) => Result,
 ): (...args: Args) => Result {
@@ -63,16 +78,17 @@ export function bindContext<Args extends readonly unknown[], Result>(
   return (...args) => scope.runInAsyncScope(callback, undefined, ...args);
 }
 
-/** Calls `work` now, without a context. So the sockets, timers and promises that it creates have none either. */
+/** Calls `work` synchronously without a context, so the sockets, timers and promises that it creates have none. */
 export function detached<Result>(work: () => Result): Result {
   if (empty === undefined) return work();
-  // A new scope each time, because before Node.js 24 `run` and `enterWith` write their store into the current one.
+  // Derive a new scope from `empty` each time. Before Node.js 24, `run` and `enterWith` of `AsyncLocalStorage` write
+  // their store into the current scope, which would pollute `empty`.
   return (empty.runInAsyncScope(currentScope) as AsyncResource).runInAsyncScope(work);
 }
 
 /**
- * `setImmediate` for work that several callers share. The callback has no context. It also runs while a test has fake
- * timers, which would discard it and leave a flag such as `isScheduled` set forever.
+ * Like `setImmediate`, for work that several callers share. The callback runs without a context. It runs even while a
+ * test uses fake timers, which could otherwise discard it and leave a flag such as `isScheduled` set forever.
  */
 export function nextTurn(callback: () => void): void {
   const host = globalThis as Partial<typeof Timers>;
@@ -80,7 +96,8 @@ export function nextTurn(callback: () => void): void {
   const { setImmediate: first = present } = firstTimers;
   if (present === first) return void detached(() => present?.(callback));
 
-  // Either one can be the fake.
+  // The timer function has changed since this module was loaded, and either version may be the fake. Schedule the
+  // callback with both, and run it when the first one fires.
   let hasRun = false;
   const once = (): void => {
     if (hasRun) return;

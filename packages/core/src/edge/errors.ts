@@ -49,5 +49,5 @@ const texts = {
   },
 } as const;
 
-/** The errors for mistakes in a program that uses grp. */
+/** Creates an error or warning about a mistake in the application, such as an invalid argument. */
 export const edgeError: (code: keyof typeof texts, details?: ErrorDetails) => GrpError = defineErrors(texts);

@@ -1,4 +1,13 @@
-// Calls into the code of a program. That code may throw anything or return a promise, and must not stop a machine.
+// Protects grp from the application's callbacks, such as listeners, loggers and `onError`. A callback may throw
+// anything or unexpectedly return a promise, and neither must interrupt the protocol code that called it.
+//
+// - `guarded` wraps a callback whose result is not needed, and passes its failures to a `Report`.
+// - `callNow` calls a callback whose result is needed synchronously, and refuses a promise.
+// - `warn` and `warnOnce` emit process warnings, which is where errors go if the application has no `onError`.
+//
+// The wrappers also bind each callback to an async context (see context.ts). For `logger` and `onError`, that is the
+// context of the call that opened the handle (a client, server or group member). `openChecks` in handle.ts binds those
+// two while it checks the options.
 import { emitWarning } from '../compat.ts';
 import { causeText, type GrpError } from '../errors.ts';
 import { loggerOf, type AnyLogger } from '../logger.ts';
@@ -6,13 +15,14 @@ import { silentLogger, type Logger } from '../ports.ts';
 import { bindContext, detached } from './context.ts';
 import { edgeError } from './errors.ts';
 
-/** Takes an error that no caller waits for. It never throws. */
+/** Reports an error that cannot be thrown because no caller is waiting for it. A `Report` never throws. */
 export type Report = (error: GrpError) => void;
 
 /**
- * The `Report` of a handle: it logs the error, and passes it to the program's `onError`, or else emits a process
- * warning. `onError` has the async context that `openChecks` has given it, and never that of this call.
- * @param event the name of the line in the log
+ * Creates the `Report` of a handle. It logs each error and passes it to the application's `onError`, or emits a process
+ * warning if there is no `onError`. The handler runs in the async context that `openChecks` bound it to, if any, and
+ * does not inherit the context of this call.
+ * @param event the event name of the log line
  */
 export function reporterOf(
   { onError, logger }: { readonly onError?: ((error: GrpError) => unknown) | undefined; readonly logger?: Logger },
@@ -32,11 +42,14 @@ export function warn(error: GrpError, advice?: string): void {
   emitWarning(message, { code: error.code, cause: error.cause, detail: typeof stack === 'string' ? stack : undefined });
 }
 
-/** The subjects of the warnings that come only once. Tests empty it, because their files share a process. */
+/** The subjects of the one-time warnings that have been emitted. Tests clear it, because they share a process. */
 export const warned: Set<string> = new Set();
 const warnedMax = 1_024;
 
-/** True only at the first call with this subject. */
+/**
+ * Records a warning about `subject`, and returns true if it is the first. To bound memory, all subjects are forgotten
+ * when there are `warnedMax` of them, so a warning can occasionally repeat.
+ */
 export function isFirstWarning(subject: string): boolean {
   if (warned.has(subject)) return false;
   if (warned.size === warnedMax) warned.clear();
@@ -44,22 +57,23 @@ export function isFirstWarning(subject: string): boolean {
   return true;
 }
 
-/** As `warn`, but once for each message, because the call may stand in a loop. */
+/** Like `warn`, but emits each message only once, because the offending call may be in a loop. */
 export function warnOnce(error: GrpError, advice: string): void {
   if (isFirstWarning(error.message)) warn(error, advice);
 }
 
 /**
- * The error for a function of the program that has thrown or rejected.
- * @param what the function, as the subject of a sentence: `A listener for "view"`
+ * Creates the error for an application callback that has thrown or rejected.
+ * @param what names the callback as the subject of a sentence, such as `A listener for "view"`
  */
 export function callbackError(what: string, cause: unknown): GrpError {
   return edgeError('CALLBACK_FAILED', { context: { what, reason: causeText(cause) }, cause });
 }
 
 /**
- * Wraps a function whose result nobody needs, such as a listener. If it throws or rejects, `report` gets the error. It
- * runs in the async context of this call, so wrap it where the program passes it.
+ * Wraps a callback whose result is not needed, such as a listener. If it throws or rejects, the error goes to `report`.
+ * The callback runs in the async context in which `guarded` was called, so wrap it in the call that receives it from
+ * the application.
  */
 export function guarded<Args extends readonly unknown[]>(
   report: Report,
@@ -78,25 +92,31 @@ export function guarded<Args extends readonly unknown[]>(
 }
 
 /**
- * Like `loggerOf`. If the logger throws, the line is lost, and the first such error becomes a process warning. The logger
- * has the async context that `openChecks` has given it, and never that of this call.
+ * Like `loggerOf`, but the returned logger never throws. If the underlying logger throws, the line is lost, and the
+ * first such error becomes a process warning. The logger runs in the async context that `openChecks` bound it to, if
+ * any, and does not inherit the context of this call.
  */
 export function guardedLogger(given: AnyLogger | undefined): Logger {
   return detached(() => boundLogger(given));
 }
 
-/** From each function with a context to what the program passed. The parts of a handle copy and check it again. */
+/**
+ * Maps each bound `onError` or `log` function to the value that the application passed. A handle passes its options on
+ * to its components, which check them again, and this map prevents a second wrapping. A logger is keyed by its `log`
+ * function, so that a copy of the logger object is recognized too.
+ */
 const bound = new WeakMap<object, object>();
 
+/** Returns the key for `bound`: a logger's `log` function, or else the value itself. */
 const functionOf = (checked: unknown): object =>
   (checked as { readonly log?: object } | undefined)?.log ?? (checked as object);
 
-/** The logger or `onError` of the program itself, with all its methods. */
+/** Given a checked `logger` or `onError` option, returns the application's original value with all its methods. */
 export function asPassed<Value>(checked: Value): Value {
   return (bound.get(functionOf(checked)) ?? checked) as Value;
 }
 
-/** Gives `onError` the present async context, unless it has one. */
+/** Binds `onError` to the current async context, unless it is already bound. */
 export function boundHandler(given: Report): Report {
   if (bound.has(given)) return given;
   const handler = bindContext(given);
@@ -104,7 +124,7 @@ export function boundHandler(given: Report): Report {
   return handler;
 }
 
-/** Guards a logger, and gives it the present async context, unless it has one. */
+/** Wraps a logger with `guarded`, which binds it to the current async context, unless it is already wrapped. */
 export function boundLogger(given: AnyLogger | undefined): Logger {
   const logger = loggerOf(given);
   if (logger === silentLogger || bound.has(functionOf(logger))) return logger;
@@ -121,17 +141,18 @@ export function boundLogger(given: AnyLogger | undefined): Logger {
 }
 
 /**
- * Calls a function whose result is needed at once. Its own errors pass through.
+ * Calls a callback whose result is needed synchronously. Errors that it throws propagate unchanged.
  * @throws GrpError CALLBACK_ASYNC if it returns a promise
  */
 export function callNow<Result>(what: string, callback: () => Result): Result {
   const result = callback();
   if (!isThenable(result)) return result;
-  result.then(undefined, () => {}); // the error below reports the mistake; a rejection would also end the process
+  // The error below already reports the mistake. An unhandled rejection would crash the process on top of that.
+  result.then(undefined, () => {});
   throw edgeError('CALLBACK_ASYNC', { context: { what } });
 }
 
-/** True for a promise of any realm or library. */
+/** Whether the value is a promise, including one from another realm or from a promise library. */
 export function isThenable(value: unknown): value is PromiseLike<unknown> {
   return typeof value === 'object' && value !== null && 'then' in value && typeof value.then === 'function';
 }

@@ -1,4 +1,11 @@
-// What all openers and handles have in common.
+// The life cycle that all of grp's handles share, and helpers for waiting with a timeout or an abort signal.
+//
+// A "handle" is an object that holds resources until it is closed, such as a client, a server or a group member. An
+// "opener" is the function that creates one, such as `connectKv`. docs/conventions.md describes them for users.
+//
+// - An opener validates its options with `openChecks`, and runs inside `opening`, which honours the abort signal.
+// - A call that waits takes `WaitOptions`, which `within` implements.
+// - A handle implements `Closable`, and `Ending` makes sure that it releases its resources only once.
 import { withResolvers, type Resolvers } from '../compat.ts';
 import type { GrpError } from '../errors.ts';
 import type { AnyLogger } from '../logger.ts';
@@ -7,36 +14,48 @@ import { is, type OptionChecks } from './checks.ts';
 import { detached } from './context.ts';
 import { boundHandler, boundLogger } from './guard.ts';
 
-/** The options that every opener takes. */
+/** The options of every function that opens a handle, such as a client or a server. */
 export interface OpenOptions {
-  /** Cancels the opening; nothing stays open then. It has no effect on a handle that is open. */
+  /** Cancels the opening, and releases whatever was opened so far. It has no effect once the handle is open. */
   readonly signal?: AbortSignal | undefined;
-  /** A `Logger`, a logger of pino, or `console`. Default: nothing is logged. */
+  /** A `Logger`, a pino logger, or `console`. By default, nothing is logged. */
   readonly logger?: AnyLogger | undefined;
-  /** Gets errors that no call waits for, such as those of listeners. Default: a process warning. */
+  /**
+   * Receives errors that no call is waiting for, such as those thrown by listeners. By default, they become process
+   * warnings.
+   */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
-/** The options of every call that waits. They are its last argument. */
+/** The options of every call that waits, passed as its last argument. */
 export interface WaitOptions {
-  /** Ends the wait. */
+  /** Ends the wait when it is aborted. */
   readonly signal?: AbortSignal | undefined;
   /** Ends the wait after this many milliseconds. */
   readonly timeoutMs?: number | undefined;
 }
 
-/** How every handle ends. */
+/** The members that every handle has for shutting down. */
 export interface Closable {
   /** Frees sockets, files and timers. Further calls do nothing. */
   close(): Promise<void>;
-  /** Resolves when the handle has ended: with the error that has ended it, or with `undefined`. It never rejects. */
+  /**
+   * Resolves when the handle has ended, with the error that ended it, or with `undefined` after a normal close. It
+   * never rejects.
+   */
   readonly closed: Promise<Error | undefined>;
 }
 
-/** A promise for the end of a client. It also fits the type `void`, which released programs expect. */
+/**
+ * The promise that a client's `close` returns. It is also assignable to `void`, which applications written for earlier
+ * releases expect.
+ */
 export type Closing = Promise<void> & void;
 
-/** The checks of the options that every opener takes. Run them at the call, whose async context they keep. */
+/**
+ * The checks for `OpenOptions`. They bind `logger` and `onError` to the current async context, so run them directly in
+ * the application's call.
+ */
 export const openChecks: OptionChecks<OpenOptions> = {
   signal: is.signal,
   logger: {
@@ -49,24 +68,25 @@ export const openChecks: OptionChecks<OpenOptions> = {
   onError: { ...is.function, read: boundHandler },
 };
 
-/** The checks of the options of a call that waits. */
+/** The checks for `WaitOptions`. */
 export const waitChecks: OptionChecks<WaitOptions> = { signal: is.signal, timeoutMs: is.timeout };
 
-/** The end of a handle. The first reason counts. */
+/** Shuts a handle down exactly once, and provides its `closed` promise. The first reason for ending wins. */
 export class Ending {
   readonly #resolvers = withResolvers<Error | undefined>();
   readonly closed: Promise<Error | undefined> = this.#resolvers.promise;
   #released: Promise<void> | undefined;
   #isBegun = false;
 
-  /** `end` was called; `release` may still run. */
+  /** Whether `end` has been called. The resources may still be in the process of being released. */
   get isBegun(): boolean {
     return this.#isBegun;
   }
 
   /**
-   * Calls `release` once, and then resolves `closed`. Each call returns when it is done.
-   * @param error why the handle ends; undefined: the program has asked for it
+   * On the first call, runs `release` and then resolves `closed`. Later calls ignore their arguments and wait for that
+   * same release. If `release` fails, `end` rejects, and `closed` resolves with `error` or else with that failure.
+   * @param error why the handle ends, or undefined if the application closed it
    */
   async end(release: () => unknown, error?: Error): Promise<void> {
     if (!this.#isBegun) {
@@ -88,8 +108,9 @@ export class Ending {
 }
 
 /**
- * Opens a handle unless `signal` aborts meanwhile. An opener that waits for others must also watch the signal itself.
- * `open` has no async context, because the handle can outlive the request that opens it.
+ * Runs `open` and returns its handle. If `signal` is aborted in the meantime, closes the handle again and throws the
+ * abort reason. This does not interrupt `open`, so an opener that waits for other nodes must also watch the signal
+ * itself. `open` runs without an async context, because the handle can outlive the request that opens it.
  */
 export async function opening<Handle extends { close(): unknown }>(
   signal: AbortSignal | undefined,
@@ -108,8 +129,9 @@ type Waiter = Pick<Resolvers<never>, 'resolve' | 'reject'>;
 const waitersOf = new WeakMap<Promise<unknown>, Set<Waiter>>();
 
 /**
- * A `then` that can be cancelled. A pending promise keeps every callback of `then` and of `Promise.race`, so all its
- * waiters share one. Example: a health check calls `host.ready({ timeoutMs })` each second, on a host without a majority.
+ * Like `promise.then`, but can be cancelled. A pending promise holds on to every callback that `then` or `Promise.race`
+ * adds. That would leak memory if, for example, a health check calls `host.ready({ timeoutMs })` every second on a host
+ * that has no majority. So all waiters of a promise share one `then`, and a cancelled waiter is removed from the set.
  */
 function waitFor(promise: Promise<unknown>, waiter: Waiter): Cancel {
   const waiters = waitersOf.get(promise) ?? beginWaiting(promise);
@@ -129,9 +151,10 @@ function beginWaiting(promise: Promise<unknown>): Set<Waiter> {
 }
 
 /**
- * Gives `{ signal, timeoutMs }` to a call that takes only a signal, or neither. It rejects with the reason of the
- * signal, or with the error of `timedOut`. The signal that `work` gets aborts with the same reason. Unlike
- * `Promise.race`, it leaves nothing behind in a promise that stays pending.
+ * Runs `work` with a timeout and an abort signal. Rejects with the signal's reason if it is aborted, or with the error
+ * from `timedOut` if the time expires. In both cases, the signal passed to `work` is aborted with the same reason, but
+ * `within` does not wait for `work` to react. Unlike `Promise.race`, this does not leak a callback if the promise of
+ * `work` stays pending.
  */
 export async function within<Result>(
   { signal, timeoutMs = Infinity }: WaitOptions,
@@ -143,7 +166,8 @@ export async function within<Result>(
   const controller = new AbortController();
   const outcome = withResolvers<Result>();
   const end = (reason: unknown): void => {
-    // A result that is there already wins. An error with which `work` reacts to the abort does not.
+    // Reject one microtask later, so that a result that has already arrived wins. Queue the rejection before the abort,
+    // so that it wins over any error that `work` throws in reaction to the abort.
     void Promise.resolve().then(() => outcome.reject(reason));
     controller.abort(reason);
   };
@@ -164,8 +188,8 @@ export async function within<Result>(
 }
 
 /**
- * `within` for a caller that continues in any case. True: `work` succeeded within `ms`, and before `signal` aborted.
- * Throws its error, unless that comes too late.
+ * Waits for `work`, but gives up without an error after `ms` or when `signal` is aborted. Returns true if `work`
+ * succeeded in time, and false if the wait was given up. If `work` fails in time, its error is thrown.
  */
 export async function settlesWithin(
   clock: Clock,
@@ -188,8 +212,10 @@ export async function settlesWithin(
 }
 
 /**
- * A generator runs `return` and `throw` only after a `next` that waits, which on a quiet source is never. So a stream of
- * `Readable.from` could not end it. With this, they call `stop` first, which must end that wait.
+ * Makes an async generator stoppable while it waits for its next value. A generator queues `return` and `throw` behind
+ * a pending `next`, which on a quiet source never finishes. So destroying a stream made with `Readable.from`, for
+ * example, could not end the generator. This patches both methods to call `stop` first, which must make the pending
+ * `next` finish.
  */
 export function stoppable<Value>(
   iteration: AsyncGenerator<Value, void, void>,
@@ -201,7 +227,7 @@ export function stoppable<Value>(
       stop();
       return end(given);
     };
-    // An assignment would throw where the inherited method is read-only.
+    // A plain assignment would throw if the inherited method is read-only.
     Object.defineProperty(iteration, name, { value, writable: true, enumerable: true, configurable: true });
   }
   return iteration;

@@ -1,11 +1,15 @@
-// Ranges and conditional requests (RFC 9110), for the HTTP API and for S3. Each turns the results into its own errors.
+// Evaluates the `Range` header and the conditional headers (`If-Match` and so on) of HTTP requests. Section numbers
+// refer to RFC 9110. Both grp's HTTP API and its S3 server use this file, and each turns the results into its own
+// errors.
 //
-// | A request has                           | strict: the HTTP API | lenient: S3             |
-// | --------------------------------------- | -------------------- | ----------------------- |
-// | a tag without quotes                    | is invalid           | counts                  |
-// | a weak tag in `If-Match`                | matches nothing      | counts                  |
-// | a date in another format, such as ISO   | is ignored           | counts                  |
-// | the current second in `If-Range`        | gets the whole       | gets the range          |
+// The HTTP API reads the headers strictly, while the S3 server sets `isLenient`. The two modes differ as follows:
+//
+// | The request has                                  | Strict (HTTP API)       | Lenient (S3)   |
+// | ------------------------------------------------ | ----------------------- | -------------- |
+// | an unquoted tag in `If-Match` or `If-None-Match` | is invalid              | is accepted    |
+// | a weak tag in `If-Match`                         | matches nothing         | can match      |
+// | a date in another format, such as ISO 8601       | is ignored              | is accepted    |
+// | a date in `If-Range` that is under a second old  | gets the whole resource | gets the range |
 
 /** A part of a resource. */
 export interface ByteRange {
@@ -13,7 +17,7 @@ export interface ByteRange {
   readonly length: number;
 }
 
-/** The values that distinguish two states of a resource. */
+/** The values that identify one version of a resource, as sent in `ETag` and `Last-Modified`. */
 export interface Validators {
   /** A strong entity tag without its quotes. */
   readonly tag: string;
@@ -35,10 +39,13 @@ interface EntityTag {
   readonly tag: string;
 }
 
-/** How far the clock of a client may be ahead. */
+/** How far a date in `If-Modified-Since` may be in the future, to allow for a client's clock being ahead. */
 const clockErrorMsMax = 900_000;
 
-/** One element of a `Range` header, for a resource of this size: `0-99`, `100-` or `-100` (§14.1.2). */
+/**
+ * Parses one element of a `Range` header, such as `0-99`, `100-` or `-100` (§14.1.2), for a resource of size `bytes`.
+ * The range is clipped to the resource. Returns `outside` if it selects no byte, and `invalid` if it is malformed.
+ */
 export function parseByteRange(text: string, bytes: number): ByteRange | 'outside' | 'invalid' {
   const [, first = '', last = ''] = /^(\d*)-(\d*)$/.exec(text) ?? [];
   if (first === '' && last === '') return 'invalid';
@@ -54,8 +61,10 @@ export function parseByteRange(text: string, bytes: number): ByteRange | 'outsid
 
 /**
  * Evaluates the preconditions of a request in the order of §13.2.2. `If-Range` is left to `ifRangeHolds`.
- * @param current undefined: the resource does not exist
- * @returns `invalid` names a header with an invalid list of tags, if ignoring it could destroy data
+ * @param current the current version of the resource, or undefined if it does not exist
+ * @returns `holds` if the request may proceed, `not-modified` for status 304, or `failed` for status 412. `{ invalid }`
+ *   names a header with a malformed list of tags. A malformed `If-None-Match` is ignored in a read, where that cannot
+ *   destroy data.
  */
 export function evaluateConditions(
   { method, headers, nowMs, isLenient = false }: ConditionalRequest,
@@ -63,52 +72,57 @@ export function evaluateConditions(
 ): 'holds' | 'not-modified' | 'failed' | { readonly invalid: string } {
   const isRead = method === 'GET' || method === 'HEAD';
   const tagsIn = (name: string) => (isLenient ? readLenientTags : readTags)(String(headers[name]));
-  // Without a date or without a resource, each comparison is false, so the condition is ignored.
+  // A missing or invalid date and a missing resource become NaN. Every comparison with NaN is false, so the condition
+  // is then ignored.
   const parseDateHeader = (name: string): number => parseHttpDate(String(headers[name] ?? ''), isLenient) ?? Number.NaN;
   const modifiedAtMs = wholeSeconds(current?.modifiedAtMs ?? Number.NaN);
 
   if (headers['if-match'] !== undefined) {
     const tags = tagsIn('if-match');
     if (tags === undefined) return { invalid: 'If-Match' };
-    if (!matches(tags, current, true)) return 'failed';
+    if (!matches(tags, current, 'strong')) return 'failed';
   } else if (modifiedAtMs > parseDateHeader('if-unmodified-since')) return 'failed';
 
   if (headers['if-none-match'] !== undefined) {
     const tags = tagsIn('if-none-match');
     if (tags === undefined && !isRead) return { invalid: 'If-None-Match' };
-    if (!matches(tags ?? [], current, false)) return 'holds';
+    if (!matches(tags ?? [], current, 'weak')) return 'holds';
     return isRead ? 'not-modified' : 'failed';
   }
 
-  // A date in the future comes from a version that got a wrong time. It would hide all later versions from this cache.
+  // Ignore a date far in the future. A cache may have got it from a version with a wrong timestamp, and would then be
+  // told "not modified" for all later versions.
   const sinceMs = parseDateHeader('if-modified-since');
   return isRead && modifiedAtMs <= sinceMs && sinceMs <= nowMs + clockErrorMsMax ? 'not-modified' : 'holds';
 }
 
-/** Whether the `Range` of a request counts: an `If-Range` must name exactly the current state (§13.1.5). */
+/** Whether the `Range` header applies. If there is an `If-Range`, it must name the current version (§13.1.5). */
 export function ifRangeHolds({ headers, nowMs, isLenient = false }: ConditionalRequest, current: Validators): boolean {
   const ifRange = headers['if-range'];
   if (typeof ifRange !== 'string') return true;
   const tags = readTags(ifRange);
-  if (Array.isArray(tags)) return tags.length === 1 && matches(tags, current, true);
+  if (Array.isArray(tags)) return tags.length === 1 && matches(tags, current, 'strong');
 
-  // The resource may change again within the same second, so the date alone is not enough yet (§8.8.2.2).
+  // Dates have a precision of one second, and the resource may change again within that second. So in strict mode, a
+  // date identifies a version only once that second is over (§8.8.2.2).
   const modifiedAtMs = wholeSeconds(current.modifiedAtMs);
   return parseHttpDate(ifRange, isLenient) === modifiedAtMs && (isLenient || nowMs - modifiedAtMs >= 1_000);
 }
 
-/** @param isStrong weak tags match nothing */
-function matches(tags: readonly EntityTag[] | '*', current: Validators | undefined, isStrong: boolean): boolean {
+/** Whether one of the tags names the current version. In a strong comparison, weak tags match nothing (§8.8.3.2). */
+function matches(tags: readonly EntityTag[] | '*', current: Validators | undefined, mode: 'strong' | 'weak'): boolean {
   if (current === undefined) return false;
-  return tags === '*' || tags.some(({ isWeak, tag }) => tag === current.tag && !(isStrong && isWeak));
+  return tags === '*' || tags.some(({ isWeak, tag }) => tag === current.tag && !(mode === 'strong' && isWeak));
 }
 
-/** The precision of `Last-Modified`. */
+/** Rounds a time down to a whole second, which is the precision of `Last-Modified`. */
 export function wholeSeconds(wallMs: number): number {
   return Math.floor(wallMs / 1_000) * 1_000;
 }
 
-/** `*`, or a list of tags, in which elements may be empty (§5.6.1, §8.8.3). Undefined: it is neither. */
+/**
+ * Parses `*` or a list of entity tags, skipping empty elements (§5.6.1, §8.8.3). Returns undefined if it is neither.
+ */
 function readTags(header: string): readonly EntityTag[] | '*' | undefined {
   if (header.trim() === '*') return '*';
   const tags: EntityTag[] = [];
@@ -131,8 +145,9 @@ const httpDate =
   /^(?:[A-Z][a-z]{2}, \d\d [A-Z][a-z]{2} \d{4} [\d:]{8} GMT|[A-Z][a-z]+, \d\d-[A-Z][a-z]{2}-\d\d [\d:]{8} GMT|[A-Z][a-z]{2} [A-Z][a-z]{2} [ \d]\d [\d:]{8} \d{4})$/;
 
 /**
- * Unix ms of a date in one of the three forms of RFC 9110 §5.6.7; undefined: it is invalid. `Date.parse` accepts many
- * other forms, and reads the third form as local time.
+ * Parses a date in one of the three forms of RFC 9110 §5.6.7, and returns Unix ms, or undefined if it is invalid.
+ * `Date.parse` alone would accept many other forms, and would read the third form, which has no time zone, as local
+ * time. With `isLenient`, the text is passed to `Date.parse` as it is.
  */
 export function parseHttpDate(text: string, isLenient = false): number | undefined {
   if (!isLenient && !httpDate.test(text)) return undefined;

@@ -1,10 +1,10 @@
-// How the HTTP and gRPC clients of grp treat a web proxy.
+// Keeps grp's HTTP and gRPC clients from sending local connections through a web proxy.
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import type * as Https from 'node:https'; // oxlint-disable-line no-restricted-imports -- only types
 
 /**
- * Whether a connection to this host stays on this machine. It then never goes to a web proxy, which cannot reach the
- * host and must not see its secrets.
+ * Whether `host` refers to the local machine. Such a connection must bypass any web proxy, which could not reach the
+ * host and must not see the secrets in the requests.
  */
 export function bypassesProxy(host: string): boolean {
   const name = host.replace(/^\[(.*)\]$/, '$1');
@@ -13,14 +13,17 @@ export function bypassesProxy(host: string): boolean {
   );
 }
 
-/** For each global agent of Node.js, one with the same options and without a proxy. */
+/** Maps each of Node's global agents to an agent with the same options, but without a proxy. */
 const directAgents = new WeakMap<Https.Agent, Https.Agent>();
 
 const ignore = (): void => {};
 
 /**
- * The module of Node.js for requests to this URL. Its `request` follows `bypassesProxy`. The module is not imported,
- * because an `import` of `node:http` also loads `fetch` and `WebSocket`, which takes a tenth of the time of a short command.
+ * Returns `Agent` and `request` from `node:http` or `node:https`, depending on the URL. This `request` bypasses the
+ * proxy for local hosts, unless the caller passes its own agent.
+ *
+ * The module is not imported, because importing `node:http` also loads `fetch` and `WebSocket`. That takes about a
+ * tenth of the run time of a short CLI command.
  */
 export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'> {
   const builtIn = globalThis.process.getBuiltinModule(
@@ -35,8 +38,9 @@ export function httpModule(url: string): Pick<typeof Https, 'Agent' | 'request'>
     directAgents.set(globalAgent, agent);
     return builtIn.request(target, { ...options, agent }, onResponse);
   };
-  // If a request is aborted after its response has arrived, Node.js returns the socket to its pool. The socket's error
-  // comes while it has no listener, which would end the process. The request still gets its own errors.
+  // If a request is aborted after its response has arrived, Node.js returns the socket to its pool. The socket then
+  // emits an error while it has no listener, which would crash the process. So give each socket one listener that
+  // ignores errors. The request still emits its own errors.
   const request: typeof send = (...args) =>
     send(...args).once('socket', (socket) => socket.off('error', ignore).on('error', ignore));
   return { Agent: builtIn.Agent, request: request as typeof Https.request };

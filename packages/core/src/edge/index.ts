@@ -1,5 +1,6 @@
 /**
- * For the packages of grp: what stands between a program and a machine. `docs/conventions.md` describes it for users.
+ * The layer between an application and grp's protocol code: argument checks, guarded callbacks, async contexts,
+ * timeouts and retries. It is meant for grp's own packages. `docs/conventions.md` describes its behaviour for users.
  *
  * @module
  */

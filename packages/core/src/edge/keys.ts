@@ -1,21 +1,24 @@
+// Converts an encryption key from the forms in which applications pass it into bytes.
 import { utf8 } from '../wire/bytes.ts';
 import { is, secret, type Check } from './checks.ts';
 import { edgeError } from './errors.ts';
 import { warnOnce } from './guard.ts';
 
-/** A key as programs give it: bytes, or base64. `Keyring` checks its length. */
+/** Checks a key option, which is bytes or a string. The length is checked later, by `Keyring`. */
 export const keyCheck: Check = secret(is.either(is.bytes, is.string));
 
 const keyLengths = new Set([16, 24, 32]);
 
 /**
- * A copy of the key. A string of 16, 24 or 32 characters counts as its UTF-8 bytes, as it does for nodes of 0.1.0. Other
- * strings are base64 in either alphabet, or hex.
+ * Returns the bytes of a key, always as a copy. A string of 16, 24 or 32 characters is taken as UTF-8, because nodes of
+ * release 0.1.0 read it that way. Any other string is decoded as hex, base64 or base64url if possible, and otherwise
+ * also taken as UTF-8.
  */
 export function keyBytes(key: Uint8Array | string): Uint8Array {
   if (typeof key !== 'string') return new Uint8Array(key);
   const decoded = decodedKey(key);
   if (!keyLengths.has(key.length)) return decoded ?? utf8(key);
+  // Warn if the string would also decode to a valid key. For example, a 16-byte key has 24 characters in base64.
   if (keyLengths.has(decoded?.length ?? 0)) {
     const error = edgeError('KEY_AMBIGUOUS', { context: { length: key.length } });
     warnOnce(error, error.hint ?? '');

@@ -1,10 +1,12 @@
-/** The map is copied after this many additions, plus one for each entry that it has. */
+/** The map is replaced after this many calls of `set` plus one per entry, which amortizes the cost of the copy. */
 const renewalCount = 256;
 
 /**
- * A map for calls in progress, whose entries come and go quickly. In V8, each outdated table of a `Map` points to the next one.
- * Once one of them is in the old heap, all later ones and their entries survive each collection of the young heap. So this
- * replaces its `Map` with a copy from time to time, which ends the chain.
+ * A map for entries that come and go quickly, such as calls in flight. It avoids a garbage collection problem in V8.
+ *
+ * As entries are added and deleted, a `Map` keeps replacing its internal hash table, and each obsolete table points to
+ * its successor. Once one table has been promoted to the old generation, all later tables and their entries survive
+ * every minor collection. This class breaks that chain by replacing its `Map` with a copy from time to time.
  */
 export class PendingMap<Key, Value> {
   #map = new Map<Key, Value>();
@@ -38,12 +40,12 @@ export class PendingMap<Key, Value> {
     this.#map.clear();
   }
 
-  /** The present keys, oldest first. Later changes do not affect the list. */
+  /** Returns the current keys, oldest first. Later changes do not affect the list. */
   keys(): Key[] {
     return [...this.#map.keys()];
   }
 
-  /** The present values, oldest first. Later changes do not affect the list. */
+  /** Returns the current values, oldest first. Later changes do not affect the list. */
   values(): Value[] {
     return [...this.#map.values()];
   }

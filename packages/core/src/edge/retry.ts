@@ -1,11 +1,12 @@
-// Which failed requests are tried again, and the loop that does it. `callServers` also chooses among several servers.
+// Decides which failed requests may be retried (`mayRetry`), and provides a simple retry loop (`retryUntil`). For a
+// loop that also chooses among several servers, see `callServers` in failover.ts.
 import { sleep } from '../deadlines.ts';
 import { GrpError, type ErrorTraits } from '../errors.ts';
 import type { Clock, Millis } from '../ports.ts';
 
 /**
- * A part of the definitions of these errors. It is here because clients get only the code, and do not load the package
- * of the server.
+ * The retry traits of errors that servers send to clients. They are defined here because a client receives only the
+ * error code, and does not load the server's package, which defines the rest of the error.
  */
 export const sharedTraits = {
   RAFT_NOT_LEADER: { isTransient: true, mayBeDone: false },
@@ -23,7 +24,7 @@ export const sharedTraits = {
 
 /** What the caller of a failed request is able to do. */
 export interface RetryAbilities {
-  /** The request changes nothing, or has an id with which it takes effect only once (default false). */
+  /** The request is idempotent: it changes nothing, or has an id that prevents a second effect (default false). */
   readonly isRepeatable?: boolean;
   /** The next attempt can go to another server (default false). */
   readonly canFailOver?: boolean;
@@ -32,8 +33,9 @@ export interface RetryAbilities {
 /**
  * Whether another attempt is both useful and safe.
  *
- * Invariant: a request that may have had an effect is tried again only if it is repeatable. For example, a write
- * without an id is sent again after `RAFT_NO_LEADER`, but not after `RAFT_OUTCOME_UNKNOWN` or an unknown code.
+ * It is useful if the error is transient, or if it concerns only one server and the caller can try another. It is safe
+ * if the request is repeatable, or if the error proves that it had no effect. For example, a write without an id is
+ * retried after `RAFT_NO_LEADER`, but not after `RAFT_OUTCOME_UNKNOWN` or an unknown code.
  */
 export function mayRetry(cause: unknown, { isRepeatable = false, canFailOver = false }: RetryAbilities = {}): boolean {
   if (!(cause instanceof GrpError)) return false;
@@ -51,19 +53,25 @@ export function mayRetry(cause: unknown, { isRepeatable = false, canFailOver = f
 /** Options of `retryUntil`. */
 export interface RetryOptions {
   readonly clock: Clock;
-  /** No backoff begins that would last until this time after the call. Each attempt must limit its own time. */
+  /**
+   * The time limit, measured from the start of the call. The loop gives up if the next backoff would reach it. A
+   * running attempt is not interrupted, so each attempt must limit its own duration.
+   */
   readonly timeoutMs: Millis;
   /** The pause between two attempts. */
   readonly backoffMs: Millis;
-  /** Ends a backoff. The call then rejects with its reason. */
+  /** Interrupts the pause between attempts. The call then rejects with the signal's reason. */
   readonly signal?: AbortSignal | undefined;
-  /** Whether to try again after this error (default: `mayRetry`). It can throw another error instead. */
+  /** Whether to retry after this error (default: `mayRetry`). It may throw to fail the call with a different error. */
   readonly retriesAfter?: (error: GrpError) => boolean;
-  /** The error at the timeout (default: that of the last attempt). */
+  /** Creates the error to throw when the time is up. By default, the last attempt's error is thrown. */
   readonly timedOut?: (last: GrpError) => Error;
 }
 
-/** Repeats `attempt` until it succeeds, fails permanently, or the time is over. It gets the time since the call. */
+/**
+ * Repeats `attempt` until it succeeds, fails permanently, or the time is up. Only a `GrpError` is retried. Each attempt
+ * is told how much time has passed since the start of the call.
+ */
 export async function retryUntil<Value>(
   { clock, timeoutMs, backoffMs, signal, retriesAfter = mayRetry, timedOut }: RetryOptions,
   attempt: (waitedMs: Millis) => Promise<Value>,

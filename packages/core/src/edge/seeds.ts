@@ -1,24 +1,29 @@
-// Keeps a silent name server from delaying the seeds that do not need it.
+// Resolves seeds, which are the addresses or host names through which a node joins a cluster. A name server that does
+// not respond can block a lookup for many seconds. `resolveEarly` keeps that from delaying the other seeds, such as
+// plain IP addresses.
 import type { Address, Cancel, Clock, Millis } from '../ports.ts';
 
-/** A name server that works has usually responded by then. */
+/** A working name server usually responds within this time. */
 export const lookupUsualMs: Millis = 250;
-/** Seeds that need no name server have their addresses within this time. */
+/** How long results are collected before they are reported. This is enough for seeds that need no name server. */
 const gatherMs: Millis = 50;
+/** At most this many seeds are resolved individually. */
 const seedsMax = 256;
 
-/** The addresses of some seeds, while others are still looked up. */
+/** A partial result, which is reported while other seeds are still being looked up. */
 export interface EarlySeeds {
-  /** Those that no earlier call had. */
+  /** The addresses that have been found since the previous report. */
   readonly addresses: readonly Address[];
-  /** The seeds whose lookup has not ended. */
+  /** The seeds that have no result yet. */
   readonly pending: readonly string[];
 }
 
 /**
- * Returns `resolve(seeds)`. If that takes unusually long, it also resolves each seed alone, and until the end passes their
- * addresses to `onEarly`. The first call comes even if there are none. For `['silent.example', '10.0.0.1']`, it comes
- * after 0.3 s with `10.0.0.1`.
+ * Returns the result of `resolve(seeds)`. If that takes longer than `lookupUsualMs`, this also resolves each seed
+ * individually, and reports the addresses to `onEarly` as they arrive, until the full lookup ends. The first report is
+ * made even if it has no addresses.
+ *
+ * For example, with the seeds `['silent.example', '10.0.0.1']`, `onEarly` gets `10.0.0.1` after 0.3 s.
  */
 export async function resolveEarly<Found extends { readonly addresses: readonly Address[] }>(
   { resolve, clock }: { readonly resolve: (seeds: readonly string[]) => Promise<Found>; readonly clock: Clock },
@@ -30,7 +35,7 @@ export async function resolveEarly<Found extends { readonly addresses: readonly 
   let isOver = false;
   let cancel: Cancel | undefined;
 
-  const gather = (): void => {
+  const scheduleReport = (): void => {
     if (isOver || cancel !== undefined) return;
     cancel = clock.wakeAt(clock.now() + gatherMs, () => {
       cancel = undefined;
@@ -41,13 +46,13 @@ export async function resolveEarly<Found extends { readonly addresses: readonly 
     const { addresses } = await resolve([seed]);
     pending.delete(seed);
     fresh.push(...addresses);
-    if (addresses.length > 0) gather();
+    if (addresses.length > 0) scheduleReport();
   };
   cancel = clock.wakeAt(clock.now() + lookupUsualMs, () => {
     cancel = undefined;
-    // The lookup of all seeds reports failures.
+    // Failures can be ignored here, because the full lookup reports them.
     if (pending.size > 1) for (const seed of [...pending].slice(0, seedsMax)) resolveAlone(seed).catch(() => {});
-    gather();
+    scheduleReport();
   });
 
   try {

@@ -1,24 +1,29 @@
-// The warning about a join, a send or a read that makes no progress.
+// Warns when an operation such as a join, a send or a read makes no progress for five seconds. Without the warning, an
+// application that waits for an unreachable node would just appear to hang.
+//
+// A handle (a client, server or group member) registers its waits with a `Stalls`, and tells it about any progress.
+// Each wait comes with a function that describes it, which is called only when a warning is due. The warning does not
+// end the wait.
 import { defineErrors, type GrpError } from '../errors.ts';
 import type { AnyLogger } from '../logger.ts';
 import type { Cancel, Clock, Millis } from '../ports.ts';
 import { guardedLogger, warn } from './guard.ts';
 import { PendingMap } from './pending-map.ts';
 
-/** A wait without progress gives a warning after this time. */
+/** A wait causes a warning after this long without progress. */
 const stallMs: Millis = 5_000;
 
-/** A wait, in words. */
+/** Describes a stalled wait for the warning message. */
 export interface Stall {
-  /** The subject of a sentence: `The join of ann`. */
+  /** The operation, as the subject of a sentence, such as `The join of ann`. */
   readonly what: string;
-  /** Follows "It waits for": `a response from 10.0.0.1:7947`. */
+  /** Completes the sentence "It waits for …", such as `a response from 10.0.0.1:7947`. */
   readonly waitsFor: string;
-  /** What to do. Default: check the nodes and the network. */
+  /** What the user should do. The default advice is to check the nodes and the network. */
   readonly hint?: string | undefined;
 }
 
-/** Called when a wait has lasted `stallMs`. Undefined: the wait is normal so far, so ask again later. */
+/** Called after `stallMs` without progress. Returns undefined if the wait is still normal, and is asked again later. */
 type DescribeStall = () => Stall | undefined;
 
 const stallError = defineErrors({
@@ -30,8 +35,8 @@ const stallError = defineErrors({
 });
 
 /**
- * Gives a warning to the logger of a handle, or to the process if the program has passed no logger. It does not go to
- * `onError`, because nothing has failed, and programs may end there.
+ * Writes a warning to a handle's logger, or emits a process warning if the application has passed no logger. The
+ * warning does not go to `onError`, because nothing has failed and applications may exit in that handler.
  */
 export function warnThrough(logger: AnyLogger | undefined, event: string, warning: GrpError): void {
   const { code, message, hint = '' } = warning;
@@ -40,21 +45,22 @@ export function warnThrough(logger: AnyLogger | undefined, event: string, warnin
 }
 
 /**
- * The waits of one handle. However many calls wait, it gives one warning, and the next one only after progress. Its timer
- * runs only while something waits.
+ * Tracks the waits of one handle. It emits a single warning however many calls are waiting, and does not warn again
+ * until there has been progress. Its timer runs only while something is waiting.
  */
 export class Stalls {
   readonly #clock: Clock;
   readonly #logger: AnyLogger | undefined;
   readonly #event: string;
   readonly #waits = new PendingMap<DescribeStall, true>();
+  /** When the current stretch without progress began. */
   #since: Millis = 0;
   #hasWarned = false;
   #cancelTimer: Cancel | undefined;
 
   /**
-   * @param logger as the program has passed it: see `warnThrough`
-   * @param event the name of the line in the log
+   * @param logger the application's logger. Pass undefined if it has none, so that a process warning is emitted.
+   * @param event the event name of the log line
    */
   constructor(clock: Clock, logger: AnyLogger | undefined, event: string) {
     this.#clock = clock;
@@ -62,7 +68,7 @@ export class Stalls {
     this.#event = event;
   }
 
-  /** Begins or ends the wait that this function describes. A repeated call does nothing. */
+  /** Begins or ends a wait, which is identified by its `describe` function. Repeating a call has no effect. */
   set(describe: DescribeStall, isWaiting: boolean): void {
     if (!isWaiting) {
       if (this.#waits.delete(describe) && this.#waits.size === 0) this.stop();
@@ -73,9 +79,10 @@ export class Stalls {
     this.#arm(this.#since + stallMs);
   }
 
-  /** Waits for a call. Its success counts as progress. */
+  /** Tracks `call` as a wait until it settles, and returns its result. Its success is recorded as progress. */
   async during<Result>(call: Promise<Result>, describe: DescribeStall): Promise<Result> {
-    const own: DescribeStall = () => describe(); // calls may share `describe`
+    // Several calls may share one `describe`, so wrap it to give this wait an identity of its own.
+    const own: DescribeStall = () => describe();
     this.set(own, true);
     try {
       const result = await call;
@@ -86,7 +93,7 @@ export class Stalls {
     }
   }
 
-  /** Something has advanced, so all waits count from now. */
+  /** Records progress, which restarts the time for all waits and allows a new warning. */
   progress(): void {
     this.#hasWarned = false;
     if (this.#waits.size === 0) return;
@@ -102,12 +109,13 @@ export class Stalls {
   }
 
   #arm(at: Millis): void {
-    if (!this.#hasWarned) this.#cancelTimer ??= this.#clock.wakeAt(at, () => this.#review());
+    if (!this.#hasWarned) this.#cancelTimer ??= this.#clock.wakeAt(at, () => this.#warnIfStalled());
   }
 
-  #review(): void {
+  #warnIfStalled(): void {
     this.#cancelTimer = undefined;
     const now = this.#clock.now();
+    // `progress` does not move a running timer, so the timer may fire before a warning is due.
     if (now < this.#since + stallMs) return this.#arm(this.#since + stallMs);
     for (const describe of this.#waits.keys()) {
       const stall = describe();

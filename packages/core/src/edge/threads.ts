@@ -1,11 +1,11 @@
-// What the worker threads of grp have in common.
+// Helpers for grp's own worker threads: which Node.js flags they inherit, and how to exit while a thread is stuck.
 
-/** A word of `NODE_OPTIONS`. */
+/** Matches one word of `NODE_OPTIONS`, which may contain spaces inside double quotes. */
 const word = /(?:"(?:\\.|[^"\\])*"|[^\s"])+/g;
 
 /** The flags that say how modules are found, and which warnings are shown. */
 const moduleFlags = /^(?:--conditions|-C|--disable-warning|--no-warnings|--preserve-symlinks)$/;
-/** Further flags of `NODE_OPTIONS` that matter to the code of grp, and that each thread may have for itself. */
+/** The flags in `NODE_OPTIONS` that affect grp's code and that Node.js allows to be set per thread. */
 const threadFlags = [
   moduleFlags,
   /^--(?:no-)?(?:deprecation|redirect-warnings|enable-source-maps|(?:experimental-)?(?:loader|strip-types))$/,
@@ -15,27 +15,29 @@ const threadFlags = [
 const preloadFlags = /^(?:--require|-r|--import)$/;
 
 /**
- * The options of a `Worker` that runs only code of grp. It gets the flags that say how modules are found. Others, such as
- * `--inspect`, are for the program, and so are the modules that it preloads: they may open a port, or trace each socket.
+ * Returns the options for a `Worker` that runs only grp's code. Of the command line, the worker inherits only
+ * `moduleFlags`. Other flags, such as `--inspect`, are meant for the application. So are preloaded modules, which might
+ * open a port or trace every socket.
  *
- * Node.js refuses a flag of the whole process, such as `--use-openssl-ca`, unless the thread's `NODE_OPTIONS` is exactly
- * that of its parent. So the text either stays as it is, or keeps only flags that are known to be for threads.
+ * Preloaded modules can also come from `NODE_OPTIONS`, but removing just those is not possible. Node.js refuses a
+ * process-wide flag, such as `--use-openssl-ca`, unless the thread's `NODE_OPTIONS` is identical to its parent's. So
+ * the variable is either left unchanged, or reduced to `threadFlags` if it preloads a module.
  */
 export function ownThreadOptions(): { execArgv: string[]; env: Record<string, string | undefined> } {
   const { execArgv, env, versions } = globalThis.process;
   const text = env['NODE_OPTIONS'] ?? '';
   const given = text.match(word) ?? [];
-  // Yarn's Plug'n'Play finds modules with one that it preloads.
-  const staysWhole = versions['pnp'] !== undefined || only(given, [preloadFlags]).length === 0;
+  // Yarn's Plug'n'Play resolves modules through a preloaded module, so the worker needs the preloads too.
+  const staysWhole = versions['pnp'] !== undefined || selectFlags(given, [preloadFlags]).length === 0;
 
   return {
-    execArgv: only(execArgv, [moduleFlags]),
-    env: { ...env, NODE_OPTIONS: staysWhole ? text : only(given, threadFlags).join(' ') },
+    execArgv: selectFlags(execArgv, [moduleFlags]),
+    env: { ...env, NODE_OPTIONS: staysWhole ? text : selectFlags(given, threadFlags).join(' ') },
   };
 }
 
-/** The flags with these names, and their values. */
-function only(words: readonly string[], names: readonly RegExp[]): string[] {
+/** Returns the words that are flags with these names, or values of such flags (`--flag=value` or `--flag value`). */
+function selectFlags(words: readonly string[], names: readonly RegExp[]): string[] {
   const plain = words.map((one) => one.replaceAll('"', '').replaceAll('_', '-'));
   return words.filter((_, at) => {
     const flag = plain[at]?.startsWith('-') === true ? plain[at].split('=', 1)[0] : plain[at - 1];
@@ -44,10 +46,13 @@ function only(words: readonly string[], names: readonly RegExp[]): string[] {
 }
 
 /**
- * Ends the process although a thread hangs in a system call. `process.exit` would wait for the thread, so this replaces the
- * process with a program that only exits. Node.js cannot do that before 22.15, and on Windows.
- * @param listener the calling listener of the event `exit`; the later ones are called first
- * @param otherwise what to do then: return, or end with SIGKILL instead of the exit code
+ * Exits the process even if a thread is stuck in a system call. Call it from a listener for the `exit` event. A normal
+ * exit would wait for the thread, so this uses `execve` to replace the process with a program that just exits with the
+ * right code. That is not possible before Node.js 22.15, on Windows, or under the permission model.
+ * @param listener the `exit` listener that makes this call. The listeners after it are run here first, because Node.js
+ *   will not get to them.
+ * @param otherwise what to do if the process cannot be replaced: `return` to the caller, or `kill` the process with
+ *   SIGKILL, which loses the exit code
  */
 export function exitWithoutThreads(
   code: number,

@@ -1,12 +1,19 @@
+// Readers for grp's binary formats, which are written with byte-writer.ts.
+//
+// `ByteReader` decodes numbers, strings and nested messages from a complete buffer. `FrameReader` splits a stream, such
+// as a TCP connection, into length-prefixed frames. Their input may be corrupt or hostile, so both report invalid data
+// through a flag or a return value instead of throwing.
 import { textIn, hexIn, joined } from './bytes.ts';
 
 const nothing = new Uint8Array(0);
-/** Messages inside each other. Other readers of Protocol Buffers have the same limit. */
+/** The maximum nesting depth of messages. Other Protocol Buffers decoders have the same limit. */
 const depthMax = 100;
 
 /**
- * Reads what a `ByteWriter` wrote. It never throws: after the first invalid or missing value `isBroken` is true, and all
- * further values are 0 or empty.
+ * Reads what a `ByteWriter` wrote. Fixed-size numbers are big-endian unless the method name ends in `Le`.
+ *
+ * It never throws. After the first invalid or missing value, `isBroken` is true and all further values are 0 or empty.
+ * So a decoder can read all its fields and check for errors once at the end.
  */
 export class ByteReader {
   readonly #bytes: Uint8Array;
@@ -35,7 +42,7 @@ export class ByteReader {
     return this.#isBroken ? 0 : this.#end - this.#offset;
   }
 
-  /** The value if everything was valid and no byte is left. */
+  /** Returns `value` if all reads were valid and consumed the input completely. Otherwise returns undefined. */
   whole<Value>(value: Value): Value | undefined {
     return this.#isBroken || this.#offset !== this.#end ? undefined : value;
   }
@@ -58,20 +65,20 @@ export class ByteReader {
     return ((this.#byte(1) << 24) | (this.#byte(2) << 16) | (this.#byte(3) << 8) | this.#byte(4)) >>> 0;
   }
 
-  /** Eight bytes. A number above 2⁵³−1 is invalid. */
+  /** Reads an eight-byte integer. A value above 2⁵³−1 is invalid. */
   u53Le(): number {
     return this.#safe(this.u32Le() + this.u32Le() * 0x1_0000_0000);
   }
 
   f64(): number {
-    return this.#float(false);
+    return this.#float({ isLittleEndian: false });
   }
 
   f64Le(): number {
-    return this.#float(true);
+    return this.#float({ isLittleEndian: true });
   }
 
-  /** At most ten bytes, as in Protocol Buffers. A number above 2⁵³−1 is invalid. */
+  /** Reads a Protocol Buffers varint of up to ten bytes. A value above 2⁵³−1 is invalid. */
   varint(): number {
     const first = this.#bytes[this.#offset] as number;
     if (first < 0x80 && this.#offset < this.#end && !this.#isBroken) {
@@ -89,9 +96,10 @@ export class ByteReader {
     return this.fail(0);
   }
 
-  /** As `varint`, for numbers of up to 64 bits. */
+  /** Like `varint`, but for unsigned values of up to 64 bits. */
   varint64(): bigint {
-    // Numbers are much faster than bigints, but one holds only the first seven of the ten parts.
+    // Numbers are much faster than bigints, but a number can hold only seven of the ten 7-bit groups. So collect the
+    // low 49 bits and the remaining bits in two numbers, and combine them at the end.
     const halves = [0, 0] as [number, number];
     for (let count = 0; count < 10 && this.remaining > 0; count++) {
       const byte = this.#bytes[this.#offset++] as number;
@@ -103,50 +111,56 @@ export class ByteReader {
     return this.fail(0n);
   }
 
-  /** The number of items that follow, each at least `bytesEach` long. A number that cannot be true is invalid. */
+  /**
+   * Reads the length of a list whose items take at least `bytesEach` bytes each. The length is invalid if it exceeds
+   * `max` or the items cannot fit into the remaining bytes, so corrupt input cannot cause a huge allocation.
+   */
   count(max = Infinity, bytesEach = 1): number {
     const value = this.varint();
     return value > max || value * bytesEach > this.remaining ? this.fail(0) : value;
   }
 
-  /** A view of the next `length` bytes, not a copy. */
+  /** Returns a view of the next `length` bytes, not a copy. */
   raw(length: number): Uint8Array {
     return this.#advance(length) ? this.#bytes.subarray(this.#offset - length, this.#offset) : nothing;
   }
 
-  /** Passes over this many bytes. Returns the position of the first one. */
+  /** Skips `length` bytes, and returns the position of the first of them. */
   skip(length: number): number {
     this.#advance(length);
     return this.#offset - length;
   }
 
-  /** Bytes after their length: a view, not a copy. */
+  /** Reads a varint length and then that many bytes. Returns a view, not a copy. */
   bytes(): Uint8Array {
     return this.raw(this.varint());
   }
 
-  /** Text after its length. Bytes that are not UTF-8 are invalid. */
+  /** Reads a varint length and then a string of that many bytes. Malformed UTF-8 is invalid. */
   text(): string {
     return this.utf8(this.varint());
   }
 
-  /** Text after its length in two bytes. */
+  /** Like `text`, but with a two-byte length. */
   text16(): string {
     return this.utf8(this.u16());
   }
 
-  /** Text of `length` bytes. */
+  /** Reads `length` bytes as a UTF-8 string. */
   utf8(length: number): string {
     if (!this.#advance(length)) return '';
     return textIn(this.#bytes, this.#offset - length, this.#offset) ?? this.fail('');
   }
 
-  /** Hexadecimal digits for the next `length` bytes. */
+  /** Reads `length` bytes and returns them as a hexadecimal string. */
   hex(length: number): string {
     return this.#advance(length) ? hexIn(this.#bytes, this.#offset - length, this.#offset) : '';
   }
 
-  /** Reads a message after its length with `read`, which cannot read beyond its end. */
+  /**
+   * Reads a varint length, and calls `read` to decode a nested message of that length. `read` cannot go past the end of
+   * the message, and any bytes that it leaves unread are skipped.
+   */
   nested<Value>(read: () => Value): Value {
     const size = this.varint();
     const outer = this.#end;
@@ -161,7 +175,7 @@ export class ByteReader {
     return value;
   }
 
-  /** Marks the bytes as invalid. Returns `value`. */
+  /** Marks the input as invalid. Returns `value`, so that a caller can write `return reader.fail(0)`. */
   fail<Value>(value: Value): Value {
     this.#isBroken = true;
     return value;
@@ -173,12 +187,12 @@ export class ByteReader {
     return true;
   }
 
-  #float(isLittleEndian: boolean): number {
+  #float({ isLittleEndian }: { readonly isLittleEndian: boolean }): number {
     if (!this.#advance(8)) return 0;
     return new DataView(this.#bytes.buffer, this.#bytes.byteOffset).getFloat64(this.#offset - 8, isLittleEndian);
   }
 
-  /** The byte at this distance before the offset. */
+  /** Returns the byte `back` positions before the offset, which `#advance` has already moved past the value. */
   #byte(back: number): number {
     return this.#bytes[this.#offset - back] as number;
   }
@@ -188,18 +202,22 @@ export class ByteReader {
   }
 }
 
-/** The length in front of each frame: a number of four bytes, big-endian. */
+/** Each frame starts with a header that holds its length as a four-byte big-endian number. */
 const headerBytes = 4;
 
 export interface FrameReaderOptions {
-  /** Each frame is a copy, and no chunk is used after `push`. Otherwise, frames are views of the chunks where possible. */
+  /**
+   * If true, every frame is a copy, and the caller may reuse a chunk as soon as `push` returns. By default, frames are
+   * views of the chunks where possible.
+   */
   readonly copies?: boolean;
 }
 
-/** Cuts a byte stream into frames. It keeps only the bytes of an unfinished frame in memory. */
+/** Splits a byte stream into length-prefixed frames. It buffers only the frame that is still incomplete. */
 export class FrameReader {
   readonly #frameBytesMax: number;
   readonly #copies: boolean;
+  /** The bytes received so far of the header or frame body that is incomplete. `#pendingBytes` is their total. */
   #chunks: Uint8Array[] = [];
   #pendingBytes = 0;
   /** The length of the unfinished frame, once its header has arrived. */
@@ -210,19 +228,21 @@ export class FrameReader {
     this.#copies = copies;
   }
 
-  /** Bytes of the unfinished frame. */
+  /** How many bytes of the incomplete frame have arrived, including its header. */
   get pendingBytes(): number {
     return this.#pendingBytes + (this.#frameBytes === undefined ? 0 : headerBytes);
   }
 
   /**
-   * Returns the finished frames. Without `copies`, only a frame that spans several chunks is a copy. Undefined: a frame is
-   * too long, so the stream is invalid.
+   * Adds the next chunk of the stream, and returns the frames that it completes, without their headers. Returns
+   * undefined if a frame is longer than `frameBytesMax`, which makes the stream invalid. Without `copies`, a frame is
+   * copied only if it spans several chunks.
    */
   push(chunk: Uint8Array): Uint8Array[] | undefined {
     const frames: Uint8Array[] = [];
     let at = 0;
     for (;;) {
+      // The loop alternates between headers and bodies. `end` is where the current one ends in this chunk.
       const end = at + (this.#frameBytes ?? headerBytes) - this.#pendingBytes;
       if (end > chunk.length) break;
       const isWhole = this.#pendingBytes === 0;
@@ -243,6 +263,7 @@ export class FrameReader {
     return frames;
   }
 
+  /** Joins the buffered bytes with the `last` part of a header or body, and empties the buffer. */
   #complete(last: Uint8Array): Uint8Array {
     if (this.#pendingBytes === 0) return last;
     const piece = joined([...this.#chunks, last]);

@@ -1,14 +1,22 @@
+// Writers for grp's binary formats, which are read with byte-reader.ts.
+//
+// `ByteWriter` encodes numbers, strings and nested messages into one buffer. `frameOf` adds the length prefix that
+// separates messages in a stream, and `chunksOf` regroups a stream, such as a snapshot, into chunks of a convenient
+// size.
 import { utf8 } from './bytes.ts';
 
-/** Seven parts of a varint, which a number can hold. */
-const partsOfNumber = 1n << 49n;
+/** A varint has seven bits per byte. Values below this limit need at most seven bytes, and fit into a number. */
+const smallVarintLimit = 1n << 49n;
 
-/** Appends numbers, texts and bytes to a buffer that grows. Numbers are big-endian unless the name ends in `Le`. */
+/**
+ * Appends numbers, strings and bytes to a buffer that grows as needed. Fixed-size numbers are big-endian unless the
+ * method name ends in `Le`.
+ */
 export class ByteWriter {
   #bytes: Uint8Array;
   #length = 0;
 
-  /** @param begin the expected size in bytes, or memory to write into until it is full */
+  /** @param begin the expected size in bytes, or an existing buffer to write into until it is full */
   constructor(begin: number | Uint8Array = 256) {
     this.#bytes = typeof begin === 'number' ? new Uint8Array(begin) : begin;
   }
@@ -50,20 +58,20 @@ export class ByteWriter {
       .u8(value >>> 24);
   }
 
-  /** A whole number of 0 … 2⁵³−1 in eight bytes. */
+  /** Writes an integer from 0 to 2⁵³−1 in eight bytes. */
   u53Le(value: number): this {
     return this.u32Le(value % 0x1_0000_0000).u32Le(Math.floor(value / 0x1_0000_0000));
   }
 
   f64(value: number): this {
-    return this.#float(value, false);
+    return this.#float(value, { isLittleEndian: false });
   }
 
   f64Le(value: number): this {
-    return this.#float(value, true);
+    return this.#float(value, { isLittleEndian: true });
   }
 
-  /** A whole number of 0 … 2⁵³−1 in one to eight bytes (LEB128, as in Protocol Buffers). */
+  /** Writes an integer from 0 to 2⁵³−1 in one to eight bytes (LEB128, as in Protocol Buffers). */
   varint(value: number): this {
     let rest = value;
     this.#reserve(8);
@@ -77,9 +85,10 @@ export class ByteWriter {
     return this;
   }
 
-  /** The 64 bits of a number as a varint. A negative one takes ten bytes. */
+  /** Writes a 64-bit integer as a varint. A negative value is written in two's complement and takes ten bytes. */
   varint64(value: bigint): this {
-    if (value >= 0n && value < partsOfNumber) return this.varint(Number(value));
+    if (value >= 0n && value < smallVarintLimit) return this.varint(Number(value));
+    // Write the low 49 bits as seven bytes with the continuation bit set, and then the remaining 15 bits.
     let low = Number(BigInt.asUintN(49, value));
     for (let count = 0; count < 7; count++) {
       this.u8((low % 0x80) + 0x80);
@@ -88,7 +97,7 @@ export class ByteWriter {
     return this.varint(Number(BigInt.asUintN(64, value) >> 49n));
   }
 
-  /** Bytes without their length. */
+  /** Writes bytes without a length prefix. */
   raw(value: Uint8Array): this {
     this.#reserve(value.length);
     this.#bytes.set(value, this.#length);
@@ -96,16 +105,16 @@ export class ByteWriter {
     return this;
   }
 
-  /** The length as a varint, then the bytes. */
+  /** Writes the length as a varint, and then the bytes. */
   bytes(value: Uint8Array): this {
     return this.varint(value.length).raw(value);
   }
 
-  /** The length as a varint, then UTF-8. */
+  /** Writes the length in bytes as a varint, and then the string as UTF-8. */
   text(value: string): this {
     const { length } = value;
     if (length >= 0x80) return this.bytes(utf8(value));
-    // Most texts are short and ASCII. To copy them is faster than a call of the encoder.
+    // Most strings are short and ASCII, and copying those directly is faster than calling the encoder.
     this.#reserve(1 + length);
     const bytes = this.#bytes;
     const from = this.#length + 1;
@@ -119,13 +128,13 @@ export class ByteWriter {
     return this;
   }
 
-  /** The length in two bytes, then UTF-8 of at most 65,535 bytes. */
+  /** Like `text`, but with a two-byte length. The caller must ensure that the UTF-8 has at most 65,535 bytes. */
   text16(value: string): this {
     const bytes = utf8(value);
     return this.u16(bytes.length).raw(bytes);
   }
 
-  /** The bytes that lower-case hexadecimal digits stand for, without their length. */
+  /** Decodes a lower-case hexadecimal string and writes its bytes, without a length prefix. */
   hex(digits: string): this {
     const count = digits.length >> 1;
     this.#reserve(count);
@@ -135,7 +144,7 @@ export class ByteWriter {
     return this;
   }
 
-  /** The length of what `write` writes, as a varint, then what it writes. */
+  /** Calls `write` to write a nested message, and puts its length in front of it as a varint. */
   nested(write: () => void): this {
     this.#reserve(1);
     const at = this.#length++;
@@ -145,7 +154,7 @@ export class ByteWriter {
       this.#bytes[at] = size;
       return this;
     }
-    // The length needs more than the one byte that was left for it, so the content moves up.
+    // The length does not fit into the one byte that was reserved for it, so shift the content to make room.
     const lengthBytes = Math.ceil((32 - Math.clz32(size)) / 7);
     this.#reserve(lengthBytes);
     this.#bytes.copyWithin(at + lengthBytes, at + 1, this.#length);
@@ -155,12 +164,12 @@ export class ByteWriter {
     return this;
   }
 
-  /** A view of everything written. Do not use the writer afterwards. */
+  /** Returns a view of everything that was written. Do not use the writer afterwards. */
   finish(): Uint8Array {
     return this.#bytes.subarray(0, this.#length);
   }
 
-  #float(value: number, isLittleEndian: boolean): this {
+  #float(value: number, { isLittleEndian }: { readonly isLittleEndian: boolean }): this {
     this.#reserve(8);
     new DataView(this.#bytes.buffer, this.#bytes.byteOffset).setFloat64(this.#length, value, isLittleEndian);
     this.#length += 8;
@@ -182,17 +191,18 @@ function digitAt(text: string, index: number): number {
 }
 
 const chunkBytes = 65_536;
-/** Copying larger pieces would cost more than a further chunk. */
+/** `chunksOf` does not copy pieces of at least this size, because that would cost more than an extra chunk. */
 const largeBytes = 8_192;
 
-/** One frame with these bytes: their length in four bytes, big-endian, and the bytes. A `FrameReader` reads it. */
+/** Returns a frame for `FrameReader`: the length as a four-byte big-endian number, followed by the bytes. */
 export function frameOf(bytes: Uint8Array): Uint8Array {
   return new ByteWriter(4 + bytes.length).u32(bytes.length).raw(bytes).finish();
 }
 
 /**
- * The same bytes in chunks of up to 64 KiB, cut anywhere. `done` is called after the last one, or when nobody wants more.
- * A chunk may be a view of a large piece.
+ * Regroups `pieces` into chunks of up to 64 KiB, without preserving their boundaries. Small pieces are copied together,
+ * and large pieces are yielded as views.
+ * @param done called when the iteration finishes, fails or is ended early, but not if it was never started
  */
 export function* chunksOf(pieces: Iterable<Uint8Array>, done: () => void): Generator<Uint8Array, void, void> {
   try {

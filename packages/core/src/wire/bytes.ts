@@ -1,4 +1,10 @@
-/** One array with the bytes of all parts. A single part is returned as it is, not as a copy. */
+// Basic operations on byte arrays: joining, comparing and freeing them, checksums and hashes (CRC-32, FNV-1a), and
+// conversion to and from UTF-8, hex and base64url.
+//
+// They avoid Node's `Buffer` and `zlib`, so they also work in browsers. Many of them run for every message, which is
+// why they have fast paths for short inputs.
+
+/** Concatenates the parts. A single part is returned as it is, not as a copy. */
 export function joined(parts: readonly Uint8Array[]): Uint8Array {
   if (parts.length === 1) return parts[0] as Uint8Array;
   let size = 0;
@@ -13,31 +19,32 @@ export function joined(parts: readonly Uint8Array[]): Uint8Array {
 }
 
 /**
- * Frees the memory of these bytes now and not at the next garbage collection, which much received data would cause often.
- * Afterwards the array is empty. Does nothing if the bytes are a part of a larger buffer, because others may use the rest,
- * and on Node.js 20, which has no call for it.
+ * Frees an array's memory immediately, which leaves the array empty. Leaving that to the garbage collector would cause
+ * frequent collections when a lot of data is received. Does nothing if the array is a view of part of a larger buffer,
+ * because others may be using the rest. Also does nothing on Node.js 20, which lacks `ArrayBuffer.transfer`.
  */
 export function freeBytes(bytes: Uint8Array): void {
   const { buffer, length } = bytes;
   if (length > 0 && length === buffer.byteLength) (buffer as { transfer?(length: number): unknown }).transfer?.(0);
 }
 
-/** Stops at the first difference, so do not compare secrets with it. */
+/** Whether two arrays have the same bytes. It does not run in constant time, so do not use it to compare secrets. */
 export function equalBytes(one: Uint8Array, other: Uint8Array): boolean {
   if (one.length !== other.length) return false;
   for (let index = 0; index < one.length; index++) if (one[index] !== other[index]) return false;
   return true;
 }
 
-// Eight bytes at a time ("slicing by 8", Kounavis and Berry 2005): 1.4 GB/s in plain JavaScript, the same on every host.
+// `crc32` processes eight bytes per step ("slicing by 8", Kounavis and Berry 2005). This reaches about 1.4 GB/s in
+// plain JavaScript, and needs no native code.
 const crcTables = makeTables();
-/** For fewer bytes, a `DataView` costs more than it saves. */
+/** Shorter inputs are processed byte by byte, because creating a `DataView` would cost more than it saves. */
 const slicedBytesMin = 64;
 
 /**
- * CRC-32 (IEEE 802.3, as in zlib) of `bytes[from … to)`.
+ * Returns the CRC-32 (IEEE 802.3, as in zlib) of the bytes from index `from` up to, but not including, `to`.
  *
- * @param seed the checksum of the bytes before these; 0 if there are none
+ * @param seed the checksum of the preceding bytes, to continue a checksum over several calls
  */
 export function crc32(bytes: Uint8Array, from = 0, to = bytes.length, seed = 0): number {
   const tables = crcTables;
@@ -67,7 +74,7 @@ function byte(bytes: Uint8Array, at: number): number {
   return bytes[at] as number;
 }
 
-// Table k holds the checksum of one byte followed by k zeros.
+// Builds eight tables of 256 entries in one array. Table k holds the CRC of each byte value followed by k zero bytes.
 function makeTables(): Int32Array {
   const made = new Int32Array(8 * 256);
   for (let value = 0; value < 256; value++) {
@@ -82,14 +89,15 @@ function makeTables(): Int32Array {
   return made;
 }
 
-/** The offset basis of the 32-bit hash. */
+/** The standard initial value ("offset basis") of 32-bit FNV. */
 const basis = 0x811c_9dc5;
 
 /**
- * The hash FNV-1a (Fowler, Noll, Vo), 0 … 2³²−1: of the bytes, or of the UTF-16 units of a text. It spreads values; it
- * does not protect against somebody who looks for collisions.
+ * Returns the FNV-1a hash (Fowler, Noll, Vo) of bytes or of the UTF-16 code units of a string, as an unsigned 32-bit
+ * integer. It spreads values well, but does not resist deliberate collisions.
  *
- * @param seed another start value gives another hash, and the hash of a first part continues it
+ * @param seed the initial value. Pass a different seed to get a different hash function, or the hash of the preceding
+ *   data to continue that hash.
  */
 export function fnv1a(data: string | Uint8Array, seed = basis): number {
   let hash = seed;
@@ -102,22 +110,25 @@ export function fnv1a(data: string | Uint8Array, seed = basis): number {
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true, ignoreBOM: true });
 const hexCodes = Array.from('0123456789abcdef', (digit) => digit.charCodeAt(0));
-/** Short texts are mostly ASCII names. Building them directly is faster than a call of the decoder. */
+/** Strings shorter than this are mostly ASCII names, and building those directly is faster than calling the decoder. */
 const shortBytesMax = 32;
-/** Characters that one call puts together. */
+/** The maximum number of character codes that are passed to one call of `String.fromCharCode`. */
 const codesMax = 64;
 
-/** UTF-8. A lone surrogate becomes U+FFFD. */
+/** Encodes a string as UTF-8. A lone surrogate becomes U+FFFD. */
 export function utf8(text: string): Uint8Array<ArrayBuffer> {
   return encoder.encode(text);
 }
 
-/** Undefined if the bytes are not UTF-8. */
+/** Decodes UTF-8. Returns undefined if the bytes are malformed. */
 export function fromUtf8(bytes: Uint8Array): string | undefined {
   return textIn(bytes, 0, bytes.length);
 }
 
-/** `fromUtf8` of `bytes[from … to)`. For a few bytes, a view of them would take longer than the text. */
+/**
+ * Like `fromUtf8`, for the bytes from `from` up to `to`. This saves the caller a `subarray`, which for a short string
+ * takes longer than decoding it.
+ */
 export function textIn(bytes: Uint8Array, from: number, to: number): string | undefined {
   const short = to - from < shortBytesMax ? ascii(bytes, from, to) : undefined;
   if (short !== undefined) return short;
@@ -128,12 +139,12 @@ export function textIn(bytes: Uint8Array, from: number, to: number): string | un
   }
 }
 
-/** Two lower-case hexadecimal digits for each byte. */
+/** Returns two lower-case hexadecimal digits for each byte. */
 export function hexOf(bytes: Uint8Array): string {
   return hexIn(bytes, 0, bytes.length);
 }
 
-/** `hexOf` of `bytes[from … to)`. */
+/** Like `hexOf`, for the bytes from `from` up to `to`. */
 export function hexIn(bytes: Uint8Array, from: number, to: number): string {
   let text = '';
   for (let at = from; at < to;) {
@@ -142,19 +153,22 @@ export function hexIn(bytes: Uint8Array, from: number, to: number): string {
       codes[index++] = hexCodes[byte(bytes, at) >> 4] as number;
       codes[index++] = hexCodes[byte(bytes, at) & 15] as number;
     }
-    text += flat(codes);
+    text += flatString(codes);
   }
   return text;
 }
 
-/** Base64url without padding (RFC 4648 §5). */
+/** Encodes bytes as base64url without padding (RFC 4648 §5). */
 export function toBase64(bytes: Uint8Array): string {
   let binary = '';
   for (const byte of bytes) binary += String.fromCharCode(byte);
   return btoa(binary).replaceAll('+', '-').replaceAll('/', '_').replace(/=+$/, '');
 }
 
-/** Undefined for texts that `toBase64` never returns: other characters, an impossible length, additional bits. */
+/**
+ * Decodes the output of `toBase64`. Returns undefined for any string that `toBase64` cannot produce, such as one with
+ * other characters, an impossible length, or non-zero trailing bits.
+ */
 export function fromBase64(text: string): Uint8Array<ArrayBuffer> | undefined {
   try {
     const binary = atob(text.replaceAll('-', '+').replaceAll('_', '/'));
@@ -171,24 +185,29 @@ function ascii(bytes: Uint8Array, from: number, to: number): string | undefined 
     if (byte(bytes, at) > 0x7f) return undefined;
     codes[at - from] = byte(bytes, at);
   }
-  return flat(codes);
+  return flatString(codes);
 }
 
-/** A list for each length. To fill one again takes half the time of making a new one. */
+/** One reusable array of character codes for each length. Refilling an array takes half as long as allocating one. */
 const codeLists = Array.from({ length: codesMax + 1 }, (_, length) => Array.from({ length }, () => 0));
 
 function codesFor(length: number): number[] {
   return codeLists[length] as number[];
 }
 
-// One call makes one flat string. A string built character by character is a tree that takes thirty times the memory.
-function flat(codes: number[]): string {
+// A single call of `fromCharCode` creates a flat string. V8 stores a string that is built character by character as a
+// tree, which takes thirty times as much memory.
+function flatString(codes: number[]): string {
   return String.fromCharCode.apply(undefined, codes);
 }
 
-const bytesMin = 16_384;
+const freedBytesMin = 16_384;
 
-/** Like `freeBytes`, but does nothing for smaller arrays, for which the call takes longer than it saves. */
+/**
+ * Frees an array's memory immediately instead of at the next garbage collection, which leaves the array empty. Does
+ * nothing for arrays under 16 KiB, where that would cost more time than it saves, for views of part of a larger buffer,
+ * and on Node.js 20.
+ */
 export function freeMemory(bytes: Uint8Array): void {
-  if (bytes.length >= bytesMin) freeBytes(bytes);
+  if (bytes.length >= freedBytesMin) freeBytes(bytes);
 }

@@ -1,13 +1,23 @@
-// Digests of 32 bits, by which replicas compare outcomes and states. They find accidents, not forgeries.
+// 32-bit digests, which replicas exchange to check that they have the same state and the same command results. They
+// detect accidental differences, not deliberate forgeries.
+//
+// Where order must not matter, as for the keys of an object, the digests of the items are added up instead of chained.
 import { tagOf } from '../edge/checks.ts';
 import { FrameReader } from './byte-reader.ts';
 import { crc32, fnv1a } from './bytes.ts';
 
-/** The key of a method of a group's option `state` that returns a promise of its digest, if its bytes are no measure. */
+/**
+ * The key of an optional method on a multicast group's `state` option, which returns a promise of the state's digest. A
+ * state provides it if equal states can be captured as different bytes, for example with keys in a different order.
+ */
 export const stateDigest: unique symbol = Symbol.for('grp.stateDigest');
 
-/** A fixed limit gives all servers the same result, which the end of the stack would not. It also ends cycles. */
+/**
+ * The maximum nesting depth. A fixed limit gives the same outcome on every server, whereas a stack overflow would not.
+ * It also stops the recursion if the value has a cycle.
+ */
 const depthMax = 200;
+/** A starting value for each type, so that `[]` and `{}`, for example, differ. `truth` is false, and 13 is true. */
 const seeds = { nothing: 11, truth: 12, number: 14, big: 15, list: 16, record: 17, map: 18, set: 19 } as const;
 const float = new DataView(new ArrayBuffer(8));
 
@@ -19,9 +29,10 @@ export function mix(first: number, second: number): number {
 }
 
 /**
- * The digest of a value. It is the same before and after a trip through JSON, and for each order of the keys of objects
- * and maps, and of the items of sets.
- * @param isExtended as in a snapshot, a `Map` and a `Set` have content, and `NaN` and `Infinity` are not `null`
+ * Returns the digest of a value. The digest survives a round trip through JSON, and does not depend on the order of the
+ * keys of objects and maps, or of the items of sets.
+ * @param isExtended treat the value as the snapshot format of state-json.ts does: include the contents of a `Map` or
+ *   `Set`, and distinguish `NaN` and `Infinity` from `null`
  * @throws RangeError if the value is nested too deeply, or has a cycle
  */
 export function digestOf(given: unknown, isExtended: boolean, depth = 0): number {
@@ -50,8 +61,8 @@ function digestOfObject(value: object, isExtended: boolean, depth: number): numb
   if (isExtended && tag === 'Uint8Array') return digestOfBytes(value as Uint8Array);
   let sum = 0;
   if (isExtended && (tag === 'Map' || tag === 'Set')) {
-    // The entries of a map are lists of a key and its value.
-    for (const item of value as Iterable<unknown>) sum = (sum + mix(0, digestOf(item, true, depth))) | 0;
+    // Iterating over a map yields `[key, value]` arrays, so the same loop works for maps and sets.
+    for (const item of value as Iterable<unknown>) sum = (sum + mix(0, digestOf(item, isExtended, depth))) | 0;
     return mix(tag === 'Map' ? seeds.map : seeds.set, sum);
   }
   for (const key of Object.keys(value)) {
@@ -68,12 +79,17 @@ function jsonForm(value: unknown): unknown {
   return typeof toJSON === 'function' ? toJSON.call(value, '') : value;
 }
 
-/** The digest of a response or a record in bytes. */
+/** Returns the digest of an encoded response or record. */
 export function digestOfBytes(bytes: Uint8Array): number {
   return crc32(bytes) | 0;
 }
 
-/** For a snapshot whose records are frames: the digests of those that count, whatever their order is. */
+/**
+ * Computes the digest of a snapshot that consists of length-prefixed records (see `frameOf`). Yields one partial sum
+ * per piece, so that the caller can pause in between. The total of these sums does not depend on the order of the
+ * records.
+ * @param counts whether to include a record in the digest
+ */
 export function* digestsOfFrames(
   pieces: Iterable<Uint8Array>,
   counts: (record: Uint8Array) => boolean = () => true,

@@ -1,24 +1,37 @@
-// Messages as tables of fields, in the wire format of Protocol Buffers.
+// Encodes and decodes messages in the Protocol Buffers wire format, without generated code.
+//
+// A message type is declared as a table that maps each property name to a `Field`, which has a field number and a type.
+// `message` turns the table into a `Shape`, which is the codec for that message type:
+//
+//     const requestShape = message({ name: text(1), limit: optional(uint(2)) });
+//     const bytes = encodeShape(requestShape, { name: 'ann' });
+//     const request = decodeShape(requestShape, bytes);
+//
+// On the wire, each field starts with a varint key, `(field number << 3) | wire type`. As in proto3, a field that has
+// its empty (default) value is not written, and a missing field is read as that value. Unknown fields are skipped, so a
+// later release can add fields, but the number of an existing field must never change.
 import { invariant } from '../errors.ts';
 import { ByteReader } from './byte-reader.ts';
 import { ByteWriter } from './byte-writer.ts';
 
-/** The wire types of Protocol Buffers: a varint, eight bytes, bytes after their length, four bytes. */
+/** The Protocol Buffers wire types: 0 is a varint, 1 is eight bytes, 2 is length-prefixed, and 5 is four bytes. */
 type WireType = 0 | 1 | 2 | 5;
 
-/** One field: its number on the wire, and how it is written and read. A missing field has its empty value. */
+/** Describes one field of a message: its number on the wire, and how its value is written and read. */
 export interface Field<Value> {
   readonly number: number;
   readonly wireType: WireType;
+  /** The value that the field has if it is missing from a message. */
   readonly empty: Value;
   readonly repeated: boolean;
   write(writer: ByteWriter, value: Value): void;
+  /** Whether this value is left out when a message is written. */
   isEmpty(value: Value): boolean;
-  /** Of a repeated field, one item. */
+  /** Reads the value. For a repeated field, `read` and `write` handle a single item. */
   read(reader: ByteReader): Value;
-  /** Of a field that holds messages. */
+  /** If the field holds messages, their shape. */
   readonly shape?: Pick<Shape<unknown>, 'fields'>;
-  /** Of a `oneof`: its fields by their names. */
+  /** If the field is a `oneof`, its alternatives by name. */
   readonly cases?: Table;
 }
 
@@ -26,7 +39,7 @@ interface OptionalField<Value> extends Field<Value | undefined> {
   readonly optional: true;
 }
 
-/** Any value: what a field holds is read from its type. */
+/** The fields of a message by name. `any` admits every field, and `MessageOf` infers the actual value types. */
 // eslint-disable-next-line typescript/no-explicit-any
 type Table = Readonly<Record<string, Field<any>>>;
 type ContentOf<Any> = Any extends Field<infer Value> ? Value : never;
@@ -40,20 +53,23 @@ type MessageOf<Fields extends Table> = {
   >;
 };
 
-/** How a message is written and read. */
+/** The codec for one type of message. */
 export interface Shape<Value> {
   write(writer: ByteWriter, value: Value): void;
   read(reader: ByteReader): Value;
-  /** Of a `message`: the table that it was made of. */
+  /** If the shape was created by `message`, its table of fields. */
   readonly fields?: Table | undefined;
 }
 
-/** The messages of a shape, so that each is declared once: `type Request = ValueOf<typeof requestShape>`. */
+/** The type of a shape's messages, which saves declaring it twice: `type Request = ValueOf<typeof requestShape>`. */
 export type ValueOf<Any> = Any extends Shape<infer Value> ? NonNullable<Value> : never;
 
-/** A message as a table of its fields, in the wire format of Protocol Buffers: `proto/` has the same as a schema. */
+/**
+ * Creates the shape of a message from a table of its fields, and infers the type of the message. The files in `proto/`
+ * describe the same messages as Protocol Buffers schemas.
+ */
 export function message<const Fields extends Table>(fields: Fields): Shape<MessageOf<Fields>>;
-/** A message whose type stands elsewhere. */
+/** Creates the shape of a message whose TypeScript type is declared separately. */
 export function message<Value extends object>(fields: {
   readonly [Name in keyof Required<Value>]: Field<Value[Name]>;
 }): Shape<Value>;
@@ -88,7 +104,8 @@ export function message<Value extends object>(fields: Table): Shape<Value> {
         const key = reader.varint();
         const slot = byNumber[key >>> 3];
         if (slot?.field.repeated === true && slot.field.wireType === 0 && (key & 7) === 2) {
-          // Several numbers in one field: readers of Protocol Buffers must accept both forms.
+          // This is a "packed" list, with several varints in one field. `write` never packs, but a Protocol Buffers
+          // decoder must accept both forms.
           const items = value[slot.name] as unknown[];
           reader.nested(() => {
             while (reader.remaining > 0) items.push(slot.field.read(reader));
@@ -109,7 +126,10 @@ export function message<Value extends object>(fields: Table): Shape<Value> {
   };
 }
 
-/** Where a message keeps what a field has. `kind`: the field is this case of a `oneof`. */
+/**
+ * Connects one field on the wire to the property `name` of the message object. A `oneof` has one slot for each of its
+ * cases, all with the same `name`, and `kind` is the name of the case.
+ */
 interface Slot<Name extends string> {
   readonly name: Name;
   readonly field: Field<unknown>;
@@ -125,7 +145,7 @@ function contentOf(one: OneOf, kind: string): unknown {
   return one.case === kind ? one.value : undefined;
 }
 
-/** A message with these values. All others are empty. */
+/** Creates a message with these values. All other fields get their empty values. */
 export function create<Value extends object>(shape: Shape<Value>, values: Partial<Value> = {}): Value {
   return Object.assign(shape.read(new ByteReader(new Uint8Array(0))), values);
 }
@@ -135,16 +155,20 @@ function put(writer: ByteWriter, field: Field<unknown>, value: unknown): void {
   field.write(writer, value);
 }
 
-/** By kind, the number on the wire and the shape. */
+/** Maps each kind of message in a `union` to its field number and shape. */
 // eslint-disable-next-line typescript/no-explicit-any
 type Cases = Readonly<Record<string, readonly [number, Shape<any>]>>;
 type UnionOf<All extends Cases> = {
   [Kind in keyof All]: { readonly kind: Kind } & ValueOf<All[Kind][1]>;
 }[keyof All];
 
-/** One of several messages. The value has a `kind`. On the wire, each kind has a number, which must never change. */
+/**
+ * Creates the shape of a value that is one of several messages, distinguished by the property `kind`. On the wire, each
+ * kind is a nested message with its own field number, which must never change. Reading returns undefined if the input
+ * has no known kind.
+ */
 export function union<const All extends Cases>(cases: All): Shape<UnionOf<All> | undefined>;
-/** Messages whose type stands elsewhere. */
+/** Creates the shape of a union whose TypeScript type is declared separately. */
 export function union<Value extends { readonly kind: string }>(cases: {
   readonly [Kind in Value['kind']]: readonly [number, Shape<Omit<Extract<Value, { kind: Kind }>, 'kind'>>];
 }): Shape<Value | undefined>;
@@ -175,7 +199,7 @@ export function union<Value extends { readonly kind: string }>(cases: Cases): Sh
   };
 }
 
-/** A text; empty if the message does not have it. */
+/** A string field. */
 export function text(number: number): Field<string> {
   return single<string>(number, 2, '', {
     write: (writer, value) => writer.text(value),
@@ -183,7 +207,7 @@ export function text(number: number): Field<string> {
   });
 }
 
-/** Bytes on the wire, hex digits in memory. */
+/** A field that is bytes on the wire, and a lower-case hexadecimal string in memory. */
 export function hex(number: number): Field<string> {
   return single<string>(number, 2, '', {
     write: (writer, value) => writer.varint(value.length >> 1).hex(value),
@@ -191,7 +215,7 @@ export function hex(number: number): Field<string> {
   });
 }
 
-/** 0 … 2⁵³−1. */
+/** An integer field from 0 to 2⁵³−1, written as a varint. */
 export function uint(number: number): Field<number> {
   return single<number>(number, 0, 0, {
     write: (writer, value) => writer.varint(value),
@@ -199,7 +223,7 @@ export function uint(number: number): Field<number> {
   });
 }
 
-/** −2⁶³ … 2⁶³−1, as Protocol Buffers has `int64`, `int32` and enumerations. */
+/** An integer field from −2⁶³ to 2⁶³−1. Protocol Buffers uses this encoding for `int64`, `int32` and enums. */
 export function int64(number: number): Field<bigint> {
   return single<bigint>(number, 0, 0n, {
     write: (writer, value) => writer.varint64(value),
@@ -207,7 +231,7 @@ export function int64(number: number): Field<bigint> {
   });
 }
 
-/** 0 … 2⁶⁴−1. */
+/** An integer field from 0 to 2⁶⁴−1, written as a varint. */
 export function uint64(number: number): Field<bigint> {
   return single<bigint>(number, 0, 0n, {
     write: (writer, value) => writer.varint64(value),
@@ -215,7 +239,7 @@ export function uint64(number: number): Field<bigint> {
   });
 }
 
-/** A switch; false if the message does not have it. */
+/** A boolean field. */
 export function bool(number: number): Field<boolean> {
   return single<boolean>(number, 0, false, {
     write: (writer, value) => writer.varint(value ? 1 : 0),
@@ -223,7 +247,7 @@ export function bool(number: number): Field<boolean> {
   });
 }
 
-/** A floating-point number of 64 bits. */
+/** A 64-bit floating-point field. */
 export function double(number: number): Field<number> {
   return single<number>(number, 1, 0, {
     write: (writer, value) => writer.f64Le(value),
@@ -231,7 +255,7 @@ export function double(number: number): Field<number> {
   });
 }
 
-/** 0 … 2³²−1 in four bytes. */
+/** An integer field from 0 to 2³²−1, written in four bytes. */
 export function fixed32(number: number): Field<number> {
   return single<number>(number, 5, 0, {
     write: (writer, value) => writer.u32Le(value),
@@ -239,7 +263,7 @@ export function fixed32(number: number): Field<number> {
   });
 }
 
-/** Bytes. When read, they are a view of the message. */
+/** A bytes field. The decoded value is a view of the input, not a copy. */
 export function blob(number: number): Field<Uint8Array> {
   return {
     ...single<Uint8Array>(number, 2, new Uint8Array(0), {
@@ -250,14 +274,17 @@ export function blob(number: number): Field<Uint8Array> {
   };
 }
 
-/** A message inside the message. */
+/** A field that holds a nested message. It is always written, even if the message is empty. */
 export function nested<Value extends object>(number: number, shape: Shape<Value>): Field<Value> {
   const field = nestedField(number, shape);
-  // Proto3 has no message that must be there: one that is absent is read as an empty one.
+  // Proto3 has no required fields, so a missing message is read as an empty one.
   return { ...field, empty: shape.read(new ByteReader(new Uint8Array(0))), isEmpty: () => false };
 }
 
-/** For a `oneof`: as `nested`, for a message that may contain itself, and does not exist yet when the table is made. */
+/**
+ * Like `nested`, for a case of a `oneof` in a recursive message. The shape does not exist yet when the table is built,
+ * so it is passed as a function.
+ */
 export function later<Value extends object>(number: number, shape: () => Shape<Value>): Field<Value> {
   return nestedField(number, {
     write: (writer, value) => shape().write(writer, value),
@@ -268,7 +295,7 @@ export function later<Value extends object>(number: number, shape: () => Shape<V
   });
 }
 
-/** Proto3's `optional`: a missing value differs from an empty one. */
+/** Like proto3's `optional`: a missing field is read as undefined, and an empty value such as 0 is written. */
 export function optional<Value>(field: Field<Value>): OptionalField<Value> {
   return {
     ...field,
@@ -279,9 +306,12 @@ export function optional<Value>(field: Field<Value>): OptionalField<Value> {
   };
 }
 
-/** At most one of these fields: `{ case: NAME, value }`, or `{ case: undefined }` if the message has none of them. */
+/**
+ * A field that holds at most one of these cases. Its value is `{ case: NAME, value }`, or `{ case: undefined }` if the
+ * message has none of them.
+ */
 export function oneof<const Cases extends Table>(cases: Cases): Field<CaseOf<Cases>> {
-  // `message` writes and reads each case as a field of its own, so that only the empty value of this one counts.
+  // `message` writes and reads each case as a separate field, so `text(0)` is only a placeholder.
   return { ...text(0), empty: { case: undefined }, cases } as unknown as Field<CaseOf<Cases>>;
 }
 
@@ -289,46 +319,49 @@ type CaseOf<Cases extends Table> =
   | { readonly case: undefined; readonly value?: undefined }
   | { [Name in keyof Cases]: { readonly case: Name; readonly value: ContentOf<Cases[Name]> } }[keyof Cases];
 
-/** Messages inside the message, in order. */
+/** A list of nested messages. */
 export function list<Value extends object>(number: number, shape: Shape<Value>): Field<readonly Value[]> {
   return repeated(nestedField(number, shape));
 }
 
-/** Of texts or hex digits. Absent in the value reads and writes as an empty list. */
+/** A list of strings. */
 export function texts(number: number): Field<readonly string[]> {
   return repeated(text(number));
 }
 
-/** Numbers of 0 … 2⁵³−1. */
+/** A list of integers from 0 to 2⁵³−1. */
 export function uints(number: number): Field<readonly number[]> {
   return repeated(uint(number));
 }
 
-/** Bytes, several times. When read, they are views of the message. */
+/** A list of byte arrays. The decoded items are views of the input, not copies. */
 export function blobs(number: number): Field<readonly Uint8Array[]> {
   return repeated(blob(number));
 }
 
-/** Bytes, each as hexadecimal digits. */
+/** A list of `hex` values. */
 export function hexes(number: number): Field<readonly string[]> {
   return repeated(hex(number));
 }
 
-/** Writes a message of this shape. */
+/** Encodes a message of this shape. */
 export function encodeShape<Value>(shape: Shape<Value>, value: Value): Uint8Array {
   const writer = new ByteWriter();
   shape.write(writer, value);
   return writer.finish().slice(); // a view would keep the whole buffer in memory
 }
 
-/** Reads a message of this shape; undefined when the bytes are none. */
+/** Decodes a message of this shape. Returns undefined if the bytes are malformed. */
 export function decodeShape<Value>(shape: Shape<Value>, bytes: Uint8Array): Value | undefined {
   const reader = new ByteReader(bytes);
   const value = shape.read(reader);
   return reader.isBroken ? undefined : value;
 }
 
-/** The number of bytes up to the end of the last complete field: a message can be read in parts that are cut there. */
+/**
+ * Returns the length of the longest prefix of `bytes` that consists of complete fields. A large message can be decoded
+ * in parts by cutting it at such points.
+ */
 export function wholeFieldsBytes(bytes: Uint8Array): number {
   const reader = new ByteReader(bytes);
   let end = 0;
@@ -340,7 +373,7 @@ export function wholeFieldsBytes(bytes: Uint8Array): number {
   return end;
 }
 
-/** Skips a field of a later version of the protocol. */
+/** Skips a field's value, for example because the field was added in a later release and is unknown here. */
 function skip(reader: ByteReader, wireType: number): void {
   if (wireType === 0) reader.varint64();
   else if (wireType === 1) reader.skip(8);
@@ -371,7 +404,7 @@ function single<Value>(
   return { number, wireType, empty, repeated: false, isEmpty: (value) => value === empty, ...how };
 }
 
-/** `write` and `read` are of one item: the message repeats them. */
+/** Turns a field into a list. Its `write` and `read` still handle one item, and `message` calls them for each item. */
 function repeated<Item>(field: Field<Item>): Field<readonly Item[]> {
   return { ...field, repeated: true } as unknown as Field<readonly Item[]>;
 }

@@ -1,5 +1,5 @@
 /**
- * The byte tools of grp's codecs: the other packages build their messages and files with them.
+ * Tools for binary encoding, with which grp's other packages build their messages and file formats.
  *
  * @module
  */

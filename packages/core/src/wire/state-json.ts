@@ -1,13 +1,27 @@
-// A program's state in JSON. From format level 4 on, it can have a Map, a Set, a BigInt and NaN, and from level 6 on typed
-// arrays: see raft's PROTOCOL.md.
+// Serializes an application's state for Raft snapshots and for state transfers in multicast groups. The format is JSON,
+// extended with types that JSON lacks.
+//
+// Each extension needs a "format level", which determines the releases that can read the result:
+// - Level 1 is plain JSON, without a header.
+// - Level 4 (`extendedLevel`) adds `Map`, `Set`, `bigint`, `NaN` and `Infinity`.
+// - Level 6 (`typedArrayLevel`) adds typed arrays.
+//
+// Levels 4 and 6 start with `head` and one byte for the level. In the JSON that follows, strings that start with `$`
+// stand for the extra types:
+//
+//     ["$map", key, value, …]    ["$set", item, …]    ["$typed", "Uint16Array", "AQACAQ=="]
+//     "$n123" (a bigint)         "$fNaN" (a number)   "$undefined"
+//
+// An ordinary string that starts with `$` is escaped with a second `$`. The format is specified in raft's PROTOCOL.md.
 import { tagOf } from '../edge/checks.ts';
 import { arrayOfBytes, bytesOfArray, fieldsOfArray, isTypedArray, typeNameOf } from '../edge/typed-arrays.ts';
 import { StateChanges } from '../state-changes.ts';
 import { checkedLevel, extendedLevel, jsonText, typedArrayLevel, warnOfLevel } from '../values.ts';
 import { joined } from './bytes.ts';
 
-/** No JSON begins like this. The level follows. */
+/** The magic bytes of the extended formats. They cannot be mistaken for JSON, because 0xFF never occurs in UTF-8. */
 const head = Uint8Array.from('\u00ffgrp-state', (letter) => letter.charCodeAt(0));
+/** In memory, the markers of the format are symbols, so that they cannot be confused with the strings of the state. */
 const marks = {
   map: Symbol('$map'),
   set: Symbol('$set'),
@@ -15,17 +29,19 @@ const marks = {
   undefined: Symbol('$undefined'),
 } as const;
 
-/** A state as bytes, and the format level that they need. */
+/** An encoded state, and the format level that is needed to read it. */
 interface EncodedState {
   readonly bytes: Uint8Array;
   readonly level: number;
 }
 
 /**
- * Uses the oldest format that can hold the state. With `isExport`, the value has rows of a database, whose prototypes and
- * identities mean nothing.
- * @param level the level of the last snapshot, which this one must keep
- * @param groupLevel the level of the Raft group. If the state raises it, a warning names the value.
+ * Encodes a state in the oldest format that can hold it.
+ * @param level the format level of the previous snapshot. The result does not fall back to an older format than that.
+ * @param groupLevel the format level of the Raft group. If the state needs a higher level, a warning names the value
+ *   that is responsible.
+ * @param isExport the value holds rows exported from a database. Their prototypes and object identities do not matter,
+ *   so there is no warning that JSON loses them.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeState(
@@ -40,7 +56,8 @@ export function encodeState(
 }
 
 /**
- * Accepts and writes a state exactly as release 0.3.0 does: a typed array becomes an object, with a warning.
+ * Encodes a state exactly as release 0.3.0 does, for peers that cannot read level 6. A typed array becomes a plain
+ * object, with a warning unless `isQuiet` is set.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeOlderState(
@@ -50,7 +67,7 @@ export function encodeOlderState(
   return encodeAt(state, checkedLevel(state, { level: extendedLevel, isQuiet }));
 }
 
-/** The level of the states in a group with this format level, because not every level has a format of states. */
+/** Rounds a format level down to 1, 4 or 6, because the other levels did not change how states are encoded. */
 export function stateLevelAt(level: number): number {
   return [typedArrayLevel, extendedLevel].find((known) => known <= level) ?? 1;
 }
@@ -62,7 +79,7 @@ function encodeAt(state: unknown, level: number): EncodedState {
   return { bytes: joined([head, Uint8Array.of(level), encoder.encode(text)]), level };
 }
 
-/** Reads the result of `encodeState`. */
+/** Decodes the result of `encodeState`. Throws if it is malformed or has the format of a newer release. */
 export function decodeState(bytes: Uint8Array): { readonly state: unknown; readonly level: number } {
   const level = levelOfState(bytes);
   if (level === 1) return { state: bytes.length === 0 ? undefined : parse(bytes), level };
@@ -70,15 +87,18 @@ export function decodeState(bytes: Uint8Array): { readonly state: unknown; reado
   return { state: revive(parse(bytes.subarray(head.length + 1))), level };
 }
 
-/** A function of its own, so that the text is garbage afterwards. */
+/** This is a separate function so that the JSON text, which may be huge, can be garbage collected once it is parsed. */
 function parse(bytes: Uint8Array): unknown {
   return JSON.parse(longText(bytes));
 }
 
-/** The longest string of V8. Node.js 20 decodes no more bytes at once, even if they are fewer characters. */
+/**
+ * The maximum length of a string in V8. Node.js 20 refuses to decode more bytes than this in one call, even if they
+ * would result in fewer characters.
+ */
 const decodedBytesMax = 2 ** 29 - 24;
 
-/** Decodes the UTF-8 of any string. */
+/** Decodes UTF-8, in several pieces if the input is too long for one call of the decoder. */
 export function longText(bytes: Uint8Array, bytesMax = decodedBytesMax): string {
   const decoder = new TextDecoder('utf-8', { fatal: true });
   if (bytes.length <= bytesMax) return decoder.decode(bytes);
@@ -91,20 +111,22 @@ export function longText(bytes: Uint8Array, bytesMax = decodedBytesMax): string 
   return text + decoder.decode();
 }
 
-/** The format level of the result of `encodeState`; 1 for all other bytes. */
+/** Returns the format level of the result of `encodeState`, or 1 for any bytes that lack the header. */
 export function levelOfState(bytes: Uint8Array): number {
   return head.every((byte, at) => bytes[at] === byte) ? (bytes[head.length] ?? 0) : 1;
 }
 
+/** Replaces `undefined` with its marker, so that it survives in a `Map`, in a `Set` or as the whole state. */
 function marked(item: unknown): unknown {
   return item === undefined ? marks.undefined : item;
 }
 
+/** The `JSON.stringify` replacer for level 4. */
 function replace(_key: string, value: unknown): unknown {
   if (typeof value === 'string') return value.startsWith('$') ? `$${value}` : value;
   if (typeof value === 'bigint') return `$n${value}`;
   if (typeof value === 'number') return Number.isFinite(value) ? value : `$f${value}`;
-  if (typeof value === 'symbol') return value.description; // `checkedLevel` has refused all but the marks
+  if (typeof value === 'symbol') return value.description; // a marker, since `checkedLevel` refuses other symbols
   if (typeof value !== 'object' || value === null || Array.isArray(value)) return value;
   const tag = tagOf(value);
   if (tag === 'String' || tag === 'Number') return replace('', value.valueOf());
@@ -115,6 +137,7 @@ function replace(_key: string, value: unknown): unknown {
   return items;
 }
 
+/** The `JSON.stringify` replacer for level 6. */
 function replaceWithArrays(key: string, value: unknown): unknown {
   if (!isTypedArray(value)) return replace(key, value);
   const fields = fieldsOfArray(value);
@@ -124,7 +147,7 @@ function replaceWithArrays(key: string, value: unknown): unknown {
 /** A multiple of 3, so that only the last slice has padding. */
 const sliceBytes = 6_144;
 
-/** In slices, because `toBase64` needs thirty times the memory of its bytes. */
+/** Encodes standard base64 in slices. `toBase64` is not used because it needs thirty times the memory of its input. */
 function base64Of(bytes: Uint8Array): string {
   let text = '';
   for (let at = 0; at < bytes.length; at += sliceBytes) {
@@ -140,18 +163,21 @@ function reviveArray([, name, text, fields = {}]: readonly unknown[]): unknown {
   return Object.defineProperties(arrayOfBytes(name as string, bytes), Object.getOwnPropertyDescriptors(fields));
 }
 
-/** An array or object of parsed JSON, whose items before `at` are revived. */
+/** An array or object that `revive` is working through. The items before position `at` are done. */
 interface Container {
   readonly items: Record<string | number, unknown>;
-  /** Undefined: it is an array. */
+  /** The keys of an object, or undefined for an array. */
   readonly keys: readonly string[] | undefined;
   readonly length: number;
   at: number;
 }
 
 /**
- * Replaces the marks in parsed JSON, in place and from the inside out. A reviver of `JSON.parse` cannot read all that the
- * writer writes: it reaches half of its depth, and on Node.js 24 it needs several times the memory of the state.
+ * Turns the markers in parsed JSON back into the values that they stand for. It works in place, from the inside out,
+ * with an explicit stack instead of recursion.
+ *
+ * A reviver function for `JSON.parse` could not read every state that can be written. It overflows the stack at half
+ * the nesting depth that the encoder can handle, and on Node.js 24 it needs several times the memory of the state.
  */
 function revive(parsed: unknown): unknown {
   const outer: Container[] = [];
@@ -181,11 +207,14 @@ function currentKey({ keys, at }: Container): string | number {
   return keys?.[at] ?? at;
 }
 
-/** Revives strings up to the next array or object, and returns that. Undefined: the container has ended. */
+/**
+ * Revives the strings in a container until it reaches a nested array or object, and returns that. Returns undefined at
+ * the end of the container.
+ */
 function reviveUntilObject(container: Container): object | undefined {
   for (; container.at < container.length; container.at++) {
     const key = currentKey(container);
-    // With `items[key]`, V8 may convert an array of floats into one of boxed numbers, which is three times as large.
+    // Reading `items[key]` may make V8 convert an array of floats to boxed numbers, which triples its size.
     const item: unknown = Reflect.get(container.items, key);
     if (typeof item === 'object' && item !== null) return item;
     if (typeof item === 'string' && item.startsWith('$')) container.items[key] = reviveString(item);
