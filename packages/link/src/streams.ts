@@ -1,3 +1,23 @@
+// Moves the messages for a busy peer from reliable datagrams (engine.ts) to a byte stream (TCP), which needs a fraction
+// of the CPU time. `LinkDriver` (links.ts) offers each message to `PeerStreams` first, and sends it in datagrams if the
+// peer has no open stream. See "Byte streams" in PROTOCOL.md.
+//
+// A stream carries messages in one direction, from a `Sender` to a `Receiver`:
+//
+//   Sender                                          Receiver
+//     | -- stream: greeting ------------------------> |
+//     | <- stream: ticket (16 random bytes) --------- |
+//     | -- datagram: the same ticket ---------------> |
+//     | -- stream: messages, each after its length -> |
+//     | <- stream: ack (bytes received, mod 2³²) ---- |
+//
+// The ticket tells the receiver which peer has opened the stream. It also keeps the messages in order: it is the last
+// message that the sender sends in datagrams, and the receiver delivers nothing from the stream until it has arrived.
+// Lengths and acks are 32-bit big-endian numbers.
+//
+// If an open stream breaks, messages may have been lost. Both sides then report a `reset` to the application and go
+// back to datagrams. The sender also gives up a stream itself if it gets no acks for too long (see `#watch` and
+// `#ping`).
 import type { Address, ByteStream, Cancel, Clock, Millis, Random, StreamHandlers, Streams } from '@grp/core';
 import { ByteReader, ByteWriter, FrameReader, equalBytes, freeBytes, joined } from '@grp/core/wire';
 import type { LinkSettings } from './config.ts';
@@ -8,92 +28,99 @@ export interface PeerStreamsOptions {
   readonly clock: Clock;
   readonly random: Random;
   readonly settings: LinkSettings;
-  /** Sends a ticket over the links. False: their queue is full. */
+  /** Sends a ticket to the peer in a datagram. Returns false if the datagram queue for that peer is full. */
   readonly sendTicket: (to: Address, ticket: Uint8Array) => boolean;
-  /** Whether the peer has acknowledged all datagrams, the last of which is the ticket. */
+  /** Whether the peer has acknowledged all datagrams, and so also the ticket, which was sent last. */
   readonly hasTicket: (peer: Address) => boolean;
-  /** Asks a peer for a datagram. Either of the two can be lost. */
+  /** Pings the peer in a datagram. If the ping or its response is lost, `onPong` may never be called. */
   readonly ping: (to: Address, onPong: () => void) => void;
   readonly listeners: LinkListeners;
-  /** A peer has acknowledged everything. */
+  /** Called when a peer has acknowledged everything that was flushed to its stream. */
   readonly onFlushed: () => void;
 }
 
-/** What was sent to a peer over the links. */
+/** The state that decides when to open a stream to a peer. */
 interface Traffic {
+  /** The message bytes sent in datagrams since the time `since`. */
   bytes: number;
   since: Millis;
+  /** How many streams to this peer have failed recently. It is the exponent of the backoff. */
   failures: number;
-  /** No stream to this peer before that time. */
+  /** The earliest time at which another stream may be opened. */
   dialAt: Millis;
 }
 
-/** Memory for messages on their way to a stream. The stream keeps it until it has sent them. */
+/** A reusable buffer in which a sender collects outgoing messages. */
 interface Block {
   readonly bytes: Uint8Array;
   used: number;
-  /** How many writes still need the bytes. */
+  /** How many flushed parts of the block are still waiting to be written. The block cannot be reused until then. */
   writes: number;
 }
 
-/**
- * How links use a byte stream. The sender opens it and writes `greeting`. The receiver responds with a random ticket. The
- * sender sends the ticket over the links, and from then on its messages over the stream: each after its length in four
- * bytes, big-endian. So the ticket proves who sends, and the receiver knows which message comes before those of the
- * stream. It acknowledges the number of bytes that it has received, modulo 2³².
- */
+/** The first bytes that a sender writes. The last character is the protocol version. */
 const greeting = new TextEncoder().encode('grplink1');
 const ticketBytes = 16;
 const ackBytes = 4;
+/** The size of the length field before each message. */
 const headerBytes = 4;
 
-/** A peer that gets `streamAfterBytes` within this time gets a stream. */
+/** A stream is opened when `streamAfterBytes` are sent to one peer within this time. */
 const trafficMs = 1_000;
-/** After a failure. Doubles with each further one: the peer may have a version without streams, or a firewall. */
+/**
+ * The wait before dialling again after a stream has failed. It doubles with each further failure, at most `redialsMax`
+ * times, because the peer may not support streams or may be behind a firewall.
+ */
 const redialMs = 5_000;
 const redialsMax = 8;
-/** After a stream that lasted this long, earlier failures no longer count. */
+/** If a stream has lasted this long, the backoff starts again from `redialMs`. */
 const steadyMs = 60_000;
 const dialTimeoutMs = 3_000;
-/** One file descriptor each, as for connected sockets. */
+/** Limits the outgoing streams, because each needs a file descriptor. Further peers get datagrams. */
 const sendersMax = 64;
+/** The most incoming streams that are remembered while their ticket is outstanding. The oldest is dropped first. */
 const ticketsMax = 256;
-/** For the ticket, which may wait in a full queue of the sender's links. */
+/** How long a receiver waits for its ticket, which may be held up in the sender's full datagram queue. */
 const ticketMs = 60_000;
-/** Often enough for the sender to notice silence after 200 ms. */
+/** How long a receiver delays an ack. It is well below `silentMs` (200 ms by default), when the sender checks. */
 const ackDelayMs = 20;
 /**
- * After an outage, the kernel waits for about as long as the outage lasted before it sends again. Links are faster, so a
- * stream ends after this time without an acknowledgement.
+ * A sender aborts its stream after this long without an ack. Because of TCP's exponential backoff, a stream can stay
+ * idle after an outage for about as long as the outage lasted, whereas datagrams recover sooner.
  */
 const silentMsMax = 1_500;
-/** A silent stream ends earlier if so many pings have overtaken it. */
+/** A silent stream is "overtaken", and aborted early, once the peer has responded to this many pings. */
 const pongsMax = 4;
-/** A reset would restart a long transfer. So a transfer may be silent for this share of the time in which it has advanced. */
+/** A transfer earns this fraction of the time in which it makes progress as a grace period (see `#watch`). */
 const graceShare = 1 / 2;
-/** Enough for a segment that is lost twice. */
+/** The longest grace period. It is enough for TCP to retransmit a segment that is lost twice. */
 const graceMsMax = 600;
-/** An overtaken stream counts as so many failures, because the next one would suffer the same losses. */
+/**
+ * After an overtaken stream, back off as if at least this many streams had failed (80 s), because a new stream would
+ * suffer the same packet loss.
+ */
 const overtakenFailures = 4;
 const blockBytes = 65_536;
-/** What a full stream is still given. It aborts at 16 MiB by default, so the rest of a long message waits here. */
+/**
+ * How many bytes a sender still writes to a stream that signals backpressure. A stream aborts if its buffer overflows
+ * (at 16 MiB by default), so the rest of a long message has to wait in the sender.
+ */
 const blockedBytesMax = 4_194_304;
-/** The sender of a group with 16 members uses about four for each of the others. */
+/** The most blocks kept for reuse. In a group of 16 members, a node that multicasts uses about four per peer. */
 const freeBlocksMax = 64;
 
-/**
- * Carries the messages of peers with much traffic over byte streams, which need a fraction of the CPU time of
- * datagrams. Messages stay in order: those over the links come first, then a ticket, then those over the stream. While a
- * stream is open, its sender sends nothing over the links. If it breaks, both sides report a reset and use the links.
- */
+/** Keeps at most one outgoing and one incoming stream for each peer, and decides when to open an outgoing one. */
 export class PeerStreams {
   readonly #options: PeerStreamsOptions;
-  /** Used again and again: fresh memory costs more than the messages in it. */
+  /** A pool that all senders share, because allocating a block costs more than filling it with messages. */
   readonly #freeBlocks: Block[] = [];
   readonly #traffic = new Map<Address, Traffic>();
   readonly #senders = new Map<Address, Sender>();
   readonly #receivers = new Map<Address, Receiver>();
-  /** Streams whose ticket has not arrived, also closed ones: their tickets are no messages for the application. */
+  /**
+   * Incoming streams whose ticket has not arrived yet. A stream stays here even after it has closed, so that its ticket
+   * is still recognized and is not delivered to the application as a message.
+   */
   readonly #unclaimed = new Set<Receiver>();
 
   constructor(options: PeerStreamsOptions) {
@@ -101,13 +128,16 @@ export class PeerStreams {
     options.streams.onAccept((stream) => this.#accept(stream).handlers);
   }
 
-  /** Everything that was sent has been acknowledged. */
+  /** Whether the peers have acknowledged everything that was flushed to their streams. */
   get isFlushed(): boolean {
     for (const sender of this.#senders.values()) if (!sender.isFlushed) return false;
     return true;
   }
 
-  /** Undefined: the peer has no stream, so the message must use the links. False: the queue of the stream is full. */
+  /**
+   * Queues a message on the stream to a peer. Returns false if the queue is full, and undefined if the peer has no open
+   * stream, in which case the caller must send the message in datagrams.
+   */
   send(to: Address, message: Uint8Array): boolean | undefined {
     const sender = this.#senders.get(to);
     return sender?.isOpen === true ? sender.send(message) : undefined;
@@ -117,7 +147,6 @@ export class PeerStreams {
     return this.#senders.has(peer) || this.#receivers.has(peer);
   }
 
-  /** The two streams of a peer. */
   of(peer: Address): { readonly sender: Sender | undefined; readonly receiver: Receiver | undefined } {
     return { sender: this.#senders.get(peer), receiver: this.#receivers.get(peer) };
   }
@@ -126,7 +155,7 @@ export class PeerStreams {
     for (const sender of this.#senders.values()) sender.flush();
   }
 
-  /** A message was sent over the links. Opens a stream if there are many. */
+  /** Records that a message was sent in datagrams, and opens a stream if the rate to that peer is high enough. */
   noteSent(to: Address, bytes: number): void {
     const { clock, settings } = this.#options;
     let traffic = this.#traffic.get(to);
@@ -137,37 +166,45 @@ export class PeerStreams {
     }
     traffic.bytes += bytes;
     if (traffic.bytes < settings.streamAfterBytes) return;
+    // The clock is read only once per `streamAfterBytes`. The first time, that merely starts the measurement.
     const now = clock.now();
-    const isMuch = now - traffic.since < trafficMs;
+    const isHighRate = now - traffic.since < trafficMs;
     traffic.bytes = 0;
     traffic.since = now;
-    if (isMuch && now >= traffic.dialAt && !this.#senders.has(to) && this.#senders.size < sendersMax) {
+    if (isHighRate && now >= traffic.dialAt && !this.#senders.has(to) && this.#senders.size < sendersMax) {
       this.#dial(to, traffic);
     }
   }
 
-  /** A message arrived over the links. True: it was a ticket. */
+  /**
+   * Must be called for each message that arrives in datagrams. Returns true if the message was a ticket, which the
+   * caller must not deliver to the application.
+   */
   noteReceived(from: Address, message: Uint8Array): boolean {
+    // A peer sends no messages in datagrams while its stream is open, so it must have given up that stream.
     const current = this.#receivers.get(from);
-    if (current !== undefined) this.#lost(from, current); // the sender uses the links again
+    if (current !== undefined) this.#resetReceiver(from, current);
     if (message.length !== ticketBytes) return false;
     for (const receiver of this.#unclaimed) {
       if (!equalBytes(receiver.ticket, message)) continue;
       this.#unclaimed.delete(receiver);
       this.#receivers.set(from, receiver);
-      if (receiver.isClosed) this.#lost(from, receiver);
+      if (receiver.isClosed) this.#resetReceiver(from, receiver);
       else receiver.begin(from);
       return true;
     }
     return false;
   }
 
-  /** The links have room for this peer again, perhaps for a ticket that they refused. */
+  /** Called when the datagram queue for a peer has room again. Retries a ticket that did not fit earlier. */
   noteWritable(peer: Address): void {
     this.#senders.get(peer)?.sendTicket();
   }
 
-  /** Closes the streams of a peer without a report. True: the user waits for `writable`, which the links now owe. */
+  /**
+   * Closes the streams of a peer without reporting a reset. Returns true if the application is waiting for `writable`
+   * because the stream's queue was full. The stream will no longer emit that event, so the caller has to.
+   */
   drop(peer: Address): boolean {
     const sender = this.#senders.get(peer);
     const receiver = this.#receivers.get(peer);
@@ -187,6 +224,7 @@ export class PeerStreams {
     const { clock, listeners } = this.#options;
     const dialledAt = clock.now();
     const sender = new Sender(this.#options, this.#freeBlocks, to, () => {
+      // The stream has closed. If `drop` closed it, there is nothing to report.
       if (this.#senders.get(to) !== sender) return;
       this.#senders.delete(to);
       if (sender.isOpen && clock.now() - dialledAt >= steadyMs) traffic.failures = 0;
@@ -200,7 +238,7 @@ export class PeerStreams {
   }
 
   #accept(stream: ByteStream): Receiver {
-    const receiver = new Receiver(this.#options, stream, (from) => this.#lost(from, receiver));
+    const receiver = new Receiver(this.#options, stream, (from) => this.#resetReceiver(from, receiver));
     const [oldest] = this.#unclaimed;
     if (oldest !== undefined && this.#unclaimed.size >= ticketsMax) {
       this.#unclaimed.delete(oldest);
@@ -210,7 +248,8 @@ export class PeerStreams {
     return receiver;
   }
 
-  #lost(from: Address, receiver: Receiver): void {
+  /** Closes an incoming stream and reports a reset, unless the stream has already been dropped or replaced. */
+  #resetReceiver(from: Address, receiver: Receiver): void {
     if (this.#receivers.get(from) !== receiver) return;
     this.#receivers.delete(from);
     receiver.close();
@@ -218,42 +257,51 @@ export class PeerStreams {
   }
 }
 
-/** Sends messages to one peer over a byte stream. Collects them in blocks, so that one system call sends many. */
+/**
+ * Sends messages to one peer over a byte stream. `send` copies them into blocks and `flush` writes what has collected,
+ * so that one system call sends many messages.
+ */
 class Sender {
   readonly #options: PeerStreamsOptions;
   readonly #peer: Address;
   readonly #stream: ByteStream;
-  /** The links deliver the ticket, so messages now use the stream. */
+  /** Whether the ticket has been queued as a datagram. From then on, messages use the stream. */
   isOpen = false;
-  /** A message was refused, so the user waits for `writable`. */
+  /** Whether `send` has refused a message, so that the application is waiting for `writable`. */
   isRefusing = false;
-  /** It has ended because datagrams are faster. */
+  /** Whether the stream was aborted because it stayed silent while pings got through. */
   isOvertaken = false;
   #ticket: Uint8Array | undefined;
-  /** Received bytes that are not a whole ticket or acknowledgement yet. */
+  /** Received bytes that do not yet form a whole ticket or ack. */
   #rest: Uint8Array = new Uint8Array(0);
   readonly #freeBlocks: Block[];
   #block: Block;
-  /** How many bytes of the block have been flushed. */
+  /** How many bytes of the current block have been flushed. */
   #flushed = 0;
-  /** Flushed parts of blocks that the stream has not been given yet, and their bytes. */
+  /** Flushed parts of blocks that have not been written to the stream yet, because of backpressure. */
   readonly #waiting: { readonly block: Block; readonly bytes: Uint8Array }[] = [];
   #waitingBytes = 0;
-  /** Bytes written since the stream's buffer was full. */
+  /** The bytes written since the stream signalled backpressure. */
   #blockedBytes = 0;
+  /** Whether the stream has signalled backpressure and has not drained since. */
   #isBlocked = false;
+  /** The total of all flushed bytes, including those in `#waiting`. */
   #sentBytes = 0;
-  /** Bytes that the peer has acknowledged. */
+  /** How many of `#sentBytes` the peer has acknowledged. */
   releasedBytes = 0;
   #isClosed = false;
-  /** The peer reads this stream: it has acknowledged something, or the ticket. Until then, the links watch the peer. */
+  /**
+   * Whether the peer is known to read this stream, because it has acknowledged the ticket's datagram or sent an ack on
+   * the stream. Until then, silence is expected here, and the datagram link detects an unresponsive peer.
+   */
   #isRead = false;
+  /** How long the stream has been silent, which means that bytes are outstanding and no more get acknowledged. */
   #silentMs = 0;
-  /** For how long it may be silent before the pings begin. */
+  /** How much longer the stream may be silent before it becomes overdue. */
   #graceMs = 0;
-  /** It has been silent for longer. */
+  /** Whether the silence has outlasted the grace period, which allows `resetIfStalled` to start pinging. */
   #isOverdue = false;
-  /** The responses to pings since the last acknowledgement. */
+  /** How many pings the peer has responded to since its last ack on the stream. */
   #pongCount = 0;
   #cancelWatch: Cancel | undefined;
   #cancelPing: Cancel | undefined;
@@ -265,7 +313,7 @@ class Sender {
     this.#block = this.#takeBlock();
     const handlers: StreamHandlers = {
       onData: (bytes) => this.#receive(bytes),
-      onDrain: () => this.#drained(),
+      onDrain: () => this.#onDrain(),
       onClose: () => {
         this.#stop();
         onClose();
@@ -275,12 +323,12 @@ class Sender {
     this.#stream.write(greeting);
   }
 
-  /** The peer has everything that was sent. */
+  /** Whether the peer has acknowledged all flushed bytes. */
   get isFlushed(): boolean {
     return this.#sentBytes === this.releasedBytes;
   }
 
-  /** Bytes that wait, or that the peer has not acknowledged. */
+  /** The bytes that `send` has accepted and the peer has not acknowledged, whether flushed or not. */
   get heldBytes(): number {
     return this.#isClosed ? 0 : this.#sentBytes - this.releasedBytes + this.#block.used - this.#flushed;
   }
@@ -289,12 +337,12 @@ class Sender {
     return this.#blockedBytes + this.#waitingBytes >= this.#options.settings.queueBytesMax;
   }
 
-  /** The peer accepts messages on this stream, after the ticket. */
+  /** Returns the ticket to the peer in a datagram, if it has arrived and has not been returned yet. */
   sendTicket(): void {
     if (this.#ticket !== undefined && !this.isOpen) this.isOpen = this.#options.sendTicket(this.#peer, this.#ticket);
   }
 
-  /** Copies the message. False: the queue is full. */
+  /** Copies the message into the queue. Returns false if the queue is full. */
   send(message: Uint8Array): boolean {
     if (this.#isFull) {
       this.isRefusing = true;
@@ -314,7 +362,7 @@ class Sender {
     return true;
   }
 
-  /** Writes what was sent since the last call to the stream. */
+  /** Writes the messages queued since the last call to the stream, as far as backpressure allows. */
   flush(): void {
     const block = this.#block;
     const size = block.used - this.#flushed;
@@ -330,12 +378,13 @@ class Sender {
     if (this.#cancelWatch === undefined) this.#watch();
   }
 
-  /** The peer gets a reset, unless everything has been sent. */
+  /** Aborts the stream, which drops any bytes that it has not sent yet. */
   close(): void {
     this.#stop();
     this.#stream.abort();
   }
 
+  /** If the stream is overdue, starts pinging the peer to find out whether datagrams would do better. */
   resetIfStalled(): void {
     if (this.#isOverdue) this.#ping(this.releasedBytes);
   }
@@ -347,7 +396,8 @@ class Sender {
   }
 
   #writeWaiting(): void {
-    // A stream is full after about one block. Half of its remaining buffer leaves room for the encryption.
+    // A stream signals backpressure after about one block. Use only half of the rest of its buffer, to leave room for
+    // the overhead of encryption.
     const room = ((this.#stream.bufferBytesMax ?? Infinity) - blockBytes) / 2;
     while (!this.#isBlocked || this.#blockedBytes < Math.min(room, blockedBytesMax)) {
       const next = this.#waiting.shift();
@@ -360,14 +410,16 @@ class Sender {
     }
   }
 
+  /** Writes to the stream, without a copy if the stream supports that. Returns false to signal backpressure. */
   #write(block: Block, bytes: Uint8Array): boolean {
-    if (this.#stream.give !== undefined) return this.#stream.give(bytes, () => this.#written(block));
+    if (this.#stream.give !== undefined) return this.#stream.give(bytes, () => this.#onWritten(block));
     const hasRoom = this.#stream.write(bytes);
-    this.#written(block);
+    this.#onWritten(block);
     return hasRoom;
   }
 
-  #written(block: Block): void {
+  /** Called when the stream no longer needs a part of `block`. Recycles the block once no part is in use. */
+  #onWritten(block: Block): void {
     if (--block.writes > 0) return;
     if (block !== this.#block) this.#freeBlock(block);
     else if (this.#flushed === block.used) block.used = this.#flushed = 0;
@@ -390,7 +442,7 @@ class Sender {
     if (this.#freeBlocks.length < freeBlocksMax) this.#freeBlocks.push(block);
   }
 
-  #drained(): void {
+  #onDrain(): void {
     this.#isBlocked = false;
     this.#blockedBytes = 0;
     this.#writeWaiting();
@@ -399,7 +451,7 @@ class Sender {
     this.#options.listeners.writable(this.#peer);
   }
 
-  // First a ticket, then acknowledgements.
+  /** Handles bytes from the receiver, which sends first a ticket and then acks. */
   #receive(bytes: Uint8Array): void {
     let rest = joined([this.#rest, bytes]);
     if (this.#ticket === undefined && rest.length >= ticketBytes) {
@@ -409,7 +461,9 @@ class Sender {
     }
     const usable = this.#ticket === undefined ? 0 : rest.length - (rest.length % ackBytes);
     if (usable > 0) {
-      const acked = new ByteReader(rest, usable - ackBytes).u32(); // modulo 2³²
+      // Acks are cumulative, so only the last one matters. It is a count modulo 2³², from which the full count follows
+      // because less than 4 GiB is outstanding.
+      const acked = new ByteReader(rest, usable - ackBytes).u32();
       this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
       this.#isRead = true;
       this.#isOverdue = false;
@@ -422,6 +476,14 @@ class Sender {
     this.#rest = rest.slice(usable);
   }
 
+  /**
+   * Checks every `silentMs` that the peer is acknowledging, for as long as bytes are outstanding. Reports a silent
+   * stream as `trouble`, and aborts it after `silentMsMax`.
+   *
+   * The application may react to `trouble` by calling `resetIfStalled`. A reset would restart a long transfer, so
+   * progress earns a grace period in which that call does nothing. For example, with the default `silentMs` of 200, a
+   * transfer that has advanced for 1.2 s has earned 600 ms, and becomes overdue only at the fourth silent check.
+   */
   #watch(): void {
     const { clock, settings, listeners, hasTicket } = this.#options;
     const acked = this.releasedBytes;
@@ -441,10 +503,11 @@ class Sender {
   }
 
   /**
-   * Invariant: a stream ends early only if its peer responds to several pings in turn, and has time to acknowledge after each.
-   * So a busy or distant peer, or a long queue, is no reason: these delay the pings, too.
+   * Aborts the stream if the peer responds to `pongsMax` pings in a row while the stream stays at `acked` bytes. For
+   * example, a segment that is lost three times stalls TCP for 1.4 s, where datagrams would need a few round trips.
    *
-   * Example: a segment is lost three times, which costs TCP 1.4 s. Datagrams would need a few round trips.
+   * A busy or distant peer, or a long queue in the network, does not cause an abort, because it delays the pings too.
+   * After each response, the peer gets `ackDelayMs` to send an ack that it may have delayed.
    */
   #ping(acked: number): void {
     const { clock, ping } = this.#options;
@@ -461,7 +524,7 @@ class Sender {
   }
 }
 
-/** Receives messages from one peer over a byte stream, once the peer has sent the ticket over the links. */
+/** Receives messages from one peer over a byte stream, once that peer has returned the ticket in a datagram. */
 class Receiver {
   readonly ticket: Uint8Array;
   readonly handlers: StreamHandlers;
@@ -469,12 +532,13 @@ class Receiver {
   readonly #options: PeerStreamsOptions;
   readonly #stream: ByteStream;
   readonly #reader: FrameReader;
-  /** The peer that sent the ticket. */
+  /** The peer that returned the ticket, or undefined until the ticket has arrived. */
   #from: Address | undefined;
   #isGreeted = false;
-  /** Received before the ticket; at first, the greeting. */
+  /** Bytes that cannot be handled yet: first an incomplete greeting, and later messages that overtook the ticket. */
   #early: Uint8Array = new Uint8Array(0);
   receivedBytes = 0;
+  /** Cancels the timeout for the ticket or, after `begin`, the delayed ack. */
   #cancelTimer: Cancel | undefined;
 
   constructor(options: PeerStreamsOptions, stream: ByteStream, onClose: (from: Address) => void) {
@@ -496,12 +560,12 @@ class Receiver {
     this.#cancelTimer = clock.wakeAt(clock.now() + ticketMs, () => stream.abort());
   }
 
-  /** No message has arrived in part. */
+  /** Whether the receiver is between messages, rather than in the middle of one. */
   get isQuiet(): boolean {
     return this.#reader.pendingBytes === 0;
   }
 
-  /** The ticket has arrived over the links, and with it every message that was sent before this stream. */
+  /** Starts delivering messages. Called when the ticket arrives, which is after all messages sent before it. */
   begin(from: Address): void {
     this.#from = from;
     this.#cancelTimer?.();
@@ -509,11 +573,11 @@ class Receiver {
     this.#acknowledge();
     const early = this.#early;
     this.#early = new Uint8Array(0);
-    if (early.length > 0) this.#take(from, early);
+    if (early.length > 0) this.#deliver(from, early);
     this.#stream.resume();
   }
 
-  /** Nothing more of this stream is delivered. */
+  /** Aborts the stream. No further message is delivered, even if it has already been received. */
   close(): void {
     this.#stop();
     this.#stream.abort();
@@ -526,17 +590,19 @@ class Receiver {
 
   #receive(bytes: Uint8Array): void {
     if (this.isClosed) return;
-    if (this.#from !== undefined) return this.#take(this.#from, bytes);
+    if (this.#from !== undefined) return this.#deliver(this.#from, bytes);
     this.#early = joined([this.#early, bytes]);
+    // Messages have overtaken the ticket. Stop reading until `begin`, so that they cannot pile up in memory.
     if (this.#isGreeted) return this.#stream.pause();
     if (this.#early.length < greeting.length) return;
-    if (!equalBytes(this.#early, greeting)) return this.#stream.abort(); // the sender waits for the ticket
+    // A sender writes nothing after the greeting until it has the ticket, so extra bytes are an error too.
+    if (!equalBytes(this.#early, greeting)) return this.#stream.abort();
     this.#early = new Uint8Array(0);
     this.#isGreeted = true;
     this.#stream.write(this.ticket);
   }
 
-  #take(from: Address, bytes: Uint8Array): void {
+  #deliver(from: Address, bytes: Uint8Array): void {
     const { clock, listeners } = this.#options;
     this.receivedBytes += bytes.length;
     const messages = this.#reader.push(bytes);

@@ -1,11 +1,20 @@
-// The packets of PROTOCOL.md. Numbers are little-endian. No reader throws, whatever the bytes are.
+// The layout of the link protocol's packets, and helpers to read and write them. PROTOCOL.md has the full format.
+//
+// - Hello and welcome ("greetings") open a session. Each side contributes a random 64-bit id, and the two ids give the
+//   keys that mark the session's other packets.
+// - A data packet carries "frames". A frame is a length followed by a whole message or a fragment of one.
+// - An ack reports which data packets have arrived.
+// - A reset ends a session, or says that a packet's session is unknown.
+//
+// Greetings and resets are encoded here. Data packets and acks are written in place by packer.ts, send-window.ts and
+// peer.ts, using `offsets`. Numbers are little-endian. No function here throws on malformed bytes.
 import type { Address } from '@grp/core';
 import { fnv1a, fromUtf8, utf8 } from '@grp/core/wire';
 
 /** First byte of every packet. */
 export const protocolVersion = 1;
 
-/** Second byte: the high half is the type, the low half belongs to data. */
+/** The high four bits of a packet's second byte. The low four bits hold flags. */
 export const packetTypes = {
   data: 0x10,
   ack: 0x20,
@@ -21,45 +30,52 @@ export const packetFlags = {
   continues: 1,
   /** The message of the last frame continues in the next packet. */
   more: 2,
-  /** The receiver should acknowledge at the end of its turn. */
+  /** Asks the receiver to acknowledge at the end of its current event-loop turn, instead of delaying the ack. */
   ackNow: 4,
 } as const;
 
-/** The offset of each number in a packet. */
+/** The byte offset of each field. Fields of different packet types overlap. */
 export const offsets = {
   version: 0,
   type: 1,
+  // Data packets and acks. A reset ends after `key`.
   epoch: 2,
   key: 4,
+  /** The cumulative ack: the next packet number that the sender of this packet expects. */
   cumulative: 12,
   number: 16,
   frames: 20,
+  /** The bitmap of selective acks, which only an ack has. */
   sack: 16,
+  // Greetings.
   window: 2,
   source: 4,
   destination: 12,
+  /** In a plain hello, 1 if the sender also sends a named hello (see `Greeting.name`). */
   isDoubled: 20,
+  /** This field and `address` exist only in a named hello (see `SenderName`). */
   dialled: 20,
   address: 24,
 } as const;
 
 export const dataHeaderBytes = offsets.frames;
-/** Length field of a frame. */
+/** The size of the length field of a frame. */
 export const frameHeaderBytes = 2;
-/** Total length of a fragmented message, at the start of its first fragment. */
+/** The size of the field that starts a message's first fragment and holds the length of the whole message. */
 export const totalBytes = 4;
+/** The size of an ack without selective acks. */
 export const ackBytes = 16;
-/** How many packets after the cumulative ack a selective one can cover. */
+/** How many packets after the cumulative ack the selective acks can cover. */
 export const sackBitsMax = 512;
-/** Hello and welcome have the same size, so that a response is never longer than its request. */
+/** The size of both hello and welcome. A response is never longer than its request, so it cannot amplify traffic. */
 export const helloBytes = 24;
-/** Shorter than any packet that may cause one. */
+/** A reset is shorter than any packet that can provoke it, for the same reason. */
 export const resetBytes = 12;
 
 /** Half of a 64-bit number, as a signed 32-bit one. */
 export type Half = number;
 
-/** A 64-bit number in two signed halves. */
+/** A 64-bit session id or session key. */
 export interface Id {
   readonly low: Half;
   readonly high: Half;
@@ -69,7 +85,7 @@ export function readU16(bytes: Uint8Array, at: number): number {
   return (bytes[at] as number) | ((bytes[at + 1] as number) << 8);
 }
 
-/** A signed 32-bit number. Packet numbers are compared by their difference, so the sign has no meaning. */
+/** Reads a signed 32-bit number. Packet numbers are compared by their difference, so their sign does not matter. */
 export function readI32(bytes: Uint8Array, at: number): number {
   return (
     (bytes[at] as number) |
@@ -92,8 +108,9 @@ export function writeU16(bytes: Uint8Array, at: number, value: number): void {
 }
 
 /**
- * The key in all packets of a session in one direction. The other direction has another key, so a packet that is sent
- * back to its sender is rejected. Only somebody who has seen both ids can compute the key.
+ * Computes the key that marks the packets of a session in one direction, from the ids of its two sides. The other
+ * direction has a different key, so a packet that is reflected to its sender is rejected. Only someone who has seen
+ * both ids can compute a key.
  */
 export function sessionKey({ to, from }: { readonly to: Id; readonly from: Id }): Id {
   return {
@@ -102,22 +119,28 @@ export function sessionKey({ to, from }: { readonly to: Id; readonly from: Id })
   };
 }
 
+/** A hello, or the welcome that responds to it. */
 export interface Greeting {
   readonly type: 'hello' | 'welcome';
+  /** The id that the sender has chosen for the session. */
   readonly source: Id;
-  /** The id from the hello to which this responds. Zero in a hello. */
+  /** In a welcome, the id from the hello that it responds to. Zero in a hello. */
   readonly destination: Id;
   /** How many packets the sender of the greeting has room for. */
   readonly windowPackets: number;
-  /** Only in a hello. `doubled`: the sender also sends a named hello, which counts instead of this one. */
+  /**
+   * Set only in the hellos of a node with the setting `announcesAddress`. Such a node sends each hello twice: as a
+   * "named hello" with a `SenderName`, and as a plain hello marked `doubled`. A receiver with the same setting responds
+   * to the named hello, and any other receiver to the plain hello.
+   */
   readonly name?: SenderName | 'doubled' | undefined;
 }
 
-/** What a named hello says in addition. */
+/** The extra fields of a named hello, which identify the sender regardless of the source address of its datagrams. */
 export interface SenderName {
   /** The advertised address of the sender. */
   readonly address: Address;
-  /** `addressHash` of the address that it has dialled. */
+  /** The `addressHash` of the address to which the hello was sent. */
   readonly dialled: number;
 }
 
@@ -125,8 +148,11 @@ export function addressHash(address: Address): number {
   return fnv1a(address);
 }
 
-/** An IPv6 address with zone and port fits. No spaces, which only the names of side sessions have. */
-const announced = /^[!-~]{1,100}$/;
+/**
+ * Printable ASCII, long enough for an IPv6 address with zone and port. Spaces are excluded, so that the address cannot
+ * collide with a peer name made by `sideName` (peer.ts).
+ */
+const advertisedAddressPattern = /^[!-~]{1,100}$/;
 
 export function encodeGreeting({ type, source, destination, windowPackets, name }: Greeting): Uint8Array {
   const address = utf8(typeof name === 'object' ? name.address : '');
@@ -147,7 +173,7 @@ export function encodeGreeting({ type, source, destination, windowPackets, name 
   return bytes;
 }
 
-/** Undefined: not a valid greeting. The caller has checked the version. */
+/** Returns undefined if the bytes are not a valid greeting. The caller must have checked the protocol version. */
 export function decodeGreeting(bytes: Uint8Array): Greeting | undefined {
   const type = (bytes[offsets.type] as number) & 0xf0;
   const isNamed = type === packetTypes.namedHello;
@@ -164,10 +190,13 @@ export function decodeGreeting(bytes: Uint8Array): Greeting | undefined {
   if (!isNamed) return { type: 'hello', ...common, ...(bytes[offsets.isDoubled] === 1 && { name: 'doubled' }) };
   const address = (fromUtf8(bytes.subarray(offsets.address)) ?? '') as Address;
   const name = { address, dialled: readI32(bytes, offsets.dialled) >>> 0 };
-  return announced.test(address) ? { type: 'hello', ...common, name } : undefined;
+  return advertisedAddressPattern.test(address) ? { type: 'hello', ...common, name } : undefined;
 }
 
-/** The flag of a reset whose sender has received data in the session. It can overtake the ack that says so. */
+/**
+ * Set in a reset whose sender has received data in the session. The reset can overtake the ack for that data, and
+ * without the flag the peer would send the same messages again in its next session.
+ */
 export const usedFlag = 1;
 
 export function encodeReset(key: Id, flags: number = 0): Uint8Array {
@@ -179,7 +208,10 @@ export function encodeReset(key: Id, flags: number = 0): Uint8Array {
   return bytes;
 }
 
-/** An ack of a session that does not exist. Links of every version respond with a reset that repeats the key. */
+/**
+ * Encodes a probe that checks whether a peer is reachable at a new port. It is an ack for a session that does not
+ * exist, to which peers of every release respond with a reset that echoes `key`.
+ */
 export function encodeChallenge(key: Id): Uint8Array {
   const bytes = new Uint8Array(ackBytes);
   bytes.set(encodeReset(key));
@@ -196,8 +228,9 @@ export function sameId(a: Id, b: Id): boolean {
 }
 
 /**
- * The epoch of a packet number, which is how often numbers have wrapped, modulo 65,536. `base` is a near number with a
- * known epoch.
+ * Returns the epoch of a packet number: how many times the 32-bit numbers had wrapped around when it was assigned,
+ * modulo 65,536. `base` is a nearby packet number whose epoch is known. For example, if `base` is 0xffff_fffe in epoch
+ * 0, then the number 1 is in epoch 1.
  */
 export function epochOf(number: number, { base, epoch }: { readonly base: number; readonly epoch: number }): number {
   const isBelow = number >>> 0 < base >>> 0;
@@ -205,7 +238,11 @@ export function epochOf(number: number, { base, epoch }: { readonly base: number
   return isBelow ? epoch : (epoch - 1) & 0xffff;
 }
 
-/** Whether the frames of a data packet fill it exactly, and the announced length of a fragmented message is valid. */
+/**
+ * Checks that a data packet has at least one frame and that its frames fill it exactly. If the last frame starts a
+ * fragmented message, also checks that the message's declared length is more than that fragment and at most
+ * `messageBytesMax`.
+ */
 export function framesAreSound(bytes: Uint8Array, messageBytesMax: number): boolean {
   const flags = bytes[offsets.type] as number;
   const end = bytes.length;
@@ -218,9 +255,10 @@ export function framesAreSound(bytes: Uint8Array, messageBytesMax: number): bool
     at += frameHeaderBytes + readU16(bytes, at);
   }
   if (at !== end) return false;
-  const startsOne =
+  // With `more`, the last frame starts a message, unless it is also the first frame and continues an earlier message.
+  const startsFragmentedMessage =
     (flags & packetFlags.more) !== 0 && !(last === dataHeaderBytes && (flags & packetFlags.continues) !== 0);
-  if (!startsOne) return true;
+  if (!startsFragmentedMessage) return true;
   const lengthBytes = end - last - frameHeaderBytes;
   if (lengthBytes <= totalBytes) return false;
   const total = readI32(bytes, last + frameHeaderBytes) >>> 0;

@@ -1,26 +1,29 @@
+// Converts between grp's textual addresses (`10.0.0.1:7946`, `[::1]:7946`) and the form that memberlist and Serf use in
+// messages: the raw bytes of an IP address, and a port. Host names have no such form and are never looked up here.
 import { tryParseAddress, type Address } from '@grp/core';
 import { wireError } from './malformed.ts';
 
 const octet = String.raw`(25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)`;
 const ipv4 = new RegExp(`^${octet}\\.${octet}\\.${octet}\\.${octet}$`);
 
-/** Parsed addresses, because most messages have one. When it is full, it is cleared. */
-const known = new Map<Address, WireAddress>();
-const knownMax = 4_096;
+/** Caches parsed addresses, because most messages contain an address. The whole cache is cleared when it is full. */
+const cache = new Map<Address, WireAddress>();
+const cacheMax = 4_096;
 
-/** An address in messages: 4 or 16 bytes, and a port. */
+/** An address as it appears in messages. `ip` has 4 or 16 bytes. */
 export interface WireAddress {
   readonly ip: Uint8Array;
   readonly port: number;
 }
 
 /**
- * The bytes of an IP literal with a port. An IPv6 zone is dropped, because messages have no field for it.
- * @throws GrpError WIRE_ADDRESS for names and everything else
+ * Parses an IP address with a port. An IPv6 zone is dropped, because messages have no field for it. The result is
+ * cached, so the caller must not modify it.
+ * @throws GrpError WIRE_ADDRESS for anything else, including a host name
  */
 export function parseWireAddress(address: Address): WireAddress {
-  const earlier = known.get(address);
-  if (earlier !== undefined) return earlier;
+  const cached = cache.get(address);
+  if (cached !== undefined) return cached;
   const parsed = tryParseAddress(address);
   const host = parsed?.host.replace(/%.*$/, '') ?? '';
   const ip = parseIpv4(host) ?? parseIpv6(host);
@@ -28,8 +31,8 @@ export function parseWireAddress(address: Address): WireAddress {
     throw wireError('WIRE_ADDRESS', { context: { address: String(address).slice(0, 80) } });
   }
   const found = { ip, port: parsed.port };
-  if (known.size >= knownMax) known.clear();
-  known.set(address, found);
+  if (cache.size >= cacheMax) cache.clear();
+  cache.set(address, found);
   return found;
 }
 
@@ -38,7 +41,7 @@ function parseIpv4(host: string): Uint8Array | undefined {
   return octets && Uint8Array.from(octets, Number);
 }
 
-/** RFC 4291 §2.2, all three forms; undefined for anything else. */
+/** Parses the three forms of RFC 4291 §2.2: full, shortened with `::`, and ending in IPv4. Otherwise undefined. */
 function parseIpv6(host: string): Uint8Array | undefined {
   if (!host.includes(':')) return undefined;
   const halves = host.split('::');
@@ -52,6 +55,7 @@ function parseIpv6(host: string): Uint8Array | undefined {
   return Uint8Array.from(groups.flatMap((group) => [group >> 8, group & 0xff]));
 }
 
+/** Parses colon-separated 16-bit groups. The last word may be an IPv4 address, which yields two groups. */
 function parseGroups(text: string): number[] | undefined {
   if (text === '') return [];
   const groups: number[] = [];
@@ -69,8 +73,9 @@ function parseGroups(text: string): number[] | undefined {
 }
 
 /**
- * 4 or 16 bytes and a port as an address; undefined for any other number of bytes. IPv6 has the format of RFC 5952. An
- * IPv4-mapped address becomes IPv4, because peers use both forms for the same node, and addresses are compared as text.
+ * Formats an IP address and a port as text, or returns undefined if `ip` does not have 4 or 16 bytes. IPv6 follows RFC
+ * 5952. An IPv4-mapped address is formatted as IPv4, because peers use both forms for the same node and grp compares
+ * addresses as text.
  */
 export function formatWireAddress(ip: Uint8Array, port: number): Address | undefined {
   if (ip.length === 4) return formatIpv4(ip, 0, port);
@@ -91,7 +96,8 @@ function formatIpv6(bytes: Uint8Array): string {
   for (let index = 0; index < 16; index += 2) {
     groups.push(((bytes[index] as number) << 8) | (bytes[index + 1] as number));
   }
-  // The longest run of zero groups, the first of equals, and no run of one (RFC 5952 §4.2).
+  // Find the longest run of zero groups, to replace it with `::`. The first run wins a tie, and a single zero group is
+  // not replaced (RFC 5952 §4.2).
   let [from, count] = [-1, 1];
   for (let index = 0; index < 8; index++) {
     let run = 0;

@@ -1,4 +1,5 @@
-// Checks of what a program passes to the encoders and decoders. They run for every datagram, so the usual case is quick.
+// Validates the arguments that a program passes to the encoders and decoders. These checks run for every datagram, so
+// each has a fast path for valid arguments.
 import { checkOptions, checkValue, is, secret } from '@grp/core/edge';
 import type { Wrapping } from './messages.ts';
 
@@ -7,10 +8,10 @@ export function checkBytes(call: string, name: string, value: unknown): void {
   if (!(value instanceof Uint8Array)) checkValue(call, name, value, is.bytes);
 }
 
-/** Numbers and booleans are written as their text. */
+/** Accepts numbers and booleans as well as strings, because they are encoded as their text. */
 export const textCheck = is.such('a string', (value) => ['string', 'number', 'boolean'].includes(typeof value));
 
-/** Returns a function that checks the field `type` of a message. It throws ARGUMENT_INVALID. */
+/** Returns a function that throws ARGUMENT_INVALID unless a message's `type` is one of `types`. */
 export function typeCheck(call: string, types: readonly string[]): (message: { readonly type: string }) => void {
   const check = is.oneOf(...types);
   return (message: { readonly type: string } | undefined) => {
@@ -18,7 +19,7 @@ export function typeCheck(call: string, types: readonly string[]): (message: { r
   };
 }
 
-/** One object may serve all functions, so each accepts the options of the others. */
+/** A program may pass one options object to all functions, so each function accepts the options of the others. */
 const wrappingChecks = {
   keyring: secret(is.objectWith('seal', 'open')),
   label: textCheck,
@@ -26,13 +27,17 @@ const wrappingChecks = {
   crc: is.flag,
 };
 
-/** @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN for a name such as `keys`, which would leave messages unencrypted */
+/**
+ * Validates the options and returns them. Unknown options are rejected, because a mistake such as `keys` for `keyring`
+ * would otherwise leave messages unencrypted.
+ * @throws GrpError ARGUMENT_INVALID, OPTION_UNKNOWN
+ */
 export function checkedWrapping<Options extends Wrapping>(call: string, options: Options): Options {
-  return isUsual(options) ? options : (checkOptions<Wrapping>(call, options, wrappingChecks) as Options);
+  return isPlainlyValid(options) ? options : (checkOptions<Wrapping>(call, options, wrappingChecks) as Options);
 }
 
-/** A quick test of options that are right. */
-function isUsual(options: unknown): boolean {
+/** The fast path of `checkedWrapping`. Options that fail it may still be valid, and get the full check. */
+function isPlainlyValid(options: unknown): boolean {
   if (typeof options !== 'object' || options === null || options.constructor !== Object) return false;
   for (const name in options) {
     if (name !== 'keyring' && name !== 'label' && name !== 'crc' && name !== 'compress') return false;

@@ -1,3 +1,11 @@
+// Encodes and decodes single memberlist messages. datagram.ts and stream.ts add the layers around them, such as
+// compression and encryption.
+//
+// A message is a type byte followed by a MessagePack map, whose keys are the names of memberlist's Go fields. Each
+// codec below maps these keys to our property names. Where the shapes differ, for example because an address is split
+// into an IP and a port, a `Wire…` interface describes the map and `msgpack.converted` translates it.
+//
+// Gossip repeats the same facts about a member many times, so those messages are decoded through a cache.
 import type { Address } from '@grp/core';
 import { formatWireAddress, parseWireAddress, type WireAddress } from './address.ts';
 import { typeCheck } from './checks.ts';
@@ -23,20 +31,22 @@ export const u32 = msgpack.uint(0xffff_ffff);
 export const u16 = msgpack.uint(0xffff);
 const size = msgpack.uint(Number.MAX_SAFE_INTEGER);
 
-/** Reads an address that is required and must have a port. */
+/** Converts a decoded IP and port to an address. Fails the reader if the IP is invalid or the port is 0. */
 export function readAddress(reader: msgpack.Reader, { ip, port }: WireAddress): Address {
   const address = port === 0 ? undefined : formatWireAddress(ip, port);
   if (address === undefined) reader.fail('address');
   return address ?? ('' as Address);
 }
 
+/** Like `readAddress`, but also fails the reader if the member's name is empty. */
 function readMemberAddress(reader: msgpack.Reader, name: string, address: WireAddress): Address {
   if (name === '') reader.fail('empty');
-  // As one flat string, because it is compared for every datagram, and a concatenated one compares more slowly.
+  // Splitting and joining makes V8 store the address as a flat string. A member's address is compared for every
+  // datagram, and strings built by concatenation compare more slowly.
   return readAddress(reader, address).split(':').join(':') as Address;
 }
 
-/** Who sent a ping. Without these fields, the response goes to where the datagram came from. */
+/** The sender of a ping. If these fields are missing, the response goes to the source address of the datagram. */
 interface WireSource {
   readonly sourceIp: Uint8Array | undefined;
   readonly sourceName: string | undefined;
@@ -94,6 +104,7 @@ const indirectPing = msgpack.converted<Body<'indirect-ping'>, WireIndirectPing>(
 
 export const ack = msgpack.struct<Body<'ack'>>({ Payload: ['payload', msgpack.view], SeqNo: ['sequence', u32] });
 
+/** The body of both `suspect` and `dead`. `Started` is grp's extension, and is treated as missing if it is 0. */
 const accusation = msgpack.converted<Body<'dead'>, Required<Body<'dead'>>>(
   msgpack.struct<Required<Body<'dead'>>>({
     From: ['from', msgpack.text],
@@ -108,7 +119,7 @@ const accusation = msgpack.converted<Body<'dead'>, Required<Body<'dead'>>>(
   },
 );
 
-/** Six bytes, or none. */
+/** The protocol versions of a member, which must be six bytes or empty. */
 const versions: Codec<Uint8Array> = {
   ...msgpack.view,
   read(reader) {
@@ -160,7 +171,10 @@ const nodeState = msgpack.converted<NodeState, WireNodeState>(
   },
 );
 
-/** Members as they are in a push-pull exchange. A member sends its whole list often, and few entries change. */
+/**
+ * Caches the encoded members of push-pull exchanges. A node sends its whole member list often, and few entries change
+ * in between. The key is the object, so a member that has changed needs a new `NodeState`.
+ */
 const encodedNodes = new WeakMap<NodeState, Uint8Array>();
 
 export function encodeNode(node: NodeState): Uint8Array {
@@ -172,7 +186,7 @@ export function encodeNode(node: NodeState): Uint8Array {
   return bytes;
 }
 
-/** The header of a push-pull exchange. The nodes and the user state follow it. */
+/** The first map of a push-pull message. It is followed by `nodeCount` maps, one per member, and the user state. */
 export interface PushPullHeader {
   readonly ages: Uint8Array | undefined;
   readonly join: boolean;
@@ -194,6 +208,7 @@ export const userHeader = msgpack.struct<{ readonly bodyBytes: number }>({ UserM
 
 export const streamError = msgpack.struct<{ readonly message: string }>({ Error: ['message', msgpack.text] });
 
+/** The messages whose body is a MessagePack map. The body of a user message is raw bytes. */
 type Mapped = Exclude<Message, { type: 'user' }>;
 
 const codecs: { readonly [Type in Mapped['type']]: Codec<Body<Type>> } = {
@@ -206,7 +221,7 @@ const codecs: { readonly [Type in Mapped['type']]: Codec<Body<Type>> } = {
   dead: accusation,
 };
 
-/** By type byte. */
+/** The keys of `codecs`, indexed by type byte. */
 const types = Object.keys(codecs).reduce<Mapped['type'][]>((found, name) => {
   const type = name as Mapped['type'];
   found[messageTypes[type]] = type;
@@ -214,8 +229,8 @@ const types = Object.keys(codecs).reduce<Mapped['type'][]>((found, name) => {
 }, []);
 
 /**
- * Encodes a message as a part for `sealDatagram`: its type byte, then a map with its keys in alphabetical order, as
- * memberlist writes it. The caller may keep the result.
+ * Encodes a message as one part for `sealDatagram`, in the format that memberlist writes. The result is a new array,
+ * which the caller may keep.
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER
  */
 export function encodeMessage(message: Message): Uint8Array {
@@ -226,70 +241,81 @@ export function encodeMessage(message: Message): Uint8Array {
   });
 }
 
-/** Writes all messages except user messages, whose format differs between datagrams and streams. */
+/** Writes any message except a user message, whose format differs between datagrams and streams. */
 export function writeMessage(writer: Writer, message: Mapped): void {
   writer.u8(messageTypes[message.type]);
   (codecs[message.type] as Codec<Mapped>).write(writer, message);
 }
 
+/** The types that wrap other messages. datagram.ts has already removed them wherever they are allowed. */
 const wrappings: ReadonlySet<number> = new Set([messageTypes.compound, messageTypes.compress, messageTypes.crc]);
 
 /**
- * Decodes data about members. Members repeat it many times, so equal bytes give the same object, which has its own memory
- * and may be kept. When it knows too many, it forgets all.
+ * Decodes bytes, and returns the same object again when it sees the same bytes. Values are decoded from a copy, so they
+ * share no memory with the input and may be kept. The whole cache is cleared when it is full.
  */
-class Recent<Value extends object> {
+class DecodeCache<Value extends object> {
   readonly #decode: (bytes: Uint8Array) => Value | Malformed;
+  /** The cached values with their encoded bytes, by a hash of those bytes. A collision replaces the older entry. */
   readonly #known = new Map<number, { readonly words: DataView; readonly value: Value }>();
 
   constructor(decode: (bytes: Uint8Array) => Value | Malformed) {
     this.#decode = decode;
   }
 
-  /** The value of `bytes[start … end)`. */
+  /** Decodes the bytes from `start` up to, but not including, `end`. */
   read(bytes: Uint8Array, start: number, end: number): Value | Malformed {
-    if (end - start < 4 || end - start > recentBytesMax) {
+    if (end - start < 4 || end - start > cachedBytesMax) {
       return this.#decode(new Uint8Array(bytes.subarray(start, end)));
     }
-    // Four bytes at a time, because a list has many entries, and most of them are known.
-    const words = wordsOf(bytes);
+    // Hash and compare four bytes at a time for speed: a member list has many entries, and most are cache hits. The
+    // last four bytes are read separately, because the length need not be a multiple of four.
+    const words = dataViewOf(bytes);
     let hash = words.getInt32(end - 4, true);
     for (let at = start; at < end - 4; at += 4) {
       hash = Math.imul(hash ^ (hash >>> 15) ^ words.getInt32(at, true), 0x2c1b_3c6d);
     }
     const key = hash >>> 2; // V8 has faster maps for numbers of up to 31 bits
     const known = this.#known.get(key);
-    if (known !== undefined && isSame(known.words, words, start, end)) return known.value;
+    if (known !== undefined && hasSameBytes(known.words, words, start, end)) return known.value;
     const own = new Uint8Array(bytes.subarray(start, end));
     const value = this.#decode(own);
     if (isMalformed(value)) return value;
-    if (this.#known.size >= recentMax) this.#known.clear();
+    if (this.#known.size >= cacheEntriesMax) this.#known.clear();
     this.#known.set(key, { words: new DataView(own.buffer), value });
     return value;
   }
 }
 
-/** All entries of a list or datagram share one view, because it takes longer to make than to read an entry. */
+/**
+ * All entries of a member list or datagram share one DataView, because creating it costs more than reading an entry.
+ */
 const views = new WeakMap<Uint8Array, DataView>();
 
-function wordsOf(bytes: Uint8Array): DataView {
+function dataViewOf(bytes: Uint8Array): DataView {
   let view = views.get(bytes);
-  if (view === undefined) views.set(bytes, (view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length)));
+  if (view === undefined) {
+    view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
+    views.set(bytes, view);
+  }
   return view;
 }
 
-/** With 16 MiB in the worst case, these are enough for the usual tags of 10,000 members. */
-const recentMax = 16_384;
-const recentBytesMax = 512;
+/**
+ * These limits suit 10,000 members with typical tags. At worst, the two caches hold 16 MiB of encoded entries. An entry
+ * longer than `cachedBytesMax` is decoded every time.
+ */
+const cacheEntriesMax = 16_384;
+const cachedBytesMax = 512;
 
-function isSame(known: DataView, words: DataView, start: number, end: number): boolean {
+function hasSameBytes(known: DataView, words: DataView, start: number, end: number): boolean {
   const last = end - start - 4;
   if (known.byteLength !== end - start) return false;
   for (let at = 0; at < last; at += 4) if (known.getInt32(at, true) !== words.getInt32(start + at, true)) return false;
   return known.getInt32(last, true) === words.getInt32(start + last, true);
 }
 
-const recentNodes = new Recent<NodeState>((bytes) => {
+const nodeCache = new DecodeCache<NodeState>((bytes) => {
   const reader = new msgpack.Reader(bytes, 0, bytes.length);
   const node = nodeState.read(reader);
   return reader.problem === undefined ? node : malformed(reader.problem);
@@ -297,23 +323,23 @@ const recentNodes = new Recent<NodeState>((bytes) => {
 
 /** Decodes one member of a push-pull exchange. */
 export function decodeNode(bytes: Uint8Array, start: number, end: number): NodeState | Malformed {
-  return recentNodes.read(bytes, start, end);
+  return nodeCache.read(bytes, start, end);
 }
 
-const recentNews = new Recent<Message>((bytes) => decodeAnew(bytes, 0, bytes.length));
+const gossipCache = new DecodeCache<Message>((bytes) => decodeUncached(bytes, 0, bytes.length));
 
 /**
- * Decodes `bytes[start … end)`, a message with its type byte. Never throws, and allocates at most as much as the
- * message has.
+ * Decodes the message, including its type byte, from `start` up to `end`. Never throws, and allocates memory only in
+ * proportion to the size of the message.
  */
 export function decodeMessage(bytes: Uint8Array, start: number, end: number): Message | Malformed {
   if (start >= end) return malformed('empty');
   const code = bytes[start] as number;
-  const isNews = code === messageTypes.alive || code === messageTypes.suspect || code === messageTypes.dead;
-  return isNews ? recentNews.read(bytes, start, end) : decodeAnew(bytes, start, end);
+  const isGossip = code === messageTypes.alive || code === messageTypes.suspect || code === messageTypes.dead;
+  return isGossip ? gossipCache.read(bytes, start, end) : decodeUncached(bytes, start, end);
 }
 
-function decodeAnew(bytes: Uint8Array, start: number, end: number): Message | Malformed {
+function decodeUncached(bytes: Uint8Array, start: number, end: number): Message | Malformed {
   const code = bytes[start] as number;
   if (code === messageTypes.user) return { type: 'user', body: bytes.subarray(start + 1, end) };
   const type = types[code];

@@ -1,3 +1,13 @@
+// memberlist's `compress` message, which wraps another message in a datagram or on a stream, and the LZW algorithm that
+// it uses.
+//
+// LZW replaces byte strings that it has seen before with codes. The codes 0 to 255 stand for single bytes ("literals").
+// Each code that is written defines a new one, for the same string plus the byte that follows it, so the decoder can
+// rebuild the encoder's table as it reads.
+//
+// This is the variant of GIF and of Go's compress/lzw. Codes are packed least significant bit first. They start 9 bits
+// wide, and grow up to 12 bits as the table fills. When the table is full, our encoder writes `clearCode` and starts a
+// new table. If a peer's encoder does not, our decoder keeps using the full table.
 import { malformed, type Malformed } from './malformed.ts';
 import { messageTypes } from './messages.ts';
 import { type Reader, struct, uint, view, written } from './msgpack.ts';
@@ -6,12 +16,13 @@ const wrapper = struct<{ readonly algorithm: number; readonly body: Uint8Array }
   Algo: ['algorithm', uint(255)],
   Buf: ['body', view],
 });
-/** The only algorithm. */
+/** The value of `Algo` for LZW, which is the only algorithm that memberlist defines. */
 const lzw = 0;
 
-/** Compresses a message. Returns it unchanged if it would not become smaller. */
+/** Wraps a message in a compress message, or returns it unchanged if compression saves too little. */
 export function compressed(message: Uint8Array): Uint8Array {
   const body = compressLzw(message);
+  // The wrapper itself takes about 14 bytes.
   if (body.length + 14 >= message.length) return message;
   return written((writer) => {
     writer.u8(messageTypes.compress);
@@ -19,7 +30,7 @@ export function compressed(message: Uint8Array): Uint8Array {
   });
 }
 
-/** Reads the map after the type byte of a compress message, and decompresses its content to at most `bytesMax`. */
+/** Reads the map that follows the type byte of a compress message, and decompresses at most `bytesMax` bytes. */
 export function readCompressed(reader: Reader, bytesMax: number): Uint8Array | Malformed {
   const { algorithm, body } = wrapper.read(reader);
   reader.finish();
@@ -29,15 +40,14 @@ export function readCompressed(reader: Reader, bytesMax: number): Uint8Array | M
   return typeof expanded === 'string' ? malformed(expanded) : expanded;
 }
 
-// LZW as in GIF and in Go's compress/lzw: least significant bit first, 8-bit literals, codes of 9 to 12 bits. The width
-// grows when the next code no longer fits; a full table is cleared by the encoder and kept by the decoder.
+/** Tells the decoder to discard its table. */
 const clearCode = 256;
 const endCode = 257;
 const firstWidth = 9;
 const codeMax = 4_095;
 const tableSlotsMax = 16_384;
 
-/** Compresses with the same result as Go. Never fails. The result may be longer than the input. */
+/** Compresses to the same bytes as Go's encoder. Never fails, but the result may be longer than the input. */
 export function compressLzw(input: Uint8Array): Uint8Array {
   const bits = new BitWriter(input.length);
   bits.write(clearCode, firstWidth);
@@ -47,14 +57,16 @@ export function compressLzw(input: Uint8Array): Uint8Array {
 }
 
 function writeCodes(input: Uint8Array, bits: BitWriter): void {
-  // Slot → (prefix code, literal, code) in 32 bits; 0 is free, because no code is 0.
+  // A hash table with linear probing, from a string to its code. A string is the code of its prefix plus one literal,
+  // so an entry fits in 32 bits: prefix (12), literal (8), code (12). A free slot is 0, since no entry has the code 0.
   const table = new Int32Array(tableSlots(input.length));
   const slotMask = table.length - 1; // at most a quarter of the table is used
   let width = firstWidth;
   let last = endCode; // the newest code in the table
-  let prefix = input[0] as number;
+  let prefix = input[0] as number; // the code of the string matched so far
   for (let index = 1; index <= input.length; index++) {
-    const literal = index < input.length ? (input[index] as number) : -1; // no entry has −1
+    // One extra round with the literal −1, which matches no entry, writes the code of the last string.
+    const literal = index < input.length ? (input[index] as number) : -1;
     const wanted = (prefix << 20) | (literal << 12);
     let slot = ((prefix << 8) ^ literal ^ (prefix >> 4)) & slotMask;
     let entry = table[slot] as number;
@@ -81,8 +93,8 @@ function writeCodes(input: Uint8Array, bits: BitWriter): void {
 }
 
 /**
- * At least four slots for each code. There is at most one code for each byte of input, so a datagram needs only a small
- * table.
+ * Returns a table size with at least four slots per code. Each input byte adds at most one code, so a datagram needs
+ * only a small table.
  */
 function tableSlots(inputBytes: number): number {
   let slots = 256;
@@ -97,7 +109,7 @@ class BitWriter {
   #bitCount = 0;
 
   constructor(inputBytes: number) {
-    // A code of at most 12 bits per input byte, and a clear code of 12 bits per 3,838 codes.
+    // The worst case is one 12-bit code per input byte, plus a 12-bit clear code for every 3,838 codes.
     this.#bytes = new Uint8Array(Math.ceil(inputBytes * 1.51) + 8);
   }
 
@@ -118,18 +130,19 @@ class BitWriter {
 }
 
 /**
- * Decompresses. `too-long`: the result would have more than `bytesMax` bytes. `compress`: the input is invalid, or has
- * no end code. Never allocates more than `bytesMax`.
+ * Decompresses `input`. Returns `too-long` if the result would exceed `bytesMax`, and `compress` if the input is
+ * invalid or has no end code. The output buffer never grows beyond `bytesMax`.
  */
 export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array | 'too-long' | 'compress' {
-  // Each code stands for a string that the output already contains. The tables have its start and its length. An input
-  // has less than one code per byte.
+  // Each code stands for a string that is already in the output, so the table stores only its start and its size. A
+  // code is wider than a byte, so the length of the input limits the size of the table.
   const codes = Math.min(codeMax, endCode + input.length) + 1;
   const starts = new Uint32Array(codes);
   const sizes = new Uint32Array(codes);
   const output = new Output(input.length, bytesMax);
   let width = firstWidth;
-  let next = endCode; // the code that the next string will get; endCode: none has come since the table was cleared
+  // The code that the next table entry will get. It starts one too low, because the first code adds no entry.
+  let next = endCode;
   let previousStart = -1;
   let previousSize = 0;
   let bits = 0;
@@ -151,8 +164,9 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array |
       continue;
     }
     if (code > next) return 'compress';
-    // A new string is the previous one and the first byte of this one. The output will have exactly these bytes there.
-    // So the entry can be created before this code is decompressed, and a code may refer to itself (the case KwKwK).
+    // The new entry is the previous string plus the first byte of the current one. These bytes will be adjacent in the
+    // output, so the entry can be created before the current code is expanded. That also handles a code that refers to
+    // the entry being created (known as the KwKwK case).
     if (previousStart >= 0 && next <= codeMax) {
       starts[next] = previousStart;
       sizes[next] = previousSize + 1;
@@ -166,7 +180,7 @@ export function decompressLzw(input: Uint8Array, bytesMax: number): Uint8Array |
   }
 }
 
-/** The output. It doubles its size up to a limit, and refuses more bytes. */
+/** The decoder's output buffer, which doubles as needed. Its methods return false if it would exceed `bytesMax`. */
 class Output {
   length = 0;
   #bytes: Uint8Array<ArrayBuffer>;
@@ -183,7 +197,10 @@ class Output {
     return true;
   }
 
-  /** Copies `size` earlier bytes of the output. The last of them may be the first one that this writes. */
+  /**
+   * Appends `size` bytes from earlier in the output. The source may overlap the destination by one byte, in which case
+   * the last byte to copy is the first byte that this call writes.
+   */
   repeat(from: number, size: number): boolean {
     if (this.length + size > this.#bytes.length && !this.#grow(size)) return false;
     const bytes = this.#bytes;

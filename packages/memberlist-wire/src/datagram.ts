@@ -1,3 +1,14 @@
+// Builds ("seals") and decodes ("opens") memberlist's UDP datagrams. A datagram carries one or more encoded messages,
+// called its parts, inside these optional layers, from the outside in:
+//
+//   label        type byte, length, name of the cluster
+//   encryption   version byte, nonce, AES-GCM ciphertext, tag
+//   checksum     type byte, CRC-32 of the rest
+//   compression  see compress.ts
+//   compound     type byte, number of parts, a 16-bit length for each part, the parts
+//
+// `openDatagram` accepts the layers only in this order. The helpers for labels and encryption at the end of the file
+// are shared with stream.ts. See "Datagrams" in PROTOCOL.md.
 import { invariant, type Keyring } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { crc32, utf8 } from '@grp/core/wire';
@@ -8,35 +19,40 @@ import { isMalformed, malformed, type Malformed, wireError } from './malformed.t
 import { messageTypes, type Part, type Wrapping } from './messages.ts';
 import { Reader } from './msgpack.ts';
 
-/** The additional bytes for each part of a compound datagram. */
+/** The bytes that each part adds to a compound datagram, which is a datagram with several parts. */
 export const partOverheadBytes = 2;
-/** The additional bytes of a compound datagram. */
+/** The size of the fixed header of a compound datagram. */
 export const compoundOverheadBytes = 2;
-/** The bytes of a checksum. */
+/** The bytes that a checksum adds to a datagram. */
 export const crcOverheadBytes = 5;
 
-/** The largest accepted datagram, also after decompression. */
+/** The size limit for a received datagram, both before and after decompression. */
 const datagramBytesMax = 65_536;
 const partsMax = 255;
 const partBytesMax = 65_535;
 
 export interface SealOptions extends Wrapping {
-  /** Compress it if that makes it smaller (default false). */
+  /** Whether to compress the datagram if that makes it smaller. Default: false. */
   readonly compress?: boolean | undefined;
-  /** Add a checksum. The receiver must support protocol 5 (default false). */
+  /** Whether to add a checksum. The receiver must support version 5 of memberlist's protocol. Default: false. */
   readonly crc?: boolean | undefined;
 }
 
-/** The additional bytes for encryption and label. @throws GrpError WIRE_LABEL_SIZE */
+/**
+ * Returns how many bytes the encryption and the label add to each datagram.
+ * @throws GrpError WIRE_LABEL_SIZE
+ */
 export function datagramOverheadBytes(given: Wrapping): number {
   const wrapping = checkedWrapping('datagramOverheadBytes', given);
   return labelOverheadBytes(labelBytes(wrapping)) + (wrapping.keyring === undefined ? 0 : sealOverheadBytes);
 }
 
 /**
- * Creates a datagram from 1 to 255 parts of at most 65,535 bytes. The caller must split longer lists, and datagrams
- * that are too long for the network. The steps are: one part or a compound of several, compression, checksum,
- * encryption, label. If nothing is added, a single part is returned without a copy.
+ * Builds a datagram from messages encoded by `encodeMessage`, and compresses, checksums, encrypts and labels it as the
+ * options ask. If there is a single part and nothing to add, that part is returned without a copy.
+ *
+ * A datagram holds 1 to 255 parts of at most 65,535 bytes each. The caller must split longer lists, and must keep the
+ * datagram small enough for the network.
  * @throws GrpError WIRE_LABEL_SIZE
  */
 export function sealDatagram(parts: readonly Uint8Array[], given: SealOptions): Uint8Array {
@@ -44,7 +60,7 @@ export function sealDatagram(parts: readonly Uint8Array[], given: SealOptions): 
   for (const part of parts) checkBytes('sealDatagram', 'a part', part);
   const options = checkedWrapping('sealDatagram', given);
   const { keyring, crc = false, compress = false } = options;
-  const body = compress ? packed([compressed(packed(parts, false))], crc) : packed(parts, crc);
+  const body = compress ? pack([compressed(pack(parts, { crc: false }))], { crc }) : pack(parts, { crc });
   const label = labelBytes(options);
   if (keyring === undefined && label.length === 0) return body;
   const before = labelOverheadBytes(label);
@@ -55,8 +71,8 @@ export function sealDatagram(parts: readonly Uint8Array[], given: SealOptions): 
   return datagram;
 }
 
-/** One part or a compound of several, with a checksum if wanted. Allocates at most once. */
-function packed(parts: readonly Uint8Array[], crc: boolean): Uint8Array {
+/** Joins several parts into a compound, and adds a checksum if `crc` is set. Allocates at most one array. */
+function pack(parts: readonly Uint8Array[], { crc }: { readonly crc: boolean }): Uint8Array {
   invariant(parts.length > 0 && parts.length <= partsMax, 'a datagram has 1 to 255 parts');
   const [first] = parts as readonly [Uint8Array];
   const before = crc ? crcOverheadBytes : 0;
@@ -92,10 +108,12 @@ function writeCrc(datagram: Uint8Array): void {
 }
 
 /**
- * Opens a datagram and decodes its parts. Never throws for received bytes, and decompresses at most 64 KiB. Payloads
- * may share memory with `bytes`. With a keyring, it refuses plaintext, and without one, encrypted datagrams. The same
- * applies to labels.
- * @throws GrpError WIRE_LABEL_SIZE, for this node's own label
+ * Decodes a received datagram. Returns its parts, each of which may be malformed on its own, or `Malformed` if the
+ * whole datagram is rejected. Payloads may share memory with `bytes`.
+ *
+ * The datagram must be encrypted if and only if a keyring is given, and its label must match. Invalid bytes never cause
+ * an exception, and at most 64 KiB are decompressed.
+ * @throws GrpError WIRE_LABEL_SIZE if the label in the options is too long
  */
 export function openDatagram(bytes: Uint8Array, given: Wrapping): readonly Part[] | Malformed {
   checkBytes('openDatagram', 'the datagram', bytes);
@@ -111,31 +129,34 @@ export function openDatagram(bytes: Uint8Array, given: Wrapping): readonly Part[
   if (keyring === undefined) return openPlain(bytes, start);
   if ((bytes[start] ?? 0) > sealVersion) return malformed('plaintext');
   const plaintext = openSealed(bytes.subarray(start), keyring, expected);
-  if (!isMalformed(plaintext)) return openBody(plaintext, 0, plaintext.length);
-  // The version byte of an encrypted datagram can also be the type byte of a ping. This distinguishes them for the
-  // operator.
+  if (!isMalformed(plaintext)) return openChecksumLayer(plaintext, 0, plaintext.length);
+  // Decryption has failed. The encryption versions 0 and 1 are also the type bytes of ping and indirect ping, so this
+  // may be an unencrypted ping. Check for that, so that the operator sees the right reason.
   return isMalformed(decodeMessage(bytes, start, bytes.length)) ? plaintext : malformed('plaintext');
 }
 
-// The version byte of an encrypted datagram is also the type byte of an indirect ping. After that, a ping has a map. 15
-// of 16 random nonces do not look like one.
+/**
+ * Opens a datagram on a node without a keyring, and tries to report an encrypted datagram as `sealed`. Its first byte
+ * is the same as that of an indirect ping, but a ping continues with a map, and an encrypted datagram with a random
+ * nonce. About 7% of nonces look like a map, and those datagrams are rejected for some other reason.
+ */
 function openPlain(bytes: Uint8Array, start: number): readonly Part[] | Malformed {
   const next = bytes[start + 1] ?? 0;
   const isMap = (next & 0xf0) === 0x80 || next === 0xde || next === 0xdf;
   const sealed = bytes[start] === sealVersion && bytes.length - start >= sealOverheadBytes && !isMap;
-  return sealed ? malformed('sealed') : openBody(bytes, start, bytes.length);
+  return sealed ? malformed('sealed') : openChecksumLayer(bytes, start, bytes.length);
 }
 
-function openBody(bytes: Uint8Array, offset: number, end: number): readonly Part[] | Malformed {
-  if (bytes[offset] !== messageTypes.crc) return openChecked(bytes, offset, end);
+function openChecksumLayer(bytes: Uint8Array, offset: number, end: number): readonly Part[] | Malformed {
+  if (bytes[offset] !== messageTypes.crc) return openCompressionLayer(bytes, offset, end);
   const start = offset + crcOverheadBytes;
   if (start >= end) return malformed('truncated');
   let sum = 0;
   for (let at = offset + 1; at < start; at++) sum = (sum << 8) | (bytes[at] as number);
-  return sum >>> 0 === crc32(bytes, start, end) ? openChecked(bytes, start, end) : malformed('crc');
+  return sum >>> 0 === crc32(bytes, start, end) ? openCompressionLayer(bytes, start, end) : malformed('crc');
 }
 
-function openChecked(bytes: Uint8Array, start: number, end: number): readonly Part[] | Malformed {
+function openCompressionLayer(bytes: Uint8Array, start: number, end: number): readonly Part[] | Malformed {
   if (bytes[start] !== messageTypes.compress) return openParts(bytes, start, end);
   const expanded = readCompressed(new Reader(bytes, start + 1, end), datagramBytesMax);
   return isMalformed(expanded) ? expanded : openParts(expanded, 0, expanded.length);
@@ -148,7 +169,7 @@ function openParts(bytes: Uint8Array, start: number, end: number): readonly Part
   return [{ message, malformed: undefined, bytes: end - start }];
 }
 
-// If a part is incomplete or invalid, only this part is refused. The others are still used.
+/** Decodes the parts of a compound. A truncated or invalid part is rejected on its own, and the others are kept. */
 function openCompound(bytes: Uint8Array, start: number, end: number): readonly Part[] | Malformed {
   const count = bytes[start + 1] ?? 0;
   if (count === 0) return malformed('empty');
@@ -170,14 +191,15 @@ function openCompound(bytes: Uint8Array, start: number, end: number): readonly P
   return parts;
 }
 
-/** The version of encrypted messages that grp writes, without padding. Version 0 has padding. */
+/** The encryption version that grp writes, which has no padding. */
 const sealVersion = 1;
+/** The older version, which pads the plaintext to a multiple of `blockBytes`. grp only reads it. */
 const paddedVersion = 0;
 const blockBytes = 16;
 
-/** Version byte, 12-byte nonce, 16-byte tag. */
+/** The bytes that encryption adds: a version byte, a 12-byte nonce and a 16-byte tag. */
 export const sealOverheadBytes = 29;
-/** Type byte and length byte, before the label itself. */
+/** The type byte and the length byte that precede a label. */
 const labelHeaderBytes = 2;
 
 const noLabel = new Uint8Array(0);
@@ -190,7 +212,7 @@ export function labelBytes({ label }: Wrapping): Uint8Array {
   return bytes;
 }
 
-/** Writes the label before a body that starts at `labelHeaderBytes + label.length`. */
+/** Writes the label and its header at the start of `target`. Writes nothing if the label is empty. */
 export function writeLabel(target: Uint8Array, label: Uint8Array): void {
   if (label.length === 0) return;
   target[0] = messageTypes.label;
@@ -198,28 +220,30 @@ export function writeLabel(target: Uint8Array, label: Uint8Array): void {
   target.set(label, labelHeaderBytes);
 }
 
-/** The number of bytes for a label. */
 export function labelOverheadBytes(label: Uint8Array): number {
   return label.length === 0 ? 0 : labelHeaderBytes + label.length;
 }
 
 /**
- * Checks the label at the start. Returns its length, or 0 if there is none and none is expected. Undefined: more bytes
- * are needed. Another label is refused.
+ * Checks that the first `end` bytes start with the expected label, or with no label if `label` is empty. Returns the
+ * offset at which the body starts, `Malformed` on a mismatch, or undefined if more bytes are needed to decide.
  */
 export function matchLabel(bytes: Uint8Array, end: number, label: Uint8Array): number | Malformed | undefined {
   if (end === 0) return undefined;
   if (label.length === 0) return bytes[0] === messageTypes.label ? malformed('label') : 0;
   if (bytes[0] !== messageTypes.label) return malformed('label');
   if (end >= 2 && bytes[1] !== label.length) return malformed('label');
-  const there = Math.min(end - labelHeaderBytes, label.length);
-  for (let index = 0; index < there; index++) {
+  const arrivedBytes = Math.min(end - labelHeaderBytes, label.length);
+  for (let index = 0; index < arrivedBytes; index++) {
     if (bytes[labelHeaderBytes + index] !== label[index]) return malformed('label');
   }
-  return there === label.length ? labelHeaderBytes + label.length : undefined;
+  return arrivedBytes === label.length ? labelHeaderBytes + label.length : undefined;
 }
 
-/** Writes version, nonce, ciphertext and tag at `offset`. */
+/**
+ * Encrypts `plaintext`, and writes the version, nonce, ciphertext and tag at `offset`. `additional` is authenticated,
+ * but is neither encrypted nor written.
+ */
 export function sealInto(
   target: Uint8Array,
   offset: number,
@@ -234,7 +258,7 @@ export function sealInto(
   target.set(sealed, offset + 1);
 }
 
-/** Decrypts version, nonce, ciphertext and tag with any key of the ring. */
+/** Reverses `sealInto`, using whichever key of the keyring fits. */
 export function openSealed(sealed: Uint8Array, keyring: Keyring, additional: Uint8Array): Uint8Array | Malformed {
   const version = sealed[0];
   if (version !== sealVersion && version !== paddedVersion) return malformed('decrypt');
@@ -243,7 +267,7 @@ export function openSealed(sealed: Uint8Array, keyring: Keyring, additional: Uin
   return version === paddedVersion ? withoutPadding(plaintext) : plaintext;
 }
 
-// PKCS #7: the last byte says how many equal bytes were added, at least one.
+/** Removes PKCS #7 padding, which consists of n bytes with the value n, where n is at least 1. */
 function withoutPadding(plaintext: Uint8Array): Uint8Array | Malformed {
   const count = plaintext.at(-1) ?? 0;
   if (count === 0 || count > blockBytes || count > plaintext.length) return malformed('decrypt');

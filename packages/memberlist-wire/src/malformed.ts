@@ -1,12 +1,25 @@
 import { defineErrors } from '@grp/core';
 
 /**
- * Why bytes from a peer were refused; stable, for counters.
- * - `empty` nothing there · `truncated` ends too early · `trailing` continues after its end · `too-long` beyond a limit
- * - `unknown-type` no such message · `nested` wrappings in an order nobody writes · `type` a value of another kind
- * - `out-of-range` a number its field cannot hold · `text` not UTF-8 · `address` not 4 or 16 bytes · `versions` not 6
- * - `state` no such member state · `crc` · `compress` not LZW · `label` another cluster · `plaintext` unsealed though a
- *   key is set · `sealed` sealed though none is · `decrypt` no key held opens it, or it was altered
+ * Why a decoder rejected bytes from a peer. The values are stable, so they can be used as labels of metrics.
+ * - `address`: an IP address does not have 4 or 16 bytes, or its port is 0.
+ * - `compress`: compressed data is not valid LZW.
+ * - `crc`: the checksum does not match.
+ * - `decrypt`: none of the keys decrypts the data, or the data was altered.
+ * - `empty`: there is no message, or a member's name is empty.
+ * - `label`: the label differs from this node's, so the sender belongs to a different cluster.
+ * - `nested`: checksum, compression and compound messages are nested in an order that no sender uses.
+ * - `out-of-range`: a number does not fit its field.
+ * - `plaintext`: the data is not encrypted, but this node has a keyring.
+ * - `sealed`: the data is encrypted, but this node has no keyring.
+ * - `state`: a member's state is unknown.
+ * - `text`: a string is not valid UTF-8.
+ * - `too-long`: a size or a count exceeds its limit.
+ * - `trailing`: more bytes follow the end of the message.
+ * - `truncated`: the bytes end in the middle of a message.
+ * - `type`: a field has the wrong MessagePack type.
+ * - `unknown-type`: the type byte names no message that is valid here.
+ * - `versions`: a member's list of versions is neither empty nor six bytes long.
  */
 export type MalformedReason =
   | 'address'
@@ -28,8 +41,9 @@ export type MalformedReason =
   | 'unknown-type'
   | 'versions';
 
-/** The result of a decoder for invalid bytes. Count and drop them. */
+/** What a decoder returns for invalid bytes, instead of throwing. Callers usually count the reason and move on. */
 export interface Malformed {
+  /** The reason: one of the values of `MalformedReason`. */
   readonly malformed: string;
 }
 
@@ -37,12 +51,12 @@ export function malformed(reason: MalformedReason): Malformed {
   return { malformed: reason };
 }
 
-/** Whether a decoder has refused the bytes. Also works for a `Part`. */
+/** Whether a decoder's result says that the bytes were invalid. It also works for a `Part` of a datagram. */
 export function isMalformed(value: unknown): value is Malformed {
   return typeof value === 'object' && value !== null && typeof (value as Malformed).malformed === 'string';
 }
 
-/** The errors of callers of encoders. */
+/** The errors thrown when a caller passes a value that cannot be encoded. */
 export const wireError = defineErrors({
   WIRE_ADDRESS: {
     kind: 'usage',

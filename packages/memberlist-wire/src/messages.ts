@@ -1,28 +1,37 @@
+// The types of memberlist's messages in decoded form, and the type bytes that identify them on the wire. memberlist is
+// HashiCorp's implementation of SWIM. codec.ts encodes the messages, and PROTOCOL.md describes their format.
+//
+// Probes and gossip travel in datagrams (`Message`). Streams (`StreamMessage`) are mainly for the "push-pull" exchange,
+// in which two nodes send each other their member lists.
 import type { Address, Keyring } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 
 /** The address and the name of a node. */
 export interface Endpoint {
-  /** IP literal and port; names are never looked up here. */
+  /** An IP address with a port. Host names are not looked up. */
   readonly address: Address;
-  /** '' if the sender did not give it. */
+  /** The node's name, or '' if the sender did not give it. */
   readonly name: string;
 }
 
-/** One part of a datagram. Sequences and incarnations are 0 … 2³²−1. */
+/** A message in a datagram. Sequence numbers and incarnations are unsigned 32-bit integers. */
 export type Message =
-  /** `source` undefined: respond to the sender of the datagram. */
+  /**
+   * Asks the node named `node` for an ack. The ack goes to `source`, or to the sender of the datagram if `source` is
+   * undefined.
+   */
   | { readonly type: 'ping'; readonly sequence: number; readonly node: string; readonly source: Endpoint | undefined }
+  /** Asks the receiver to ping the node named `node` at `target` on behalf of the sender. */
   | {
       readonly type: 'indirect-ping';
       readonly sequence: number;
       readonly target: Address;
       readonly node: string;
-      /** The requester also wants a response after a failure. */
+      /** Whether the sender wants a nack if the target does not respond. */
       readonly nack: boolean;
       readonly source: Endpoint | undefined;
     }
-  /** The payload may share memory with the datagram. */
+  /** The response to a ping. The payload may share memory with the datagram, so copy it if you keep it. */
   | { readonly type: 'ack'; readonly sequence: number; readonly payload: Uint8Array }
   | { readonly type: 'nack'; readonly sequence: number }
   | { readonly type: 'suspect'; readonly incarnation: number; readonly node: string; readonly from: string }
@@ -31,71 +40,72 @@ export type Message =
       readonly incarnation: number;
       readonly node: string;
       readonly address: Address;
-      /** It does not share memory with the datagram, so it can be kept. */
+      /** The application's data about the node, such as Serf's tags. It does not share memory with the datagram. */
       readonly meta: Uint8Array;
       /**
-       * Six bytes, or none if the sender did not give them: the minimum, maximum and current version of the protocol,
-       * then of the delegate. It can be kept, too.
+       * Six bytes: the minimum, maximum and current version of the memberlist protocol, and then the same three for the
+       * application on top of it (the "delegate"). Empty if the sender did not give them. The bytes do not share memory
+       * with the datagram.
        */
       readonly versions: Uint8Array;
     }
-  /** If `from` equals `node`, the node has left. */
+  /** `from` declares `node` dead. If the two are equal, the node has left voluntarily. */
   | {
       readonly type: 'dead';
       readonly incarnation: number;
       readonly node: string;
       readonly from: string;
-      /** Only from grp members: which start of the node has ended, in Unix milliseconds. */
+      /** When the dead node had started, in Unix milliseconds, to tell its restarts apart. Only grp sends this. */
       readonly startedAt?: number | undefined;
     }
-  /** The body may share memory with the datagram. */
+  /** The application's own message. The body may share memory with the datagram, so copy it if you keep it. */
   | { readonly type: 'user'; readonly body: Uint8Array };
 
-/** One member in a push-pull exchange. Its bytes can be kept. */
+/** One member in a push-pull exchange. Its byte arrays do not share memory with the received bytes. */
 export interface NodeState {
   readonly name: string;
   readonly address: Address;
   readonly meta: Uint8Array;
   readonly incarnation: number;
   readonly state: 'alive' | 'suspect' | 'dead' | 'left';
-  /** Six bytes, or none: see `alive`. */
+  /** Six bytes or none, as in an `alive` message. */
   readonly versions: Uint8Array;
 }
 
-/** A message on a stream. Each side sends one. */
+/** A message on a stream. A stream carries one message in each direction. */
 export type StreamMessage =
   | Extract<Message, { readonly type: 'ping' | 'ack' | 'user' }>
   | {
       readonly type: 'push-pull';
-      /** The exchange is a join. The response has the same value. */
+      /** Whether the exchange is part of joining the cluster. The response repeats the value of the request. */
       readonly join: boolean;
       readonly nodes: readonly NodeState[];
-      /** The state of the protocol above. Serf puts its own `push-pull` message here. */
+      /** The state of the application on top of memberlist. Serf puts its own `push-pull` message here. */
       readonly userState: Uint8Array;
       /**
-       * Only between grp members: the hashes of the live members that the sender knows, 4 bytes each. The response contains
-       * only other members.
+       * A 4-byte hash for each live member that the sender already knows, so that the response can leave these members
+       * out. Only grp sends this.
        */
       readonly known?: Uint8Array | undefined;
-      /** Only from grp members: for each dead node in order, the seconds since its failure, 4 bytes each. */
+      /** The seconds since each dead node in `nodes` failed, as 4 bytes each, in order. Only grp sends this. */
       readonly ages?: Uint8Array | undefined;
     }
   | { readonly type: 'error'; readonly message: string };
 
-/** A part of an opened datagram: a message, or the reason why it was refused. */
+/** One part of a decoded datagram: a message, or the reason why it was rejected. `bytes` is its encoded size. */
 export type Part =
   | { readonly message: Message; readonly malformed: undefined; readonly bytes: number }
   | { readonly message: undefined; readonly malformed: string; readonly bytes: number };
 
-/** Encryption and label of datagrams and streams. They must be the same for all nodes of a cluster. */
+/** How datagrams and streams are encrypted and labelled. All nodes of a cluster must use the same options. */
 export interface Wrapping {
-  /** The keys. Undefined: no encryption. */
+  /** The encryption keys. Without them, messages are not encrypted. */
   readonly keyring?: Keyring | undefined;
-  /** The name of the cluster, 1 … 255 bytes. Undefined or '': none. */
+  /** The name of the cluster, in at most 255 bytes. Messages with a different label are rejected. Default: none. */
   readonly label?: string | undefined;
 }
 
-/** The type byte before every body. */
+/** The type byte with which each kind of message starts. */
 export const messageTypes = {
   ping: 0,
   'indirect-ping': 1,
@@ -114,11 +124,11 @@ export const messageTypes = {
   label: 244,
 } as const;
 
-/** By type byte. */
+/** The names of the message types, indexed by type byte. */
 const names: string[] = [];
 for (const [name, code] of Object.entries(messageTypes)) names[code] = name;
 
-/** The type of an encoded message, for people and for metrics. */
+/** Returns the name of an encoded message's type, for logs and metrics, or 'other' if the type byte is unknown. */
 export function typeNameOf(part: Uint8Array): string {
   if (!(part instanceof Uint8Array)) checkValue('typeNameOf', 'the argument', part, is.bytes);
   return names[part[0] as number] ?? 'other';

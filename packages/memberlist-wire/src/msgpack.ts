@@ -1,21 +1,39 @@
+// The subset of MessagePack (https://github.com/msgpack/msgpack/blob/master/spec.md) that memberlist and Serf use.
+//
+// - `Reader` decodes values from untrusted bytes, and `Writer` encodes them as memberlist does.
+// - `Scanner` finds the end of a value without decoding it. It skips unknown fields, and tells stream.ts when a value
+//   has arrived completely.
+// - A `Codec` reads and writes one type. codec.ts and serf.ts describe each message by combining the codecs here.
+//
+// Each value starts with a byte, called `code` below, that gives its type. The "fix" types also hold a small value or
+// length in that byte:
+//
+//   00-7f  positive fixint   c0     nil           ca-cb  float 32, 64   d9-db  str 8 to 32
+//   80-8f  fixmap            c1     never used    cc-cf  uint 8 to 64   dc-dd  array 16, 32
+//   90-9f  fixarray          c2-c3  false, true   d0-d3  int 8 to 64    de-df  map 16, 32
+//   a0-bf  fixstr            c4-c6  bin 8 to 32   d4-d8  fixext         e0-ff  negative fixint
+//                            c7-c9  ext 8 to 32
 import { checkValue, is } from '@grp/core/edge';
 import { ByteWriter, fromUtf8, utf8 } from '@grp/core/wire';
 import { checkBytes, textCheck } from './checks.ts';
 import { type MalformedReason, wireError } from './malformed.ts';
 
+/** Names the failed operation in the error for an invalid argument. */
 const encoding = 'Encoding a message';
 const nil = 0xc0;
 const nothing = new Uint8Array(0);
 
-/** An ASCII name of at most 31 characters as MessagePack. */
+/** Encodes a map key, which must be ASCII and at most 31 characters long. */
 export function encodeKey(name: string): Uint8Array {
   return Uint8Array.from([0xa0 | name.length, ...Array.from(name, (character) => character.charCodeAt(0))]);
 }
 
 /**
- * Reads MessagePack from untrusted bytes. It never throws. `problem` has the first error, and all later reads return a
- * zero value. So the caller checks `problem` at the end. Nil is the zero value of any type. Formats of other versions
- * (`bin`, `str 8`, signed or unsigned) are accepted.
+ * Reads MessagePack from untrusted bytes, and never throws. The first error is recorded in `problem`, and all later
+ * reads return a zero value (0, false or empty), so the caller needs to check `problem` only once, at the end.
+ *
+ * Nil is read as the zero value of any type. The reader also accepts formats that `Writer` does not produce: `bin`,
+ * `str 8` and signed integers.
  */
 export class Reader {
   readonly bytes: Uint8Array;
@@ -23,7 +41,8 @@ export class Reader {
   end: number;
   problem: MalformedReason | undefined = undefined;
   #view: DataView | undefined = undefined;
-  #next = 0;
+  /** The index of the key that `key` tries first. */
+  #nextKeyIndex = 0;
 
   constructor(bytes: Uint8Array, offset: number, end: number) {
     this.bytes = bytes;
@@ -31,25 +50,25 @@ export class Reader {
     this.end = end;
   }
 
-  /** Refuses everything from here on. The first reason is kept. Returns 0, which is convenient for callers. */
+  /** Records a problem, unless one is already recorded, and skips the remaining bytes. Returns 0 as a zero value. */
   fail(reason: MalformedReason): 0 {
     this.problem ??= reason;
     this.offset = this.end;
     return 0;
   }
 
-  /** Refuses further bytes after the last value. */
+  /** Fails if any bytes are left after the last value. */
   finish(): void {
     if (this.offset < this.end) this.fail('trailing');
   }
 
-  /** The number of pairs of a map; 0 for nil. */
+  /** Reads the header of a map and returns its number of pairs, which is 0 for nil. */
   map(): number {
-    this.#next = 0;
+    this.#nextKeyIndex = 0;
     return this.#container(0x80, 0xde, 2);
   }
 
-  /** Skips nil or an empty map. False: something else follows. */
+  /** If the next value is nil or an empty map, consumes it and returns true. Otherwise consumes nothing. */
   isEmptyMap(): boolean {
     const code = this.bytes[this.offset];
     if (this.offset >= this.end || (code !== nil && code !== 0x80)) return false;
@@ -57,29 +76,30 @@ export class Reader {
     return true;
   }
 
-  /** The number of items of an array; 0 for nil. Never more than bytes are left. */
+  /** Reads the header of an array and returns its length, which is 0 for nil and never exceeds the bytes left. */
   array(): number {
     return this.#container(0x90, 0xdc, 1);
   }
 
   /**
-   * Returns the index of the next pair's key in `keys`. −1: the key is unknown, and its value was skipped. Any order is
-   * accepted. Peers usually write the keys in the same order, so the next expected one is compared first.
+   * Reads the next key of a map and returns its index in `keys`. If the key is unknown, skips its value too and returns
+   * −1. Keys may come in any order, but peers usually write them in the order of `keys`, so the search starts after the
+   * previous match.
    */
   key(keys: readonly Uint8Array[]): number {
-    if (this.problem !== undefined) return -1; // skips the rest of a large map at once
+    if (this.problem !== undefined) return -1; // gets through the rest of a large map quickly
     const count = keys.length;
     for (let tried = 0; tried < count; tried++) {
-      const index = this.#next < count ? this.#next : 0;
+      const index = this.#nextKeyIndex < count ? this.#nextKeyIndex : 0;
       const candidate = keys[index] as Uint8Array;
-      this.#next = index + 1;
-      if (this.#at(candidate)) {
+      this.#nextKeyIndex = index + 1;
+      if (this.#startsWith(candidate)) {
         this.offset += candidate.length;
         return index;
       }
     }
-    this.skip();
-    this.skip();
+    this.skip(); // the key
+    this.skip(); // its value
     return -1;
   }
 
@@ -96,7 +116,7 @@ export class Reader {
     else this.fail(result === 'bad' ? 'type' : 'truncated');
   }
 
-  /** Reads a whole number of 0 … `max`. Others are refused. */
+  /** Reads an integer from 0 to `max`. Fails for any other number, and for a float even if its value is whole. */
   uint(max: number): number {
     const code = this.#byte();
     if (code < 0x80) return code <= max ? code : this.fail('out-of-range');
@@ -104,7 +124,7 @@ export class Reader {
     return value >= 0 && value <= max && code !== 0xca && code !== 0xcb ? value : this.fail('out-of-range');
   }
 
-  /** Any number, as a double. */
+  /** Reads a number in any integer or float format. */
   float(): number {
     const code = this.#byte();
     return code < 0x80 ? code : this.#number(code);
@@ -123,7 +143,7 @@ export class Reader {
     return text ?? '';
   }
 
-  /** Reads bytes that share memory with the input. */
+  /** Reads a string or binary value as bytes, which share memory with the input. */
   view(): Uint8Array {
     const size = this.#rawSize();
     const start = this.offset;
@@ -131,14 +151,14 @@ export class Reader {
     return size === 0 ? nothing : this.bytes.subarray(start, this.offset);
   }
 
-  /** The remaining bytes before `end`. They share memory with the input. */
+  /** Consumes and returns all remaining bytes, which share memory with the input. */
   rest(): Uint8Array {
     const rest = this.bytes.subarray(this.offset, this.end);
     this.offset = this.end;
     return rest;
   }
 
-  #at(candidate: Uint8Array): boolean {
+  #startsWith(candidate: Uint8Array): boolean {
     const { bytes, offset } = this;
     if (offset + candidate.length > this.end) return false;
     for (let index = 0; index < candidate.length; index++) {
@@ -155,31 +175,36 @@ export class Reader {
     return this.bytes[this.offset++] as number;
   }
 
-  #big(width: number): number {
+  /** Reads a big-endian unsigned integer of `width` bytes. */
+  #unsigned(width: number): number {
     if (this.offset + width > this.end) return this.fail('truncated');
     let value = 0;
     for (let index = 0; index < width; index++) value = value * 256 + (this.bytes[this.offset++] as number);
     return value;
   }
 
+  /**
+   * Reads the header of a map or an array. `short` is the code of its fix format, `wide` is that of its 16-bit format,
+   * and `wide + 1` that of its 32-bit format. `itemsEach` is 2 for a map, whose entries have a key and a value.
+   */
   #container(short: number, wide: number, itemsEach: number): number {
     const code = this.#byte();
     let count = code & 0x0f;
-    if (code === wide || code === wide + 1) count = this.#big(code === wide ? 2 : 4);
+    if (code === wide || code === wide + 1) count = this.#unsigned(code === wide ? 2 : 4);
     else if ((code & 0xf0) !== short) return code === nil ? 0 : this.fail('type');
-    // Every item has at least one byte. So a wrong count is noticed before memory is allocated for it.
+    // Every item takes at least one byte. This rejects an impossible count before the caller allocates memory for it.
     return count * itemsEach <= this.end - this.offset ? count : this.fail('truncated');
   }
 
-  /** The length of the following bytes, after a check that all of them exist. */
+  /** Reads the header of a string or binary value and returns its length. Fails if fewer bytes than that are left. */
   #rawSize(): number {
     const code = this.#byte();
     let length: number;
     if (code >= 0xa0 && code <= 0xbf) length = code & 0x1f;
     else if (code === nil) length = 0;
-    else if (code === 0xd9 || code === 0xc4) length = this.#big(1);
-    else if (code === 0xda || code === 0xc5) length = this.#big(2);
-    else if (code === 0xdb || code === 0xc6) length = this.#big(4);
+    else if (code === 0xd9 || code === 0xc4) length = this.#unsigned(1);
+    else if (code === 0xda || code === 0xc5) length = this.#unsigned(2);
+    else if (code === 0xdb || code === 0xc6) length = this.#unsigned(4);
     else return this.fail('type');
     return this.offset + length <= this.end ? length : this.fail('truncated');
   }
@@ -187,17 +212,17 @@ export class Reader {
   #number(code: number): number {
     if (code === nil) return 0;
     if (code === 0xca || code === 0xcb) return this.#real(code === 0xca ? 4 : 8);
-    if (code >= 0xcc && code <= 0xcf) return this.#big(1 << (code - 0xcc));
+    if (code >= 0xcc && code <= 0xcf) return this.#unsigned(1 << (code - 0xcc));
     if (code >= 0xd0 && code <= 0xd3) return this.#signed(1 << (code - 0xd0));
     return code >= 0xe0 ? code - 0x100 : this.fail('type');
   }
 
   #signed(width: number): number {
     if (this.offset + width > this.end) return this.fail('truncated');
-    // In two halves, because −1 as an unsigned 64-bit number would be rounded to 2⁶⁴ and become 0.
-    if (width === 8) return (this.#big(4) | 0) * 0x1_0000_0000 + this.#big(4);
+    // Read 64 bits in two halves. Read as one unsigned number, −1 would be rounded to 2⁶⁴ and end up as 0.
+    if (width === 8) return (this.#unsigned(4) | 0) * 0x1_0000_0000 + this.#unsigned(4);
     const shift = 32 - 8 * width;
-    return (this.#big(width) << shift) >> shift;
+    return (this.#unsigned(width) << shift) >> shift;
   }
 
   #real(width: 4 | 8): number {
@@ -209,26 +234,28 @@ export class Reader {
   }
 }
 
-/**
- * The result of a scan. `more`: more bytes are needed. `done`: the item is complete. `bad`: the bytes have an unknown
- * code.
- */
+/** `more` means that more bytes are needed, `done` that the item is complete, and `bad` that a code is invalid. */
 type ScanResult = 'more' | 'done' | 'bad';
 
 /**
- * Finds the end of one MessagePack item without decoding it. It can continue when more bytes have arrived, and reads
- * each byte only once. It has a counter instead of a stack, so deeply nested items need no memory.
+ * Finds the end of one MessagePack item without decoding it. If the item is incomplete, the scan resumes where it
+ * stopped once more bytes have arrived. It counts the outstanding items instead of keeping a stack, so deep nesting
+ * costs no memory.
  */
 export class Scanner {
-  /** The offset of the next header. It may be after the last received byte if a long value is incomplete. */
+  /**
+   * The offset of the next header, or of the end of the item once the scan is done. It lies beyond the received bytes
+   * while a long value is incomplete.
+   */
   offset: number;
+  /** How many items are still to be scanned. The header of a map or an array adds its children. */
   #pending = 1;
 
   constructor(offset: number) {
     this.offset = offset;
   }
 
-  /** Continues in `bytes`, of which `end` have arrived. Earlier bytes must not have changed. */
+  /** Continues the scan. `end` is the number of bytes that have arrived. Earlier bytes must not have changed. */
   scan(bytes: Uint8Array, end: number): ScanResult {
     while (this.#pending > 0) {
       if (this.offset >= end) return 'more';
@@ -245,7 +272,7 @@ export class Scanner {
   }
 }
 
-/** The size of the length or count after a code, in bytes. */
+/** Returns the size of the length or count field that follows a code, or 0 if there is none. */
 function lengthBytes(code: number): number {
   if (code >= 0xc4 && code <= 0xc6) return 1 << (code - 0xc4); // bin
   if (code >= 0xc7 && code <= 0xc9) return 1 << (code - 0xc7); // ext
@@ -254,7 +281,7 @@ function lengthBytes(code: number): number {
   return code === 0xdd || code === 0xdf ? 4 : 0; // array 32, map 32
 }
 
-/** Items inside an array or map. */
+/** Returns how many items an array or a map contains, counting both keys and values. Other types have none. */
 function childCount(code: number, count: number): number {
   if (code >= 0x80 && code <= 0x8f) return 2 * (code & 0x0f);
   if (code >= 0x90 && code <= 0x9f) return code & 0x0f;
@@ -262,7 +289,7 @@ function childCount(code: number, count: number): number {
   return code === 0xde || code === 0xdf ? 2 * count : 0;
 }
 
-/** Bytes of a scalar's value after its header. */
+/** Returns how many bytes of data follow the header of a value. `count` is the content of its length field. */
 function valueBytes(code: number, count: number): number {
   if (code >= 0xa0 && code <= 0xbf) return code & 0x1f;
   if (code >= 0xc4 && code <= 0xc6) return count;
@@ -277,7 +304,7 @@ function valueBytes(code: number, count: number): number {
 
 /** Writes and reads one kind of value as MessagePack. */
 export interface Codec<Value> {
-  /** The value of a missing field. */
+  /** The value that `struct` uses if the field is missing. */
   readonly empty: Value;
   write(writer: Writer, value: Value): void;
   read(reader: Reader): Value;
@@ -295,7 +322,7 @@ export const bool: Codec<boolean> = {
   read: (reader) => reader.bool(),
 };
 
-/** Bytes, which are copied when read. */
+/** Bytes, which are copied when read, unless the input is a Buffer, whose `slice` does not copy. */
 export const bytes: Codec<Uint8Array> = {
   empty: nothing,
   write: (writer, value) => writer.bytes(value),
@@ -305,12 +332,12 @@ export const bytes: Codec<Uint8Array> = {
 /** Bytes, which share memory with the message when read. */
 export const view: Codec<Uint8Array> = { ...bytes, read: (reader) => reader.view() };
 
-/** A whole number of 0 … `max`. */
+/** An integer from 0 to `max`. */
 export function uint(max: number): Codec<number> {
   return { empty: 0, write: (writer, value) => writer.uint(value, max), read: (reader) => reader.uint(max) };
 }
 
-/** A list of at most `max` items. The limit is needed because an item of one byte can need far more memory. */
+/** A list. Reading fails above `max` items, because an item of one byte can take far more memory once decoded. */
 export function list<Item>(item: Codec<Item>, max: number): Codec<readonly Item[]> {
   return {
     empty: [],
@@ -329,14 +356,17 @@ export function list<Item>(item: Codec<Item>, max: number): Codec<readonly Item[
   };
 }
 
-/** Any number, as a double. */
+/** A number that is written as a double, and read from any numeric format. */
 export const float: Codec<number> = {
   empty: 0,
   write: (writer, value) => writer.float(value),
   read: (reader) => reader.float(),
 };
 
-/** One of these names, written as its place in the list. Numbers above `max` are out of range. */
+/**
+ * One of `names`, encoded as its index. Reading fails with `out-of-range` for a number above `max`, and with `state`
+ * for any other number that has no name.
+ */
 export function oneOf<const Name extends string>(names: readonly [Name, ...Name[]], max: number): Codec<Name> {
   return {
     empty: names[0],
@@ -349,25 +379,25 @@ export function oneOf<const Name extends string>(names: readonly [Name, ...Name[
   };
 }
 
-/** A value that has another form in a message than in memory. */
+/** A value whose shape in memory differs from its shape on the wire. `fromWire` can reject it by failing the reader. */
 export function converted<Value, Wire>(
   wire: Codec<Wire>,
   toWire: (value: Value) => Wire,
   fromWire: (wire: Wire, reader: Reader) => Value,
 ): Codec<Value> {
   return {
-    empty: undefined as Value, // only fields of a struct need one
+    empty: undefined as Value, // unused, because no converted value is a field of a struct
     write: (writer, value) => wire.write(writer, toWire(value)),
     read: (reader) => fromWire(wire.read(reader), reader),
   };
 }
 
-/** A property of `Value`, and how it is written. */
+/** The name of a property of `Value`, paired with the codec for that property. */
 type Property<Value> = { readonly [Name in keyof Value]-?: readonly [Name, Codec<Value[Name]>] }[keyof Value];
 
 /**
- * A map with fixed keys, which are given in alphabetical order, because memberlist and Serf write them so. Undefined
- * properties are left out, and unknown keys are skipped.
+ * An object that is encoded as a map with fixed keys. List the keys in alphabetical order, as memberlist and Serf write
+ * them. Writing omits undefined properties. Reading skips unknown keys, and fills in `empty` for missing keys.
  */
 export function struct<Value extends object>(keys: Readonly<Record<string, Property<Value>>>): Codec<Value> {
   const encodedKeys = Object.keys(keys).map(encodeKey);
@@ -400,8 +430,8 @@ export function struct<Value extends object>(keys: Readonly<Record<string, Prope
 const two32 = 0x1_0000_0000;
 
 /**
- * Writes MessagePack as memberlist does. Strings and bytes both have the type raw (never `str 8` or `bin`). Numbers
- * have the shortest unsigned form, and empty bytes are nil.
+ * Writes MessagePack as memberlist does. Both strings and bytes use the "raw" type of the old specification, which is
+ * today's `str` without `str 8`. Integers use the shortest unsigned format.
  */
 export class Writer extends ByteWriter {
   map(pairCount: number): void {
@@ -420,7 +450,7 @@ export class Writer extends ByteWriter {
     this.u8(value ? 0xc3 : 0xc2);
   }
 
-  /** @throws GrpError WIRE_NUMBER unless whole and 0 … `max` (default 2⁵³−1) */
+  /** @throws GrpError WIRE_NUMBER unless `value` is an integer from 0 to `max` */
   uint(value: number, max = Number.MAX_SAFE_INTEGER): void {
     if (!(value >= 0 && value <= max && Number.isInteger(value))) {
       throw wireError('WIRE_NUMBER', { context: { value, max } });
@@ -441,13 +471,13 @@ export class Writer extends ByteWriter {
     this.u8(0xcb).f64(value);
   }
 
-  /** A text as UTF-8, '' as a raw of no bytes. */
+  /** Writes a string as UTF-8. The empty string has length 0, and is not written as nil. */
   override text(value: string): this {
     if (typeof value !== 'string') checkValue(encoding, 'a text field', value, textCheck);
     return this.#withLength(utf8(value));
   }
 
-  /** Bytes, empty ones as nil. */
+  /** Writes bytes, or nil if there are none. */
   override bytes(value: Uint8Array): this {
     checkBytes(encoding, 'a payload', value);
     return value.length === 0 ? this.u8(0xc0) : this.#withLength(value);
@@ -474,11 +504,12 @@ export class Writer extends ByteWriter {
 }
 
 /**
- * A shared buffer, which is long enough for most messages. A new one for each message would cost more than the rest.
+ * The scratch buffer of `written`, which is large enough for most messages. Allocating a buffer for each message would
+ * cost more than encoding the message.
  */
 const shared = new Uint8Array(65_536);
 
-/** Returns a copy of everything that `write` has written. `write` must not call this function. */
+/** Calls `write` and returns a copy of what it wrote. Calls must not be nested, because they share one buffer. */
 export function written(write: (writer: Writer) => void): Uint8Array {
   const writer = new Writer(shared);
   write(writer);

@@ -1,3 +1,13 @@
+// Encodes and decodes the data that Serf adds on top of memberlist. memberlist treats all of it as opaque bytes:
+//
+// - Tags, the key-value pairs that describe a member, travel in the member's metadata.
+// - Network coordinates travel in the payload of acks.
+// - Serf's own messages travel in user messages, in the user state of a push-pull exchange, and in the payloads of
+//   queries and their responses. Like memberlist's messages, each is a type byte followed by a MessagePack map.
+// - Filters, which select the nodes that a query is for, travel inside the query.
+//
+// An "agent" is a node that runs HashiCorp's Serf. See "Serf" in PROTOCOL.md for the format, and codec.ts for how the
+// codecs are put together.
 import type { Address } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { checkBytes, typeCheck } from './checks.ts';
@@ -8,38 +18,41 @@ import type { Endpoint } from './messages.ts';
 import * as msgpack from './msgpack.ts';
 import type { Codec, Writer } from './msgpack.ts';
 
-/** A member in the response to `_serf_conflict`. */
+/** A member as described in the response to the query `_serf_conflict`, which asks who holds a disputed name. */
 export interface SerfMember {
   readonly name: string;
   readonly address: Address;
   readonly tags: Readonly<Record<string, string>>;
   readonly status: 'none' | 'alive' | 'leaving' | 'left' | 'failed';
-  /** Six bytes or none: the minimum, maximum and current version of the protocol, then of the delegate. */
+  /**
+   * Six bytes or none: the minimum, maximum and current version of the memberlist protocol, and then the same three for
+   * Serf (the "delegate").
+   */
   readonly versions: Uint8Array;
 }
 
-/** User events of one lamport time. */
+/** The user events that share one Lamport time. */
 export interface SerfEvents {
   readonly time: number;
   readonly events: readonly { readonly name: string; readonly payload: Uint8Array }[];
 }
 
 /**
- * The messages of Serf in user messages, user states and query payloads. Times are Lamport times, 0 … 2⁵³−1. Payloads
- * are copies, unless noted.
+ * A message of Serf. All times except `timeoutMs` are Lamport times, from 0 to 2⁵³−1. Unless noted otherwise, decoded
+ * payloads are copies, provided that the input is a plain Uint8Array rather than a Buffer.
  */
 export type SerfMessage =
-  /** `prune`: forget the node as soon as it has left. */
+  /** Announces that `node` is leaving. With `prune`, the others forget the node as soon as it has left. */
   | { readonly type: 'leave'; readonly time: number; readonly node: string; readonly prune: boolean }
   | { readonly type: 'join'; readonly time: number; readonly node: string }
   | {
       readonly type: 'push-pull';
       readonly time: number;
-      /** By node, the time of its last intent. */
+      /** For each node name, the time of its latest join or leave message (which Serf calls an "intent"). */
       readonly statusTimes: ReadonlyMap<string, number>;
       readonly leftMembers: readonly string[];
       readonly eventTime: number;
-      /** Recent events. Agents send 512 slots, of which most are nil. These are left out here. */
+      /** Recent user events. Agents send a buffer of 512 slots, most of them empty. Decoding omits empty slots. */
       readonly events: readonly SerfEvents[];
       readonly queryTime: number;
     }
@@ -48,23 +61,23 @@ export type SerfMessage =
       readonly time: number;
       readonly name: string;
       readonly payload: Uint8Array;
-      /** Of several events with this name, only the last one must be handled. */
+      /** Whether a receiver may skip this event in favour of a later event with the same name. */
       readonly coalesce: boolean;
     }
   | {
       readonly type: 'query';
       readonly time: number;
-      /** 0 … 2³²−1. Identifies the query, together with `time`. */
+      /** An unsigned 32-bit number that, together with `time`, identifies the query. */
       readonly id: number;
-      /** The node that asks, and the address for responses. */
+      /** The node that sent the query, and the address to which responses go. */
       readonly source: Endpoint;
-      /** See `decodeFilter`. All filters must match. They share memory with the body. */
+      /** Encoded filters (see `decodeFilter`), all of which a node must match. They share memory with the input. */
       readonly filters: readonly Uint8Array[];
-      /** 1: acknowledge. 2: do not pass on. */
+      /** A bit set. 1 asks receivers for an acknowledgement, and 2 tells them not to gossip the query further. */
       readonly flags: number;
-      /** 0 … 255. */
+      /** Through how many other nodes each response should also be relayed, from 0 to 255. */
       readonly relayCount: number;
-      /** Sent in whole nanoseconds, at most 2⁵³−1. */
+      /** How long the sender waits for responses. It is encoded in whole nanoseconds, at most 2⁵³−1. */
       readonly timeoutMs: number;
       readonly name: string;
       readonly payload: Uint8Array;
@@ -74,24 +87,25 @@ export type SerfMessage =
       readonly time: number;
       readonly id: number;
       readonly from: string;
-      /** 1: an acknowledgement, not a response. */
+      /** A bit set. 1 marks the message as an acknowledgement rather than a response. */
       readonly flags: number;
       readonly payload: Uint8Array;
     }
-  /** `member` undefined: the responding node does not know the name. */
+  /** The response to `_serf_conflict`. `member` is undefined if the responding node does not know the name. */
   | { readonly type: 'conflict'; readonly member: SerfMember | undefined }
   | { readonly type: 'key-request'; readonly key: Uint8Array }
   | {
       readonly type: 'key-response';
       readonly result: boolean;
       readonly message: string;
-      /** Base64. */
+      /** The node's encryption keys, in base64. */
       readonly keys: readonly string[];
-      /** Base64. Agents before 0.9 do not send it. */
+      /** The key with which the node encrypts, in base64. Agents before Serf 0.9 do not send it. */
       readonly primaryKey?: string | undefined;
     }
   /**
-   * Asks the receiver to forward `body`, a Serf message with its type byte, to `to`. It shares memory with the message.
+   * Asks the receiver to forward `body`, which is an encoded Serf message, to `to`. A decoded `body` shares memory with
+   * the input.
    */
   | { readonly type: 'relay'; readonly to: Address; readonly toName: string; readonly body: Uint8Array };
 
@@ -112,23 +126,22 @@ const checkType = typeCheck('encodeSerf', Object.keys(serfTypes));
 const checkFilterType = typeCheck('encodeFilter', ['nodes', 'tag']);
 const vectorCheck = is.such('an array of numbers', Array.isArray);
 
-/** In the order of their codes. */
+/** A status is encoded as its index in this list. */
 const serfStatuses = ['none', 'alive', 'leaving', 'left', 'failed'] as const;
 
-/** Messages have timeouts in nanoseconds. */
 const nanosecondsPerMs = 1_000_000;
 
-/** The most names in a list, which is also the most nodes in a push-pull exchange. */
+/** The most names in a decoded list. It equals the default limit for the nodes in a push-pull exchange. */
 const namesMax = 1_048_576;
 
 const names = msgpack.list(msgpack.text, namesMax);
 
-/** The byte before the map. Other data is not from Serf. */
+/** The first byte of a member's metadata if that metadata holds Serf's tags. */
 const tagMark = 0xff;
 
 /**
- * Encodes tags as the metadata of a member: a mark, then a map sorted by key. A member has room for 512 bytes, which
- * the caller must check.
+ * Encodes tags as a member's metadata. The keys are sorted, so equal tags give equal bytes. The caller must check that
+ * the result fits memberlist's limit of 512 bytes.
  */
 export function encodeTags(tags: Readonly<Record<string, string>>): Uint8Array {
   checkValue('encodeTags', 'the tags', tags, is.recordOf(is.anything));
@@ -148,8 +161,8 @@ function writeTags(writer: Writer, tags: Readonly<Record<string, string>>): void
 }
 
 /**
- * Decodes the tags in the metadata of a member. Empty metadata has no tags. Other data is refused. The record has no
- * prototype, so a tag named `__proto__` is harmless. Never throws.
+ * Decodes the tags in a member's metadata. Returns no tags for empty metadata, and `Malformed` for metadata that is not
+ * in Serf's format. The result has no prototype, so a tag named `__proto__` is harmless.
  */
 export function decodeTags(meta: Uint8Array): Record<string, string> | Malformed {
   checkBytes('decodeTags', 'the argument', meta);
@@ -174,9 +187,12 @@ function emptyTags(): Record<string, string> {
   return Object.create(null) as Record<string, string>;
 }
 
-/** A network coordinate (Vivaldi, Dabek et al. 2004, with a height): seconds. Agents use eight dimensions. */
+/**
+ * A network coordinate, from which round-trip times are estimated (Vivaldi with a height, Dabek et al. 2004). Distances
+ * are in seconds.
+ */
 export interface Coordinate {
-  /** At most 64 numbers are read. */
+  /** The position. Agents use eight dimensions, and decoding rejects more than 64. */
   readonly vector: readonly number[];
   readonly error: number;
   readonly adjustment: number;
@@ -185,32 +201,32 @@ export interface Coordinate {
 
 const payloadVersion = 1;
 const dimensionsMax = 64;
-const body = msgpack.struct<Coordinate>({
+const coordinateMap = msgpack.struct<Coordinate>({
   Adjustment: ['adjustment', msgpack.float],
   Error: ['error', msgpack.float],
   Height: ['height', msgpack.float],
   Vec: ['vector', msgpack.list(msgpack.float, dimensionsMax)],
 });
 
-/** Encodes a coordinate for acks, as Serf agents do: a version byte and a map. */
+/** Encodes a coordinate as the payload of an ack, in the format that Serf agents use. */
 export function encodeCoordinatePayload(coordinate: Coordinate): Uint8Array {
   checkValue('encodeCoordinatePayload', 'the vector', (coordinate as Coordinate | undefined)?.vector, vectorCheck);
   return msgpack.written((writer) => {
     writer.u8(payloadVersion);
-    body.write(writer, coordinate);
+    coordinateMap.write(writer, coordinate);
   });
 }
 
 /**
- * Decodes the coordinate in the payload of an ack. Undefined: there is none, or a number in it is not finite. A NaN
- * would make all coordinates invalid that are calculated from it. The caller checks the number of dimensions. Never
- * throws.
+ * Decodes the coordinate in the payload of an ack. Returns undefined if the payload holds no valid coordinate. That
+ * includes a number that is not finite, because a NaN would spread to every coordinate computed from it. The caller
+ * must check the number of dimensions.
  */
 export function decodeCoordinatePayload(payload: Uint8Array): Coordinate | undefined {
   checkBytes('decodeCoordinatePayload', 'the argument', payload);
   if (payload[0] !== payloadVersion) return undefined;
   const reader = new msgpack.Reader(payload, 1, payload.length);
-  const coordinate = body.read(reader);
+  const coordinate = coordinateMap.read(reader);
   reader.finish();
   const { error, adjustment, height, vector } = coordinate;
   const isFinite = [error, adjustment, height, ...vector].every((number) => Number.isFinite(number));
@@ -222,7 +238,7 @@ type Body<Type extends SerfMessage['type']> = Omit<Of<Type>, 'type'>;
 
 const time = msgpack.uint(Number.MAX_SAFE_INTEGER);
 const u8 = msgpack.uint(255);
-/** The most slots, and the most events in all slots together. Agents have 512 slots. */
+/** Limits both the number of event slots in a push-pull message, and the number of events in all slots together. */
 const eventsMax = 65_536;
 
 const statusTimes: Codec<ReadonlyMap<string, number>> = {
@@ -264,7 +280,7 @@ const slots: Codec<readonly SerfEvents[]> = {
   },
 };
 
-/** An empty list is nil. */
+/** The filters of a query. An empty list is written as nil. */
 const filters: Codec<readonly Uint8Array[]> = {
   ...msgpack.list(msgpack.view, namesMax),
   write(writer, values) {
@@ -273,6 +289,7 @@ const filters: Codec<readonly Uint8Array[]> = {
   },
 };
 
+/** A query as it is encoded. Despite its name, `timeoutMs` holds nanoseconds here. */
 interface WireQuery extends Omit<Body<'query'>, 'source'>, WireAddress {
   readonly sourceName: string;
 }
@@ -341,7 +358,7 @@ const member = msgpack.converted<SerfMember, WireMember>(
   },
 );
 
-/** Nil or an empty map: the responding node does not know the name. */
+/** The body is a member, or else nil or an empty map if the responding node does not know the name. */
 const conflict: Codec<Body<'conflict'>> = {
   empty: { member: undefined },
   write: (writer, value) => (value.member === undefined ? writer.nil() : member.write(writer, value.member)),
@@ -421,7 +438,8 @@ const codecs: { readonly [Type in SerfMessage['type']]: Codec<Body<Type>> } = {
 const types = Object.keys(serfTypes) as readonly SerfMessage['type'][];
 
 /**
- * Encodes a Serf message with its type byte, for the body of a user message, a user state, or the payload of a query.
+ * Encodes a Serf message, for use as the body of a user message, the user state of a push-pull exchange, or the payload
+ * of a query or its response.
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER
  */
 export function encodeSerf(message: SerfMessage): Uint8Array {
@@ -433,8 +451,8 @@ export function encodeSerf(message: SerfMessage): Uint8Array {
 }
 
 /**
- * Decodes a Serf message from a user message, a user state or the payload of a query. Never throws. Lists have limits,
- * so it needs at most a few times the memory of the body.
+ * Decodes a Serf message in the format of `encodeSerf`. Returns `Malformed` for invalid bytes instead of throwing. The
+ * lengths of lists are limited, which bounds the memory that a hostile message can take.
  */
 export function decodeSerf(body: Uint8Array): SerfMessage | Malformed {
   checkBytes('decodeSerf', 'the argument', body);
@@ -447,7 +465,7 @@ export function decodeSerf(body: Uint8Array): SerfMessage | Malformed {
   return reader.problem === undefined ? message : malformed(reader.problem);
 }
 
-/** Selects the nodes for a query: by name, or by a regular expression for a tag (Go's syntax). */
+/** Selects the nodes that a query is for: by name, or by matching a tag against a regular expression in Go's syntax. */
 export type SerfFilter =
   | { readonly type: 'nodes'; readonly names: readonly string[] }
   | { readonly type: 'tag'; readonly tag: string; readonly expression: string };
@@ -459,7 +477,7 @@ const tagFilter = msgpack.struct<Omit<Extract<SerfFilter, { type: 'tag' }>, 'typ
   Tag: ['tag', msgpack.text],
 });
 
-/** One filter of a query. */
+/** Encodes one entry for the `filters` of a query. */
 export function encodeFilter(filter: SerfFilter): Uint8Array {
   checkFilterType(filter);
   return msgpack.written((writer) => {
@@ -469,7 +487,10 @@ export function encodeFilter(filter: SerfFilter): Uint8Array {
   });
 }
 
-/** Never throws. The expression comes from a peer, so only run it with a limit. */
+/**
+ * Decodes one entry of a query's `filters`, or returns `Malformed`. A filter's regular expression comes from a peer, so
+ * limit the work that matching it can take.
+ */
 export function decodeFilter(bytes: Uint8Array): SerfFilter | Malformed {
   checkBytes('decodeFilter', 'the argument', bytes);
   if (bytes.length === 0) return malformed('empty');

@@ -1,3 +1,14 @@
+// Encodes and decodes memberlist's messages on TCP streams. A stream carries one message in each direction:
+//
+//   without a keyring:  [label] message
+//   with a keyring:     [label] type byte `encrypt`, 32-bit length, encrypted message
+//
+// In both cases the message may be compressed. See "Streams" in PROTOCOL.md.
+//
+// An unencrypted message has no overall length field, so its end can only be found by parsing it. The parser is
+// therefore written as generators that yield whenever they need more bytes. `StreamReader.push` appends the received
+// bytes to a buffer and resumes the parser. Decrypted or decompressed bytes are parsed by the same generators, in a
+// single step (`readWhole`).
 import { type ConfigOf, defineConfig, setting } from '@grp/core';
 import { joined } from '@grp/core/wire';
 import { checkValue, is } from '@grp/core/edge';
@@ -20,13 +31,17 @@ import {
 const nothing = new Uint8Array(0);
 
 /**
- * Reads the message of a peer from a stream, in pieces of any size. Never throws for received bytes. Its memory has
- * limits, and is freed with the result.
+ * Decodes the one message that a peer sends on a stream, from chunks of any size. Invalid bytes never cause an
+ * exception. The reader's memory is bounded by `StreamLimits`, and is released when it returns a result.
  */
 export class StreamReader {
   readonly #bytesMax: number;
-  // At first, `bytes` is the first received piece. So it is never changed, but replaced by a larger buffer.
+  /**
+   * To avoid a copy, the buffer starts out as the caller's first chunk. That chunk is never written to, because it is
+   * full, so appending to it allocates a larger buffer.
+   */
   readonly #received: Received = { bytes: nothing, length: 0 };
+  /** The suspended parser, or undefined once it has produced a result. */
   #reading: Reading<StreamMessage> | undefined;
   #refusal: Malformed | undefined;
 
@@ -46,14 +61,15 @@ export class StreamReader {
   }
 
   /**
-   * Adds received bytes. Returns the message, or why the stream is refused. Undefined: more bytes are needed. Bytes
-   * after the message are ignored. After a refusal, all further bytes are refused.
+   * Adds received bytes. Returns the message once it is complete, `Malformed` if the stream is invalid, or undefined if
+   * more bytes are needed. After the message, further calls ignore their bytes and return undefined. After `Malformed`,
+   * they return the same `Malformed` again.
    */
   push(bytes: Uint8Array): StreamMessage | Malformed | undefined {
     checkBytes('StreamReader.push', 'the argument', bytes);
     if (this.#reading === undefined) return this.#refusal;
-    const isComplete = this.#append(bytes);
-    const result = this.#reading.next().value ?? (isComplete ? undefined : malformed('too-long'));
+    const hasFitted = this.#append(bytes);
+    const result = this.#reading.next().value ?? (hasFitted ? undefined : malformed('too-long'));
     if (result === undefined) return undefined;
     if (isMalformed(result)) this.#refusal = result;
     this.#received.bytes = nothing;
@@ -61,7 +77,7 @@ export class StreamReader {
     return result;
   }
 
-  /** False: there was not enough room. */
+  /** Appends as many of the bytes as the size limit allows. Returns false if some did not fit. */
   #append(bytes: Uint8Array): boolean {
     const received = this.#received;
     const taken = Math.min(bytes.length, this.#bytesMax - received.length);
@@ -86,10 +102,10 @@ interface Received {
   length: number;
 }
 
-/** Something that is being read. It yields when it needs more bytes. */
+/** A parser that yields when it needs more bytes, and finally returns a value or `Malformed`. */
 type Reading<Value> = Generator<undefined, Value | Malformed>;
 
-/** The longest map. The longest one of memberlist is a node with 512 bytes of metadata, which is far shorter. */
+/** The size limit for one MessagePack map. memberlist's largest, a node with 512 bytes of metadata, is far smaller. */
 const itemBytesMax = 65_536;
 
 function longestOf({ stateBytesMax, userMessageBytesMax }: StreamLimits): number {
@@ -103,6 +119,7 @@ interface StreamOptions {
   readonly bytesMax: number;
 }
 
+/** Checks the label, decrypts the rest if there is a keyring, and parses the message. */
 function* readStream(received: Received, options: StreamOptions): Reading<StreamMessage> {
   const { keyring, label, limits, bytesMax } = options;
   let start = matchLabel(received.bytes, received.length, label);
@@ -110,53 +127,56 @@ function* readStream(received: Received, options: StreamOptions): Reading<Stream
   if (typeof start !== 'number') return start;
   if (keyring === undefined) return yield* readMessage(received, start, limits);
   const body = start + sealedHeaderBytes;
-  yield* arrival(received, start + 1);
+  yield* waitForBytes(received, start + 1);
   if (received.bytes[start] !== messageTypes.encrypt) return malformed('plaintext');
-  yield* arrival(received, body);
+  yield* waitForBytes(received, body);
   const size = new DataView(received.bytes.buffer, received.bytes.byteOffset).getUint32(start + 1);
   if (body + size > bytesMax) return malformed('too-long');
-  yield* arrival(received, body + size);
+  yield* waitForBytes(received, body + size);
   const sealed = received.bytes.subarray(body, body + size);
   const plaintext = openSealed(sealed, keyring, joined([received.bytes.subarray(start, body), label]));
   return isMalformed(plaintext) ? plaintext : readWhole(plaintext, limits);
 }
 
-/** Waits until this many bytes have arrived. */
-function* arrival(received: Received, length: number): Generator<undefined, void> {
+/** Yields until a total of `length` bytes have arrived. */
+function* waitForBytes(received: Received, length: number): Generator<undefined, void> {
   while (received.length < length) yield;
 }
 
-/** @param isExpanded the message was compressed, so it must not contain another compressed one */
-function readWhole(bytes: Uint8Array, limits: StreamLimits, isExpanded = false): StreamMessage | Malformed {
+/**
+ * Parses a message whose bytes are all available. `isExpanded` says that the bytes are the result of decompression, in
+ * which case another layer of compression is rejected.
+ */
+function readWhole(bytes: Uint8Array, limits: StreamLimits, { isExpanded = false } = {}): StreamMessage | Malformed {
   const { value } = readMessage({ bytes, length: bytes.length }, 0, limits, isExpanded).next();
   return value ?? malformed('truncated');
 }
 
-/** Reads a message from its type byte on. Messages have no length field, so each of their maps is scanned for its end. */
+/** Parses the message whose type byte is at `start`. */
 function* readMessage(
   received: Received,
   start: number,
   limits: StreamLimits,
   isExpanded = false,
 ): Reading<StreamMessage> {
-  yield* arrival(received, start + 1);
+  yield* waitForBytes(received, start + 1);
   const type = received.bytes[start] as number;
   const isCompressed = type === messageTypes.compress;
   if (isCompressed && isExpanded) return malformed('nested');
-  if (!isCompressed && !readable.includes(type)) {
+  if (!isCompressed && !streamTypes.includes(type)) {
     return malformed(type === messageTypes.encrypt ? 'sealed' : 'unknown-type');
   }
   const reader = yield* readItem(received, start + 1, itemBytesMax + (isCompressed ? longestOf(limits) : 0));
   if (isMalformed(reader)) return reader;
-  if (type === messageTypes.ping) return checked(reader, { type: 'ping', ...ping.read(reader) });
-  if (type === messageTypes.error) return checked(reader, { type: 'error', ...streamError.read(reader) });
+  if (type === messageTypes.ping) return unlessFailed(reader, { type: 'ping', ...ping.read(reader) });
+  if (type === messageTypes.error) return unlessFailed(reader, { type: 'error', ...streamError.read(reader) });
   if (type === messageTypes.ack) {
     const { sequence, payload } = ack.read(reader);
-    return checked(reader, { type: 'ack', sequence, payload: payload.slice() });
+    return unlessFailed(reader, { type: 'ack', sequence, payload: payload.slice() });
   }
   if (isCompressed) {
     const expanded = readCompressed(reader, limits.expandedBytesMax);
-    return isMalformed(expanded) ? expanded : readWhole(expanded, limits, true);
+    return isMalformed(expanded) ? expanded : readWhole(expanded, limits, { isExpanded: true });
   }
   if (type === messageTypes.user) {
     const { bodyBytes } = userHeader.read(reader);
@@ -167,7 +187,8 @@ function* readMessage(
   return yield* readPushPull(received, start, reader, limits);
 }
 
-const readable: readonly number[] = [
+/** The message types that are valid on a stream, apart from the wrappers for compression and encryption. */
+const streamTypes: readonly number[] = [
   messageTypes.ping,
   messageTypes.ack,
   messageTypes.user,
@@ -187,7 +208,8 @@ function* readPushPull(
   const nodes: NodeState[] = [];
   let { end } = header;
   while (nodes.length < nodeCount) {
-    const whole = nextItem(received, end, itemBytesMax, new Scanner(end)); // without the cost of a generator
+    // If the next member has already arrived, avoid the cost of creating a generator for it.
+    const whole = nextItem(received, end, itemBytesMax, new Scanner(end));
     const item = whole ?? (yield* readItem(received, end, itemBytesMax));
     if (isMalformed(item)) return item;
     ({ end } = item);
@@ -200,7 +222,10 @@ function* readPushPull(
   return { type: 'push-pull', join, nodes, userState, ...(known?.length && { known }), ...(ages?.length && { ages }) };
 }
 
-/** Reads the next map when all of it has arrived. Scans each byte at most twice, even if the pieces are small. */
+/**
+ * Waits until the MessagePack item at `start` is complete, and returns a reader for it. The scanner keeps its position
+ * between chunks, so small chunks do not cause the item to be scanned again and again.
+ */
 function* readItem(received: Received, start: number, bytesMax: number): Reading<Reader> {
   const scanner = new Scanner(start);
   for (;;) {
@@ -210,7 +235,7 @@ function* readItem(received: Received, start: number, bytesMax: number): Reading
   }
 }
 
-/** Undefined: the item is not complete yet. */
+/** Continues the scan. Returns a reader for the item at `start`, or undefined if the item is still incomplete. */
 function nextItem(
   received: Received,
   start: number,
@@ -223,12 +248,13 @@ function nextItem(
   return result === 'done' ? new Reader(received.bytes, start, scanner.offset) : undefined;
 }
 
+/** Waits for the raw bytes that follow the maps of a user message or a push-pull message. */
 function* readTail(received: Received, start: number, size: number): Generator<undefined, Uint8Array> {
-  yield* arrival(received, start + size);
+  yield* waitForBytes(received, start + size);
   return received.bytes.slice(start, start + size);
 }
 
-function checked(reader: Reader, message: StreamMessage): StreamMessage | Malformed {
+function unlessFailed(reader: Reader, message: StreamMessage): StreamMessage | Malformed {
   return reader.problem === undefined ? message : malformed(reader.problem);
 }
 
@@ -236,34 +262,36 @@ const mebibyte = 1_048_576;
 const bytesMax = 256 * mebibyte;
 
 const definition = defineConfig({
-  /** Largest push-pull, nodes and user state together. The default is the limit of memberlist. */
+  /**
+   * The size limit for a push-pull message, including its nodes and its user state. The default is memberlist's limit.
+   */
   stateBytesMax: setting(20 * mebibyte, 'bytes', [1_024, bytesMax]),
-  /** Most nodes in one push-pull. The default is the limit of memberlist. */
+  /** The most nodes that one push-pull message may list. The default is memberlist's limit. */
   nodesMax: setting(1_048_576, 'count', [1, 16_777_216]),
-  /** Largest user message: by default as large as a push-pull. */
+  /** The size limit for a user message. The default is the same as for a push-pull message. */
   userMessageBytesMax: setting(20 * mebibyte, 'bytes', [1_024, bytesMax]),
   /**
-   * Largest size of a stream after decompression, so that a few bytes cannot fill the memory: by default twice a
-   * push-pull.
+   * The size limit for a message after decompression, which keeps a small compressed message from exhausting memory.
+   * The default is twice that for a push-pull message.
    */
   expandedBytesMax: setting(40 * mebibyte, 'bytes', [1_024, bytesMax]),
 });
 
-/** The limits for the memory of a stream reader. */
+/** The limits that bound the memory of a `StreamReader`. */
 export type StreamLimits = ConfigOf<typeof definition.table>;
 
-/** The type byte and the length (u32) before an encrypted stream. */
+/** The type byte and the 32-bit length that precede an encrypted message. */
 const sealedHeaderBytes = 5;
 
 export interface EncodeStreamOptions extends Wrapping {
-  /** Compress it if that makes it smaller (default false). */
+  /** Whether to compress the message if that makes it smaller. Default: false. */
   readonly compress?: boolean | undefined;
 }
 
 const checkType = typeCheck('encodeStream', ['ping', 'ack', 'user', 'push-pull', 'error']);
 
 /**
- * Encodes a message for a stream. The steps are: message, compression, encryption with the length before it, label.
+ * Encodes a message as the bytes to write to a stream, and compresses, encrypts and labels it as the options ask.
  * @throws GrpError WIRE_ADDRESS, WIRE_NUMBER, WIRE_LABEL_SIZE
  */
 export function encodeStream(message: StreamMessage, given: EncodeStreamOptions): Uint8Array {
@@ -288,13 +316,14 @@ export function encodeStream(message: StreamMessage, given: EncodeStreamOptions)
     stream[before] = messageTypes.encrypt;
     new DataView(stream.buffer).setUint32(before + 1, sealOverheadBytes + body.length);
     const start = before + sealedHeaderBytes;
-    // The additional authenticated data: the header, then the label.
+    // The header and the label are not encrypted, but they are authenticated, in that order.
     sealInto(stream, start, { keyring, plaintext: body, additional: joined([stream.subarray(before, start), label]) });
   }
   return stream;
 }
 
 function encodeBody(message: StreamMessage): Uint8Array {
+  // Encode the nodes first, because `encodeNode` calls `written`, and calls of `written` must not be nested.
   const nodes = message.type === 'push-pull' ? message.nodes.map(encodeNode) : [];
   return written((writer) => {
     if (message.type === 'ping' || message.type === 'ack') return writeMessage(writer, message);

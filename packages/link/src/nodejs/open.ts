@@ -15,20 +15,27 @@ import type { LinkSettings } from '../config.ts';
 import { LinkDriver, type OpenedLinks } from '../links.ts';
 import { sealTransport } from '../sealed.ts';
 
-/** Where links listen, and what protects them. All but `bind` has a default. */
+/** Where the links listen, and how their traffic is protected. Only `bind` is required. */
 export interface OpenLinksOptions extends NetworkOptions {
-  /** Keys of 16, 24 or 32 bytes, or their base64, that encrypt every message; all peers need the same. The first one encrypts, all of them decrypt. */
+  /**
+   * Keys that encrypt all messages. Each has 16, 24 or 32 bytes, and may be given as base64. All peers need the same
+   * keys. The first key encrypts, and any of them can decrypt.
+   */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
   readonly config?: Partial<LinkSettings> | undefined;
-  /** Use TCP for peers that get many messages, on the same port. Default: false. */
+  /** Whether to use TCP, on the same port number, for peers that get many messages. Default: false. */
   readonly streams?: boolean | undefined;
-  /** `refuse` opens no streams with peers that do not know TLS (default `accept`). */
+  /**
+   * Whether to allow encrypted streams with peers that support only grp's older handshake instead of TLS. Such streams
+   * have no forward secrecy. Default: `accept`.
+   */
   readonly oldHandshake?: 'accept' | 'refuse' | undefined;
 }
 
 /**
- * Opens a UDP socket with links on it. `close()` releases the socket, and the process can end.
- * @throws GrpError as `openNetwork` and `createLinks`, and KEY_SIZE for keys of another length
+ * Opens a UDP socket and returns reliable links that run on it. Call `close()` to release the socket, so that the
+ * process can exit.
+ * @throws GrpError with the codes of `openNetwork` and `createLinks`, or KEY_SIZE if a key has the wrong length
  * @example
  * const links = await openLinks({ bind: '127.0.0.1:0' });
  * links.on('message', ({ from, message }) => links.send(from, message));
@@ -39,13 +46,13 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
     keys: keysCheck,
     config: is.recordOf(is.anything),
     streams: is.flag,
-    oldHandshake: secret(is.anything), // `checkHandshake` has its own error
+    oldHandshake: secret(is.anything), // validated by `checkHandshake` below, which has its own error code
   });
   const { keys, config, oldHandshake, streams: wantsStreams = false, ...given } = checked;
   const { onError } = given;
   checkHandshake(oldHandshake);
   const keyring = keyringOf(keys);
-  // Streams only save CPU time, so a runtime that cannot encrypt them sends datagrams.
+  // Streams are only an optimization, so a runtime that cannot encrypt them (Bun, Deno) falls back to datagrams.
   const usesStreams = wantsStreams && (keyring === undefined || runtimeWithoutTls() === undefined);
   const { transport, streams } = await (usesStreams ? openNetwork : openDatagrams)({ connect: true, ...given });
   try {
@@ -67,7 +74,10 @@ export async function openLinks(options: OpenLinksOptions): Promise<OpenedLinks>
   }
 }
 
-/** Reports an address to which the socket cannot send, such as a host name. Its peer would only seem silent. */
+/**
+ * Returns a callback that reports an error when the links dial an address that the socket cannot send to, such as a
+ * host name. Without the report, that peer would merely appear silent.
+ */
 function addressCheck(self: Address, report: Report): (to: Address) => void {
   const endpoints = new Endpoints();
   const family = endpoints.find(self)?.family;
@@ -77,6 +87,7 @@ function addressCheck(self: Address, report: Report): (to: Address) => void {
     if (to === lastReported || endpoints.find(to)?.family === family) return;
     lastReported = to;
     const error = networkError('NETWORK_ADDRESS_UNUSABLE', { context: { self, to }, hint });
-    queueMicrotask(() => report(error)); // `onError` may call the links
+    // Report later, because `onError` may call back into the links, which are in the middle of dialling.
+    queueMicrotask(() => report(error));
   };
 }
