@@ -9,7 +9,7 @@ interface CachedKey {
 }
 
 const tagBytes = 16;
-// Twice the size of a keyring, so that the keys of two keyrings in one process fit, even during a change of keys.
+// A keyring holds up to 16 keys, so the cache has room for all keys of two keyrings, even during a key rotation.
 const keysMax = 32;
 const cipherOfSize: Readonly<Record<number, CipherGCMTypes>> = {
   16: 'aes-128-gcm',
@@ -18,11 +18,12 @@ const cipherOfSize: Readonly<Record<number, CipherGCMTypes>> = {
 };
 
 /**
- * AES-GCM of `node:crypto`, for keys of 16, 24 or 32 bytes and nonces of 12 bytes. The 32 last used keys are kept as
- * key objects, because Node.js prepares a key of raw bytes again for each packet.
+ * Returns AES-GCM encryption based on `node:crypto`, for keys of 16, 24 or 32 bytes and nonces of 12 bytes. It caches
+ * the 32 most recently used keys as key objects, because Node.js would otherwise prepare the raw key again for every
+ * packet.
  */
 export function nodeAead(): Aead {
-  const cached: CachedKey[] = []; // the last used first
+  const cached: CachedKey[] = []; // most recently used first
 
   function keyOf(bytes: Uint8Array): CachedKey {
     const index = cached.findIndex((one) => equalBytes(one.bytes, bytes));
@@ -41,7 +42,7 @@ export function nodeAead(): Aead {
       const sealer = createCipheriv(cipher, object, nonce, { authTagLength: tagBytes });
       sealer.setAAD(additional);
       const body = sealer.update(plaintext);
-      sealer.final(); // GCM buffers nothing
+      sealer.final(); // GCM buffers nothing, so this only computes the tag
       const sealed = new Uint8Array(body.length + tagBytes);
       sealed.set(body);
       sealed.set(sealer.getAuthTag(), body.length);

@@ -1,3 +1,9 @@
+// Binds the sockets of a network for network.ts. A node has a single address, so its UDP socket and its TCP server must
+// get the same port number.
+//
+// The UDP port is bound in one of two ways. Normally a single socket owns it (`exclusivePort`). With the setting
+// `connect` on Linux, datagrams.ts later binds one more socket to the port for each busy peer, so the port must be
+// shareable (`sharedPort`).
 import { createSocket, type Socket } from 'node:dgram';
 import { once } from 'node:events';
 import { createServer, type Server } from 'node:net';
@@ -5,7 +11,7 @@ import { setTimeout as sleep } from 'node:timers/promises';
 import { networkError, systemCode } from './errors.ts';
 import type { Endpoint, Family } from './endpoints.ts';
 
-/** A datagram socket, and perhaps a stream server on the same number. */
+/** A bound UDP socket and, if one was requested, a TCP server on the same port number. */
 export interface BoundPort {
   readonly udp: Socket;
   readonly tcp?: Server;
@@ -24,11 +30,11 @@ const attemptsMax = 32;
 const isDeno = 'deno' in process.versions;
 
 /**
- * Binds UDP and TCP to one port; port 0 means any that is free for both.
+ * Binds UDP and TCP to the same port. Port 0 selects a port that is free for both.
  * @throws GrpError NETWORK_PORT_IN_USE, NETWORK_PERMISSION, NETWORK_ADDRESS_UNAVAILABLE, NETWORK_FAMILY_UNSUPPORTED,
  * NETWORK_BIND_FAILED
  */
-export async function bindPair(wanted: Endpoint, binders: Binders = ownPort): Promise<Required<BoundPort>> {
+export async function bindPair(wanted: Endpoint, binders: Binders = exclusivePort): Promise<Required<BoundPort>> {
   for (let attempt = 1; ; attempt++) {
     const { udp, port } = await bindDatagrams(wanted, binders);
     try {
@@ -37,36 +43,43 @@ export async function bindPair(wanted: Endpoint, binders: Binders = ownPort): Pr
       const closed = once(udp, 'close');
       udp.close();
       await closed;
-      const another = wanted.port === 0 && systemCode(cause) === 'EADDRINUSE' && attempt < attemptsMax;
-      if (!another) throw bindError('TCP', { ...wanted, port }, cause);
+      const shouldRetry = wanted.port === 0 && systemCode(cause) === 'EADDRINUSE' && attempt < attemptsMax;
+      if (!shouldRetry) throw bindError('TCP', { ...wanted, port }, cause);
     }
   }
 }
 
-/** Binds only UDP. @throws GrpError as `bindPair` */
-export async function bindDatagrams(wanted: Endpoint, binders: Binders = ownPort): Promise<BoundPort> {
+/**
+ * Binds only the UDP port.
+ * @throws GrpError as `bindPair`
+ */
+export async function bindDatagrams(wanted: Endpoint, binders: Binders = exclusivePort): Promise<BoundPort> {
   const udp = await binders.udp(wanted).catch((cause: unknown) => {
     throw bindError('UDP', wanted, cause);
   });
   return { udp, port: udp.address().port };
 }
 
-const ownPort: Binders = { udp: bindUdp, tcp: listenTcp };
+const exclusivePort: Binders = { udp: bindUdp, tcp: listenTcp };
 
 /**
- * Allows further sockets on the same UDP port: the connected ones, each for one peer. First checks whether the port is
- * free, because a shared bind also succeeds on a port in use.
+ * Binds the UDP port with SO_REUSEADDR, so that the connected sockets of datagrams.ts can be bound to it later.
+ *
+ * Such a bind also succeeds if another process shares the port in the same way, so it would not detect a second node on
+ * the port. We therefore first bind the port exclusively (the "claim"), which fails if it is in use. Then we close the
+ * claim and bind the port again as shared.
  */
 export const sharedPort: Binders = {
   tcp: listenTcp,
   async udp(endpoint) {
-    // With port 0, only the claim tells which port to lock.
+    // With port 0, we don't know which port to lock until the system has chosen one, so the claim comes first.
     const chosen = endpoint.port === 0 ? await bindUdp(endpoint) : undefined;
     const port = chosen?.address().port ?? endpoint.port;
     const lock = await lockPort(port);
     try {
       const claim = chosen ?? (await bindUdp(endpoint));
-      // Node.js frees the port at once, so nothing in this process comes between. Deno frees it with the event.
+      // Node.js frees the port synchronously, so no other bind in this process can take it before ours. Deno has freed
+      // it only when it emits 'close'.
       claim.close();
       if (isDeno) await once(claim, 'close');
       return await bindUdp({ ...endpoint, port }, { isShared: true });
@@ -78,15 +91,22 @@ export const sharedPort: Binders = {
 
 const lockRetryMs = 5;
 const lockAttemptsMax = 200;
-/** Versions of Node.js differ in whether they fill the name of a socket with zeros up to this length. */
+/**
+ * Some versions of Node.js pad the name of an abstract socket with zeros to this length, and others don't. We pad it
+ * ourselves, so that all versions use the same name.
+ */
 const lockNameBytes = 108;
 
 /**
- * Keeps other processes of grp from checking a port between this one's check and its shared bind. The lock is an abstract
- * socket of Linux, which ends with its process. Undefined: a sandbox forbids that, or its holder hangs.
+ * Takes a lock that prevents other grp processes from claiming the port in the gap between our claim and our shared
+ * bind. The lock is a Linux abstract socket, which the kernel releases if the process dies. Close the returned server
+ * to unlock.
+ *
+ * Returns undefined if the lock is unavailable: on Deno, in a sandbox that forbids it, or if another process holds it
+ * for more than about a second. The caller then binds without it.
  */
 async function lockPort(port: number): Promise<Server | undefined> {
-  if (isDeno) return undefined; // it would need a permission for files
+  if (isDeno) return undefined; // Deno would require file permissions for the socket
   const path = `\0grp-udp-${port}`.padEnd(lockNameBytes, '\0');
   for (let attempt = 0; attempt < lockAttemptsMax; attempt++) {
     const lock = createServer((socket) => socket.destroy());
@@ -117,7 +137,9 @@ async function bindUdp(
   }
 }
 
-/** Creates an unbound socket without name lookups. */
+/**
+ * Creates an unbound UDP socket that accepts only IP addresses. `isShared` lets it share its port with other sockets.
+ */
 export function makeUdp(family: Family, { isShared }: { readonly isShared: boolean }): Socket {
   return createSocket({
     type: family === 4 ? 'udp4' : 'udp6',

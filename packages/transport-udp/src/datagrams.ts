@@ -1,3 +1,16 @@
+// The UDP `Transport` of a network, which network.ts creates.
+//
+// By default, all datagrams go through one socket, the "shared socket". With the setting `connect` on Linux, each busy
+// peer also gets a "connected socket" of its own. Sending on a connected socket is cheaper, and only a connected socket
+// learns that the peer's port is closed (`onRefused`).
+//
+// A peer gets a connected socket once we have sent it `connectedSends` datagrams within a second. Every
+// `connectedIdleMs`, a "sweep" closes the connected sockets that averaged less than one datagram per second. There are
+// at most `connectedPeersMax` of them, and all other peers stay on the shared socket.
+//
+// All sockets are bound to the same address and port, so peers see no difference. Linux delivers a datagram to the
+// socket that is connected to its sender, or else to the shared socket. Between its bind and its connect, however, a
+// new socket can receive datagrams from any peer. Every socket therefore passes on all that it receives.
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import type { RemoteInfo, Socket } from 'node:dgram';
 import type { Address, BandwidthMeter, Cancel, Clock, Logger, Millis, Transport } from '@grp/core';
@@ -8,20 +21,20 @@ import { systemCode } from './errors.ts';
 import type { NetworkSettings } from './options.ts';
 import { makeUdp } from './bind.ts';
 
-/** Datagrams, and reports of peers whose port is closed. */
+/** A `Transport` that can also report that a peer's port is closed. */
 export interface RefusingTransport extends Transport {
   /**
-   * Calls the listener when a peer's host reports that nobody listens on its port. Only connected sockets receive this
-   * (`connect`). Usually the peer has ended, but the report can also be forged or late, so check the peer. Only one
-   * listener.
+   * Calls the listener when a peer's host reports that nothing listens on the peer's port. Only connected sockets
+   * receive these reports (see the setting `connect`). A report usually means that the peer's process has ended, but it
+   * can be forged or stale, so probe the peer before you rely on it. A second call replaces the listener.
    */
   onRefused(listener: (peer: Address) => void): Cancel;
 }
 
 export interface DatagramOptions {
-  /** The bound socket. */
+  /** The shared socket, already bound. */
   readonly socket: Socket;
-  /** Peers with much traffic get a socket of their own, bound to this address, too, so that they see one address. */
+  /** Enables connected sockets. `local` is the address of the shared socket, to which they are bound as well. */
   readonly connected: { readonly local: Endpoint; readonly clock: Clock } | undefined;
   readonly self: Address;
   readonly pathPayloadBytes?: number;
@@ -29,41 +42,41 @@ export interface DatagramOptions {
   readonly origins: Origins;
   readonly meter: BandwidthMeter;
   readonly logger: Logger;
-  /** Gets the errors of listeners. Default: a process warning. */
+  /** Receives the errors that listeners throw. By default, they become process warnings. */
   readonly report?: Report;
   readonly settings: NetworkSettings;
 }
 
 type Listener = (from: Address, payload: Uint8Array) => void;
 
-/** What is known about a peer that may need its own socket. */
+/** The recent traffic with one peer, and its connected socket if it has one. */
 interface Traffic {
-  /** Datagrams on the shared socket since `countedSince`. */
+  /** Datagrams sent to the peer through the shared socket since `countedSince`. */
   sends: number;
   countedSince: Millis;
-  /** Datagrams in both directions since the last sweep. */
+  /** Datagrams since the last sweep: all that were sent to the peer, and those received on its connected socket. */
   uses: number;
+  /** The peer's socket. It is set as soon as it is created, before it is bound and connected. */
   socket: Socket | undefined;
-  /** Set when the socket is connected. */
+  /** Set once `socket` is connected. Until then, sends use the shared socket. */
   outlet: Outlet | undefined;
 }
 
-// Errors of a connected socket are checked only for one of this many sends, because the check needs a callback. The
-// system reports a closed port at the following send. The number is odd, so that this also works for programs that send
-// in pairs.
+// A send reports its error only through a callback, which costs time. On a connected socket, we therefore pass a
+// callback with only one send in this many. The system reports a closed port on the send after the one that hit it. If
+// a program sends in pairs, only the second send of each pair may fail, and an even interval could miss all of those.
 const checkedEvery = 7;
-/** The interval in which `connectedSends` are counted. A connected socket stays open with one datagram per interval. */
+/**
+ * The window in which sends are counted towards `connectedSends`. A connected socket also needs an average of one
+ * datagram per window to stay open.
+ */
 const countedMs = 1_000;
-/** The most peers whose traffic is counted. */
+/** The maximum number of peers whose traffic is counted. Further peers stay on the shared socket. */
 const watchedMax = 4_096;
 
 /**
- * A `Transport` over one UDP socket, with further ones for the peers with the most traffic if `connect` is set. It never
- * throws because of the network. Failed sends are counted: all on the shared socket, samples on connected ones.
- *
- * All sockets are bound to the port of the shared one. Linux passes a datagram to the socket that is connected to its
- * sender, otherwise to the shared one. Before a new socket is connected, it can receive datagrams of other peers. So each
- * socket passes on everything that it receives.
+ * Sends and receives datagrams. It never throws because of the network, but counts dropped datagrams in the meter. On
+ * connected sockets, only a sample of the failed sends is counted (see `checkedEvery`).
  */
 export class UdpTransport implements RefusingTransport {
   readonly self: Address;
@@ -74,8 +87,9 @@ export class UdpTransport implements RefusingTransport {
   readonly #endpoints = new Endpoints();
   readonly #shared: Outlet;
   readonly #traffic = new Map<Address, Traffic>();
+  /** The number of connected sockets, including those that are still connecting. */
   #socketCount = 0;
-  /** All sockets were in use since the last check, so a new peer waits for the next one. */
+  /** Set when `#makeRoom` has found all connected sockets busy. It does not search again until the next sweep. */
   #isFull = false;
   #cancelSweep: Cancel = () => {};
   #listener: Listener | undefined;
@@ -99,12 +113,14 @@ export class UdpTransport implements RefusingTransport {
 
   send(to: Address, payload: Uint8Array): void {
     const { meter, settings } = this.#options;
+    // This is the hot path, so call the full check only when it is going to throw.
     if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
     if (this.#closing !== undefined) return meter.drop('send.closed');
     if (payload.length > this.maxPayloadBytes) return meter.drop('send.too-long');
     const traffic = this.#traffic.get(to);
     const own = traffic?.outlet;
-    const endpoint = own === undefined ? this.#endpoint(to) : undefined;
+    // A connected socket knows its destination. Only a send through the shared socket needs an endpoint.
+    const endpoint = own === undefined ? this.#findEndpoint(to) : undefined;
     if (own === undefined && endpoint === undefined) return;
     const { socket, afterSend, hasQueueSize } = own ?? this.#shared;
     const waitingBytes = hasQueueSize ? socket.getSendQueueSize() : 0;
@@ -119,7 +135,7 @@ export class UdpTransport implements RefusingTransport {
     }
     meter.datagram('out', to, payload.length);
     if (traffic !== undefined) traffic.uses++;
-    if (endpoint !== undefined) this.#note(to, traffic, endpoint);
+    if (endpoint !== undefined) this.#countSharedSend(to, traffic, endpoint);
   }
 
   onRefused(given: (peer: Address) => void): Cancel {
@@ -157,7 +173,8 @@ export class UdpTransport implements RefusingTransport {
     await new Promise<void>((resolve) => this.#options.socket.close(() => resolve()));
   }
 
-  #endpoint(to: Address): Endpoint | undefined {
+  /** Returns the endpoint for an address. If this socket cannot send there, counts a drop and returns undefined. */
+  #findEndpoint(to: Address): Endpoint | undefined {
     const { meter, family } = this.#options;
     const endpoint = this.#endpoints.find(to);
     if (endpoint?.family === family) return endpoint;
@@ -171,7 +188,8 @@ export class UdpTransport implements RefusingTransport {
     if (from === undefined) return meter.drop('receive.not-allowed');
     meter.datagram('in', from, message.length);
     if (this.#listener === undefined) return meter.drop('receive.no-listener');
-    // Node gives every datagram its own memory. A plain Uint8Array, because `slice` of a Buffer does not copy.
+    // Node.js allocates new memory for every datagram, so the listener may keep it. Pass a plain Uint8Array, because a
+    // Buffer's `slice` unexpectedly shares memory instead of copying.
     this.#listener(from, new Uint8Array(message.buffer, message.byteOffset, message.length));
   }
 
@@ -181,7 +199,7 @@ export class UdpTransport implements RefusingTransport {
     try {
       socket.setRecvBufferSize(wantedBytes);
       socket.setSendBufferSize(wantedBytes);
-      // Linux reports twice the granted size, because it includes its own data.
+      // Linux reports twice the size that it granted, because it adds room for its own bookkeeping.
       const grantedBytes = socket.getRecvBufferSize() / (process.platform === 'linux' ? 2 : 1);
       if (grantedBytes < wantedBytes) logger.log('debug', 'network.buffer-smaller', { wantedBytes, grantedBytes });
     } catch (cause) {
@@ -189,8 +207,8 @@ export class UdpTransport implements RefusingTransport {
     }
   }
 
-  /** Counts a use of the shared socket. After enough uses, the peer gets its own socket. */
-  #note(peer: Address, known: Traffic | undefined, endpoint: Endpoint): void {
+  /** Counts a send through the shared socket, and gives the peer a connected socket if it has become busy enough. */
+  #countSharedSend(peer: Address, known: Traffic | undefined, endpoint: Endpoint): void {
     const { connected, settings } = this.#options;
     if (connected === undefined || (known === undefined && this.#traffic.size >= watchedMax)) return;
     const now = connected.clock.now();
@@ -244,7 +262,7 @@ export class UdpTransport implements RefusingTransport {
     socket.close();
   }
 
-  /** Closes a socket that has hardly been used since the last sweep. */
+  /** Closes one connected socket that is not busy, so that another peer can have one. Returns false if all are busy. */
   #makeRoom(): boolean {
     if (this.#isFull) return false;
     for (const traffic of this.#traffic.values()) {
@@ -256,10 +274,17 @@ export class UdpTransport implements RefusingTransport {
     return false;
   }
 
+  /**
+   * Whether the peer has had enough traffic since the last sweep to keep its socket at the next one. With the default
+   * `connectedIdleMs` of 30 seconds, that takes 30 datagrams.
+   */
   #isBusy({ uses }: Traffic): boolean {
     return uses * countedMs >= this.#options.settings.connectedIdleMs;
   }
 
+  /**
+   * Every `connectedIdleMs`, closes the connected sockets that are not busy, and forgets all peers without a socket.
+   */
   #scheduleSweep(): void {
     const { connected, settings } = this.#options;
     if (connected === undefined) return;
@@ -278,28 +303,35 @@ export class UdpTransport implements RefusingTransport {
   }
 }
 
-/** @throws GrpError ARGUMENT_INVALID */
+/**
+ * Checks the types of the arguments of `transport.send`.
+ * @throws GrpError ARGUMENT_INVALID
+ */
 export function checkSend(to: unknown, payload: unknown): void {
   checkValue('transport.send', 'the address', to, is.string);
   checkValue('transport.send', 'the payload', payload, is.bytes);
 }
 
 /**
- * Sends over one socket. Copies each datagram, because the caller may reuse its buffer. While nothing waits in the
- * socket, all earlier datagrams were sent, so one buffer is enough. A new buffer for each datagram would take 0.4 µs of
- * the 1.4 µs of a send.
+ * The sending side of one socket.
+ *
+ * The caller may reuse its buffer as soon as `send` returns, so every datagram has to be copied. Allocating a buffer
+ * for each copy would take 0.4 µs of the 1.4 µs that a send costs. We avoid that with one reusable buffer, which is
+ * safe whenever the socket's send queue is empty, because the system has then taken all earlier datagrams.
  */
 class Outlet {
   readonly socket: Socket;
   readonly afterSend: (error: Error | null) => void;
-  /** Deno does not say how many bytes wait in a socket. */
+  /** False on Deno, whose sockets don't report the size of their send queue. */
   readonly hasQueueSize: boolean;
+  /** The reusable buffer. */
   readonly #area: Buffer;
+  /** The part of `#area` that the previous datagram used. It is reused if the next datagram has the same length. */
   #view: Buffer;
-  /** Sends since errors were last checked. */
+  /** The number of sends since the last one that was checked for errors. */
   #unchecked = 0;
 
-  /** @param datagramBytes the longest datagram */
+  /** @param datagramBytes the size of the longest datagram */
   constructor(socket: Socket, datagramBytes: number, afterSend: (error: Error | null) => void) {
     this.socket = socket;
     this.afterSend = afterSend;
@@ -308,7 +340,10 @@ class Outlet {
     this.#view = this.#area;
   }
 
-  /** @param waitingBytes bytes that the socket has not passed to the system yet */
+  /**
+   * Returns a copy of the payload to hand to the socket.
+   * @param waitingBytes the bytes that the socket has not yet passed to the system
+   */
   stage(payload: Uint8Array, waitingBytes: number): Buffer {
     if (waitingBytes > 0 || !this.hasQueueSize) return Buffer.from(payload);
     if (this.#view.length !== payload.length) this.#view = this.#area.subarray(0, payload.length);
@@ -316,6 +351,7 @@ class Outlet {
     return this.#view;
   }
 
+  /** Counts a send, and returns true if it is the one in `checkedEvery` that should be checked for errors. */
   isChecked(): boolean {
     this.#unchecked = (this.#unchecked + 1) % checkedEvery;
     return this.#unchecked === 0;

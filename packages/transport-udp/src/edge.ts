@@ -1,4 +1,10 @@
-// Checks of options, and guards of listeners, for everything that opens a network.
+// The boundary ("edge") between the application and a network. It checks the options and arguments that the application
+// passes in, and guards the application's callbacks, so that an exception in one is reported to `onError` instead of
+// ending the process.
+//
+// All three kinds of streams (TCP, encrypted and fault-injecting) use these helpers. So do the "openers" of other
+// packages: functions such as `openSwim` and `openLinks`, which open a network and accept its options next to their
+// own.
 import { GrpError, InvariantError, Keyring, systemRandom, type StreamHandlers, type Streams } from '@grp/core';
 import {
   callNow,
@@ -22,7 +28,7 @@ import { networkConfig, type NetworkOptions, type NetworkSettings } from './opti
 
 export const clockCheck: Check = is.objectWith('now', 'wakeAt');
 export const meterCheck: Check = is.objectWith('drop');
-/** The option `keys` of an opener. */
+/** Checks the option `keys` of an opener, without showing the keys in an error. */
 export const keysCheck: Check = secret(is.listOf(keyCheck));
 
 const networkChecks: OptionChecks<NetworkOptions> = {
@@ -32,16 +38,17 @@ const networkChecks: OptionChecks<NetworkOptions> = {
   allow: is.listOf(is.string),
   meter: meterCheck,
   clock: clockCheck,
-  // `networkConfig` checks these.
+  // Accept any value for a setting here, because `networkConfig` validates the settings later.
   ...(Object.fromEntries(
     Object.keys(networkConfig.table).map((name) => [name, is.anything]),
   ) as OptionChecks<NetworkSettings>),
 };
 
 /**
- * Checks the options of an opener: its own, and those of `openNetwork`. Settings of the network stand among them, so a
- * misspelt name is refused like an unknown setting.
- * @returns the options, without fields for other purposes
+ * Checks the options of an opener, which are those of `openNetwork` plus the ones in `own`. Options and network
+ * settings share one object, so a misspelt name gets the same error as an unknown setting (CONFIG_INVALID). Most other
+ * unknown names cause only a warning.
+ * @returns the options without the unknown names
  * @throws GrpError ARGUMENT_INVALID, CONFIG_INVALID
  */
 export function checkOpenOptions<Options extends NetworkOptions>(
@@ -64,12 +71,18 @@ export function checkOpenOptions<Options extends NetworkOptions>(
   }
 }
 
-/** The keyring for the option `keys`. @throws GrpError KEY_SIZE, KEY_LIMIT */
+/**
+ * Creates the keyring for the option `keys`, or returns undefined if the option is not set.
+ * @throws GrpError KEY_SIZE, KEY_LIMIT
+ */
 export function keyringOf(keys: readonly (Uint8Array | string)[] | undefined): Keyring | undefined {
   return keys && new Keyring({ aead: nodeAead(), random: systemRandom(), keys: keys.map(keyBytes) });
 }
 
-/** Like `guarded`. Listeners of a network also run the protocols of grp, whose bugs must still end the process. */
+/**
+ * Wraps a listener so that its errors go to `report`, as `guarded` does, but rethrows an `InvariantError`. grp's own
+ * protocols also run in a network's listeners, and a broken invariant in one of them must still end the process.
+ */
 export function guardedListener<Args extends readonly unknown[]>(
   report: Report,
   what: string,
@@ -91,9 +104,12 @@ const handlersCheck: Check = is.such(
     ),
 );
 
-const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; // below 0, it counts as 0
+const dialChecks = { timeoutMs: is.number({ min: -Infinity, max: Infinity }) }; // a negative value is treated as 0
 
-/** @throws GrpError ARGUMENT_INVALID */
+/**
+ * Checks the arguments of `Streams.dial`.
+ * @throws GrpError ARGUMENT_INVALID
+ */
 export function checkDial(to: unknown, handlers: unknown, options: { readonly timeoutMs?: number } | undefined): void {
   checkValue('dial', 'the address', to, is.string);
   checkValue('dial', 'the handlers', handlers, handlersCheck);
@@ -106,7 +122,11 @@ const writtenCheck = is.such(
     typeof value === 'string' || Array.isArray(value) || ArrayBuffer.isView(value) || tagOf(value) === 'ArrayBuffer',
 );
 
-/** The argument of `write` as bytes. Text counts as UTF-8. @throws GrpError ARGUMENT_INVALID */
+/**
+ * Converts the argument of a stream's `write` to bytes. Despite the declared type, it also accepts strings (as UTF-8),
+ * arrays, ArrayBuffers and other views.
+ * @throws GrpError ARGUMENT_INVALID
+ */
 export function writtenBytes(given: Uint8Array): Uint8Array {
   if (given instanceof Uint8Array) return given;
   checkValue('stream.write', 'the bytes', given, writtenCheck);
@@ -116,10 +136,16 @@ export function writtenBytes(given: Uint8Array): Uint8Array {
     : Buffer.from(given);
 }
 
-/** Where the streams of this package report errors, so that a layer above them reaches the same `onError`. */
+/**
+ * The error reporter of each `Streams` object that this package has created. `injectFaults` looks it up, so that errors
+ * in its streams reach the `onError` of the network that it wraps.
+ */
 export const streamReports: WeakMap<Streams, Report> = new WeakMap();
 
-/** If a handler fails, it may have lost bytes. So the stream is aborted. */
+/**
+ * Wraps a stream's handlers so that their errors go to `report`. An error also aborts the stream, because the failed
+ * handler may have lost bytes.
+ */
 export function guardedHandlers(report: Report, handlers: StreamHandlers, stream: { abort(): void }): StreamHandlers {
   const fail: Report = (error) => {
     report(error);
@@ -137,7 +163,10 @@ export function guardedHandlers(report: Report, handlers: StreamHandlers, stream
   };
 }
 
-/** The handlers that `accept` gives. Undefined: it has refused the stream, or failed. */
+/**
+ * Calls the listener of `onAccept`, and returns the handlers that it provides. Returns undefined if the listener
+ * refuses the stream, throws, or returns something invalid. The last two cases are reported.
+ */
 export function acceptedBy(report: Report, accept: () => StreamHandlers | undefined): StreamHandlers | undefined {
   let handlers: StreamHandlers | undefined;
   guardedListener(report, 'The listener of onAccept', () => {

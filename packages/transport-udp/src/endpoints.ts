@@ -1,3 +1,6 @@
+// Converts between grp's `Address` strings (`host:port`) and the separate host and port that sockets use. `Endpoints`
+// does this for destinations. `Origins` does it for the senders of incoming traffic, and also applies the allow-list
+// (the option `allow`). Both can run for every datagram, so they cache their results.
 import { isIP, SocketAddress, BlockList } from 'node:net';
 import { formatAddress, tryParseAddress, type Address } from '@grp/core';
 import { networkError } from './errors.ts';
@@ -14,8 +17,8 @@ export interface Endpoint {
   readonly family: Family;
 }
 
-// Both tables are caches, so a full one is simply cleared. An attacker who fills it causes only some work and no memory
-// use.
+// Bounds the caches of `Endpoints` and `Origins`. A full cache is simply cleared, so an attacker who sends from many
+// addresses causes some extra work but cannot exhaust memory.
 const cachedMax = 4_096;
 
 /** Returns the canonical form of an IP address (`::1` instead of `0:0:0:0:0:0:0:1`); undefined for a host name. */
@@ -36,7 +39,7 @@ export function isWildcard(host: string): boolean {
 export class Endpoints {
   readonly #known = new Map<Address, Endpoint>();
 
-  /** Undefined: the host is not an IP address, or the port is 0. */
+  /** Returns undefined if the address is malformed, its host is not an IP address, or its port is 0. */
   find(address: Address): Endpoint | undefined {
     const known = this.#known.get(address);
     if (known !== undefined) return known;
@@ -50,35 +53,39 @@ export class Endpoints {
   }
 }
 
-/** Converts the source of a datagram or stream to an address; undefined if it is not in the allow-list. */
+/** Converts the sender of a datagram or stream to an address, and checks it against the allow-list. */
 export class Origins {
   readonly #allow: AllowList;
+  /** The cached addresses, by host and then by port. A host that is not allowed is cached with the value undefined. */
   #hosts = new Map<string, Map<number, Address> | undefined>();
+  /** The number of hosts plus the number of ports in `#hosts`. */
   #size = 0;
 
   constructor(allow: AllowList) {
     this.#allow = allow;
   }
 
+  /** Returns undefined if the host is not in the allow-list. */
   find(host: string, port: number): Address | undefined {
     let ports = this.#hosts.get(host);
     if (ports === undefined) {
       if (this.#hosts.has(host)) return undefined;
       ports = this.#allow.has(host) ? new Map() : undefined;
-      this.#remember();
+      this.#countEntry();
       this.#hosts.set(host, ports);
       if (ports === undefined) return undefined;
     }
     let address = ports.get(port);
     if (address === undefined) {
       address = formatAddress(host, port);
-      this.#remember();
+      this.#countEntry();
       ports.set(port, address);
     }
     return address;
   }
 
-  #remember(): void {
+  /** Counts an entry that is about to be added, and clears the cache if it is full. */
+  #countEntry(): void {
     if (++this.#size <= 2 * cachedMax) return;
     this.#hosts = new Map();
     this.#size = 1;
@@ -91,14 +98,14 @@ interface AllowList {
 }
 
 /**
- * Makes an allow-list of CIDR ranges or single addresses. An IPv4 range also holds for IPv4-mapped IPv6 addresses.
+ * Makes an allow-list of CIDR ranges or single addresses. An IPv4 range also matches IPv4-mapped IPv6 addresses.
  * @param ranges undefined allows everyone; an empty list allows no one
  * @throws GrpError NETWORK_CIDR_INVALID, naming every bad range
  */
 export function allowList(ranges: readonly string[] | undefined): AllowList {
   if (ranges === undefined) return { has: () => true };
   const list = new BlockList();
-  const bad = ranges.filter((range) => !add(list, range.trim()));
+  const bad = ranges.filter((range) => !addRange(list, range.trim()));
   if (bad.length > 0) {
     const shown = bad.slice(0, 8).map((range) => JSON.stringify(range.slice(0, 60)));
     throw networkError('NETWORK_CIDR_INVALID', { context: { ranges: shown.join(', '), badCount: bad.length } });
@@ -112,7 +119,8 @@ export function allowList(ranges: readonly string[] | undefined): AllowList {
   };
 }
 
-function add(list: BlockList, range: string): boolean {
+/** Adds a CIDR range or a single address to the list. Returns false if it is invalid. */
+function addRange(list: BlockList, range: string): boolean {
   const match = /^([0-9a-fA-F:.]+)(?:\/(\d{1,3}))?$/.exec(range);
   const host = match?.[1] ?? '';
   const family = isIP(host);

@@ -1,6 +1,6 @@
 import { defineErrors } from '@grp/core';
 
-/** The errors of opening a network. */
+/** Creates the errors of opening a network and of sending on it. */
 export const networkError = defineErrors({
   NETWORK_PORT_IN_USE: {
     kind: 'conflict',
@@ -71,7 +71,7 @@ export const networkError = defineErrors({
   NETWORK_BIND_FAILED: { kind: 'failure', message: 'Cannot bind $protocol on $host port $port: $reason.' },
 });
 
-/** The system's code of an error, such as `EADDRINUSE`; `UNKNOWN` when it has none. */
+/** Returns an error's system code, such as `EADDRINUSE`, or `UNKNOWN` if it has none. */
 export function systemCode(cause: unknown): string {
   const code = (cause as { code?: unknown } | null)?.code;
   return typeof code === 'string' ? code : 'UNKNOWN';

@@ -1,3 +1,12 @@
+// `injectFaults`, which wraps a network to simulate packet loss, duplication, delay and partitions.
+//
+// Datagrams are simply dropped, duplicated or held back by a timer (`faultTransport`). Streams have to stay reliable
+// and ordered, so they show the symptoms that TCP would show (`FaultStream`): a lost segment becomes a retransmission
+// delay, and a stream to a blocked peer "stalls". A stalled stream neither sends nor delivers anything until the peer
+// is unblocked or the stream times out.
+//
+// Except for `lossIncoming` and blocks, faults apply only to outgoing traffic. In this file, "inner" refers to the real
+// transport or stream that is being wrapped, and a stream's "owner" is the code that dialled or accepted it.
 import {
   chance,
   defineConfig,
@@ -31,15 +40,15 @@ import { lookUp } from './lookup.ts';
 
 /** The settings of simulated faults. */
 export const faultConfig = defineConfig({
-  /** Probability that an outgoing datagram is lost. If all nodes have this setting, it is the loss of the network. */
+  /** Probability that an outgoing datagram is lost. Set it on all nodes to simulate a network with this loss rate. */
   loss: fractional(0, 'probability', [0, 1]),
-  /** Probability that an incoming datagram is lost. Use it if the peers have no faults. */
+  /** Probability that an incoming datagram is lost. Use it if the peers do not simulate loss themselves. */
   lossIncoming: fractional(0, 'probability', [0, 1]),
   /** Probability that an outgoing datagram is sent twice, unless it is lost. */
   duplicate: fractional(0, 'probability', [0, 1]),
-  /** Additional time for everything that is sent. */
+  /** The delay that is added to everything that is sent, both datagrams and streams. */
   delayMs: fractional(0, 'ms', [0, 60_000]),
-  /** Longest random delay of each datagram in addition to delayMs, so that datagrams can overtake each other. */
+  /** The maximum random delay that is added on top of delayMs. It lets datagrams overtake each other. */
   delayJitterMs: fractional(0, 'ms', [0, 60_000]),
 });
 
@@ -49,31 +58,36 @@ export type FaultSettings = ConfigOf<typeof faultConfig.table>;
 /** Changes the faults of a running network. */
 export interface Faults {
   get(): FaultSettings;
-  /** Changes the given faults for traffic from now on. @throws GrpError CONFIG_INVALID */
+  /**
+   * Changes the given settings and keeps the others. Affects only future traffic.
+   * @throws GrpError CONFIG_INVALID
+   */
   set(changes: Partial<FaultSettings>): void;
   /**
-   * Blocks further peers in both directions. Datagrams are dropped. Streams stall, as in a partition: new ones end with
-   * `timeout`, and open ones deliver nothing until `unblock` or until `stallTimeoutMs` is over.
+   * Blocks these peers in both directions, in addition to those already blocked. Datagrams are dropped. Streams stall,
+   * as in a partition: new streams end with `timeout`, and open streams deliver nothing until `unblock` is called or
+   * `stallTimeoutMs` expires.
    *
-   * An incoming stream is recognised only by its host, because its port is random. Between nodes on one host, this is
-   * not possible, so block on both sides.
+   * An incoming stream comes from a random port, so it is matched only by its host. That cannot tell nodes on the same
+   * host apart, so their incoming streams are not blocked. Call `block` on both of these nodes.
    *
-   * A host name blocks all its addresses, as soon as it has been looked up. If that fails, `onError` gets the error.
+   * A host name blocks all its addresses as soon as it has been looked up. If the lookup fails, `onError` gets the
+   * error.
    */
   block(addresses: readonly string[]): void;
-  /** Ends all blocks. */
+  /** Unblocks all peers. */
   unblock(): void;
 }
 
 /** The options of `injectFaults`. */
 export interface FaultOptions extends Partial<FaultSettings> {
-  /** The clock for delays, which can be virtual. Default: the system's. */
+  /** The clock for delays, which can be virtual. Default: the system clock. */
   readonly clock?: Clock | undefined;
-  /** Decides which datagrams are hit. Default: the system's. */
+  /** Decides which datagrams are affected. Default: the system's random source. */
   readonly random?: Random | undefined;
-  /** Delayed datagrams (default 4,096). More are dropped and counted. */
+  /** How many datagrams may be delayed at the same time (default 4,096). Further datagrams are dropped and counted. */
   readonly pendingMax?: number;
-  /** Time in ms until a blocked stream ends (default 40,000, as with TCP keepalive). */
+  /** A stream that stays blocked for this many ms ends with `timeout` (default 40,000, as with TCP keepalive). */
   readonly stallTimeoutMs?: number;
 }
 
@@ -89,7 +103,7 @@ export interface FaultyParts {
 const networkCheck = is.such('a network, as from openNetwork', (value) =>
   is.objectWith('send').holds((value as Partial<FaultyParts> | undefined)?.transport),
 );
-/** `faultConfig` checks the names and values. */
+/** Checks only for an object, because `faultConfig` validates the names and values. */
 const settingsCheck = is.recordOf(is.anything);
 const ownChecks = {
   clock: clockCheck,
@@ -99,8 +113,9 @@ const ownChecks = {
 };
 
 /**
- * Returns the same network with simulated faults. Works with any `Transport` and `Streams`. Streams stay reliable: a
- * lost segment causes a retransmission after 200 ms, and after twice as long each further time.
+ * Wraps a network so that it simulates faults, which the `faults` of the result can change at any time. Works with any
+ * `Transport` and `Streams`. Streams stay reliable: a lost segment is delayed as if it were retransmitted after 200 ms,
+ * and that wait doubles with each further loss.
  * @throws GrpError CONFIG_INVALID
  * @example
  * const lossy = injectFaults(await openNetwork({ bind: '127.0.0.1:0' }), {
@@ -141,7 +156,8 @@ export function injectFaults<Parts extends FaultyParts>(
       checkValue('faults.block', 'the addresses', list, is.listOf(is.string));
       for (const address of addresses) {
         blocked.add(address as Address);
-        // A network of the program or of the simulator may have any kind of address.
+        // Resolve the address only if this package has created the streams. The application's own network, or the
+        // simulator's, may use addresses that are not `host:port`.
         if (ownReport !== undefined) {
           blockResolved(blocked, address).then(
             () => streams.review(),
@@ -169,7 +185,8 @@ export function injectFaults<Parts extends FaultyParts>(
 }
 
 /**
- * Blocks the addresses that a socket uses for this one: at once, or after the lookup of a name.
+ * Also blocks `given` in the form in which sockets report it: as a canonical IP address, or as all addresses of a host
+ * name. An IP address is blocked synchronously, and a name after its lookup.
  * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN
  */
 async function blockResolved(blocked: Set<Address>, given: string): Promise<void> {
@@ -191,8 +208,9 @@ interface FaultState {
   readonly clock: Clock;
   readonly pendingMax: number;
   readonly stallTimeoutMs: Millis;
+  /** Counts an injected fault in the meter, as `fault.<what>`. */
   readonly drop: (what: string) => void;
-  /** Gets the errors of handlers. */
+  /** Receives the errors that handlers throw. */
   readonly report: Report;
 }
 
@@ -203,7 +221,7 @@ function delayOf({ delayMs, delayJitterMs }: FaultSettings, random: Random): Mil
 function faultTransport(inner: Transport | RefusingTransport, state: FaultState, random: Random): RefusingTransport {
   const { blocked, clock, drop } = state;
   const pending = new Set<Cancel>();
-  const depart = (to: Address, payload: Uint8Array): void => {
+  const sendDelayed = (to: Address, payload: Uint8Array): void => {
     const waitMs = delayOf(state.settings, random);
     if (waitMs === 0) return inner.send(to, payload);
     if (pending.size >= state.pendingMax) return drop('delay-full');
@@ -224,10 +242,10 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
       if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
       if (blocked.has(to)) return drop('blocked');
       if (chance(random, state.settings.loss)) return drop('loss');
-      depart(to, payload);
+      sendDelayed(to, payload);
       if (!chance(random, state.settings.duplicate)) return;
       drop('duplicate');
-      depart(to, payload);
+      sendDelayed(to, payload);
     },
     onReceive(listener) {
       checkValue('transport.onReceive', 'the listener', listener, is.function);
@@ -237,7 +255,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
         return listener(from, payload);
       });
     },
-    // Not called for blocked peers, because there are no responses in a partition.
+    // Suppress reports about blocked peers, because in a real partition no response would arrive from their host.
     onRefused(listener) {
       checkValue('transport.onRefused', 'the listener', listener, is.function);
       return 'onRefused' in inner ? inner.onRefused((peer) => !blocked.has(peer) && listener(peer)) : () => {};
@@ -251,7 +269,7 @@ function faultTransport(inner: Transport | RefusingTransport, state: FaultState,
 
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
-/** `Streams` with delays, which stall while their peer is blocked. `review`: the blocked peers have changed. */
+/** Wraps each stream of `inner` in a `FaultStream`. Call `review` whenever the set of blocked peers has changed. */
 function faultStreams(inner: Streams, state: FaultState, random: Random): Streams & { review(): void } {
   const { blocked } = state;
   const open = new Set<FaultStream>();
@@ -259,7 +277,9 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
   let isClosed = false;
   const isStalled = ({ peer, isAccepted }: FaultStream): boolean => {
     if (!isAccepted || blocked.size === 0) return blocked.has(peer);
-    const host = hostOf(peer); // its port is a random one
+    // An incoming stream comes from a random port, so match it by host. Skip our own host, where that would also stall
+    // the streams of nodes that are not blocked.
+    const host = hostOf(peer);
     return host !== hostOf(inner.self) && [...blocked].some((address) => hostOf(address) === host);
   };
   const add = (peer: Address, accepted?: ByteStream): FaultStream => {
@@ -271,6 +291,8 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
   const arrive = (accepted: ByteStream): StreamHandlers | undefined => {
     const stream = add(accepted.peer, accepted);
     let isRefused = false;
+    // If the peer is blocked, the listener learns of the stream only after `unblock`. Otherwise this runs
+    // synchronously, and a refusal can be passed on to the inner streams.
     stream.report(() => {
       const handlers = acceptedBy(state.report, () => accept?.(stream));
       isRefused = handlers === undefined;
@@ -308,7 +330,7 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
       isClosed = true;
       accept = undefined;
       await inner.close();
-      // Stalled and unopened streams would otherwise not notice the end.
+      // A stalled stream holds back its inner stream's close event, and a delayed dial has no inner stream yet.
       for (const stream of open) stream.finish('aborted');
     },
   };
@@ -318,9 +340,9 @@ function hostOf(address: Address): string {
   return tryParseAddress(address)?.host ?? address;
 }
 
-// A writer that ignores `false` is disconnected at this limit, as on a real stream.
+// If the owner ignores backpressure, the stream is aborted when this many bytes are queued, as a real stream would be.
 const queuedBytesMax = 16_777_216;
-// The same as for a socket, above which `write` returns false.
+// `write` returns false once this many bytes are queued. This matches a socket's high-water mark.
 const queuedBytesHigh = 65_536;
 // The smallest retransmission timeout of TCP on Linux; it doubles with each further loss (RFC 6298 §5.5).
 const retransmitMs = 200;
@@ -328,18 +350,19 @@ const retransmissionsMax = 6;
 const segmentBytes = 1_400;
 const dialTimeoutMsDefault = 10_000;
 
-/** The dial, written bytes or the end of a stream, on their way to the peer. */
+/** A delayed operation on the inner stream: the dial, a write or the end. */
 interface Departure {
+  /** When the operation is due. */
   readonly at: Millis;
   readonly bytes: number;
   readonly run: () => void;
-  /** Returns the owner's memory if `run` is never called. */
+  /** Hands the buffer back to the owner if the stream ends before `run` is called. */
   readonly onFree: (() => void) | undefined;
 }
 
 interface FaultStreamParts {
   readonly peer: Address;
-  /** The real stream, if the peer has opened it. */
+  /** The real stream if it is incoming. An outgoing stream gets its real stream later, in `dial`. */
   readonly inner: ByteStream | undefined;
   readonly state: FaultState;
   readonly random: Random;
@@ -348,23 +371,34 @@ interface FaultStreamParts {
 }
 
 /**
- * One stream with faults. Everything that is sent waits for its delay, in order. While the peer is blocked, nothing is
- * sent, the real stream is paused, and its events wait until `unblock`.
+ * One stream with faults. The dial, the writes and the end wait in one queue until their delay has passed, which keeps
+ * them in order. While the stream is stalled, the queue stops, the inner stream is paused, and its events are held
+ * back.
+ *
+ * The phase starts as 'open', even before the stream is connected. The owner's `end` moves it to 'ending', and `abort`
+ * to 'aborted'. It becomes 'finished' when `onClose` is called.
  */
 class FaultStream implements ByteStream {
   readonly peer: Address;
   readonly isAccepted: boolean;
+  /** The handlers to install on the inner stream. */
   readonly innerHandlers: StreamHandlers;
   readonly #parts: FaultStreamParts;
-  #inner: ByteStream | undefined; // none while a dial is delayed or stalled
+  /** Undefined while the dial is delayed or stalled. */
+  #inner: ByteStream | undefined;
   #handlers: StreamHandlers = {};
   #queue: Departure[] = [];
   #queuedBytes = 0;
+  /** When the most recently queued operation is due. Later operations must not overtake it. */
   #lastAt: Millis = -Infinity;
-  #held: (() => void)[] = []; // events during a stall; only `data` can occur more than once
+  /** The inner stream's events that were held back during a stall. */
+  #held: (() => void)[] = [];
   #isStalled = false;
+  /** The owner has paused the stream. This is independent of a stall, which also pauses the inner stream. */
   #isPaused = false;
-  #isFull = false; // the real stream accepts no more bytes until it drains
+  /** The inner stream has signalled backpressure and has not drained yet. */
+  #isFull = false;
+  /** We have signalled backpressure to the owner, who is now waiting for `onDrain`. */
   #owesDrain = false;
   #phase: 'open' | 'ending' | 'aborted' | 'finished' = 'open';
   #innerIsGone = false;
@@ -406,7 +440,7 @@ class FaultStream implements ByteStream {
     const { clock } = this.#parts.state;
     const deadline = clock.now() + Math.max(0, timeoutMs);
     this.#cancelDialTimer = clock.wakeAt(deadline, () => this.#fail('timeout'));
-    this.#depart(this.#arrivalOf(0), 0, () => {
+    this.#enqueue(this.#arrivalOf(0), 0, () => {
       this.#inner = streams.dial(this.peer, this.innerHandlers, { timeoutMs: Math.max(0, deadline - clock.now()) });
       if (this.#isPaused) this.#inner.pause();
     });
@@ -414,8 +448,9 @@ class FaultStream implements ByteStream {
   }
 
   /**
-   * Reports an event to the owner now or after `unblock`, but not after the owner has aborted the stream.
-   * @returns the result of the handler, so that the real stream reports a rejection
+   * Delivers an event to the owner, or holds it back if the stream is stalled. Discards it if the stream has been
+   * aborted or has finished.
+   * @returns the handler's result, so that the inner stream can report the rejection of an async handler
    */
   report(event: () => unknown): unknown {
     if (!this.#isStalled) return this.#isLive() ? event() : undefined;
@@ -433,7 +468,8 @@ class FaultStream implements ByteStream {
       this.#cancelStallTimer = clock.wakeAt(clock.now() + stallTimeoutMs, () => this.#fail('timeout'));
       return;
     }
-    for (const event of this.#held.splice(0)) this.#guard(() => this.report(event)); // which may stall or abort it again
+    for (const event of this.#held.splice(0)) this.#guard(() => this.report(event));
+    // One of those handlers may have aborted the stream or blocked the peer again.
     if (this.#isStalled || !this.#isLive()) return;
     if (!this.#isPaused) this.#inner?.resume();
     this.#pump();
@@ -460,7 +496,7 @@ class FaultStream implements ByteStream {
   end(): void {
     if (this.#phase !== 'open') return;
     this.#phase = 'ending';
-    this.#depart(this.#arrivalOf(0), 0, () => this.#inner?.end());
+    this.#enqueue(this.#arrivalOf(0), 0, () => this.#inner?.end());
     this.#pump();
   }
 
@@ -469,10 +505,11 @@ class FaultStream implements ByteStream {
     this.#phase = 'aborted';
     this.#clear();
     this.#inner?.abort();
+    // Normally the inner stream's `onClose` calls `finish`. Without a live inner stream, we have to do it ourselves.
     if (this.#inner === undefined || this.#innerIsGone) queueMicrotask(() => this.finish('aborted'));
   }
 
-  /** Reports the end to the owner once, and releases everything. */
+  /** Releases the timers and the queue, and calls the owner's `onClose`. Further calls do nothing. */
   finish(reason: StreamEnd): void {
     if (this.#phase === 'finished') return;
     this.#phase = 'finished';
@@ -491,7 +528,10 @@ class FaultStream implements ByteStream {
     inner?.abort();
   }
 
-  /** Calls a handler where no real stream does, which would catch its error. */
+  /**
+   * Calls one of the owner's handlers, and reports its error and aborts the stream if it fails. This is needed when the
+   * call does not come from an event of the inner stream, whose own guard would catch the error.
+   */
   #guard(call: () => unknown): void {
     const fail: Report = (error) => {
       this.#parts.state.report(error);
@@ -511,7 +551,10 @@ class FaultStream implements ByteStream {
     this.#held = [];
   }
 
-  /** Without `onFree`, the owner may use the bytes again at once. */
+  /**
+   * Implements `write` and `give`. With `onFree`, the bytes are ours until we call it. Without it, the owner may reuse
+   * them as soon as this returns, so they must be copied if they have to wait.
+   */
   #send(bytes: Uint8Array, onFree?: () => void): boolean {
     if (this.#phase === 'open' && this.#queuedBytes >= queuedBytesMax) {
       this.#parts.state.drop('stream-overflow');
@@ -522,17 +565,18 @@ class FaultStream implements ByteStream {
       return false;
     }
     const at = this.#arrivalOf(bytes.length);
-    // A stream that is dialled after the network has closed never gets a real one.
+    // `#inner` may be missing even with an empty queue: a stream that is dialled after `close` never gets one.
     const isDue = this.#inner !== undefined && !this.#isStalled && at <= this.#parts.state.clock.now();
     if (isDue && this.#queue.length === 0 && !this.#isFull) {
       this.#forward(bytes, onFree);
     } else if (isDue && onFree !== undefined) {
-      // The bytes only wait for room, as on a real stream. Copies would slow a large transfer down.
-      this.#depart(at, bytes.length, () => this.#forward(bytes, onFree), onFree);
+      // The bytes are not delayed, and wait only for backpressure to end. Keep the owner's buffer as a real stream
+      // would, because copying would slow down large transfers.
+      this.#enqueue(at, bytes.length, () => this.#forward(bytes, onFree), onFree);
     } else {
       const copy = new Uint8Array(bytes); // `slice` of a Buffer would not copy
       onFree?.();
-      this.#depart(at, copy.length, () => this.#forward(copy));
+      this.#enqueue(at, copy.length, () => this.#forward(copy));
     }
     if (this.#queuedBytes >= queuedBytesHigh) this.#owesDrain = true;
     return !this.#owesDrain;
@@ -546,16 +590,21 @@ class FaultStream implements ByteStream {
       hasRoom = inner.write(bytes);
       onFree?.(); // the real stream has made a copy
     }
-    if (!hasRoom) this.#isFull = this.#owesDrain = true;
+    if (hasRoom) return;
+    this.#isFull = true;
+    this.#owesDrain = true;
   }
 
-  #depart(at: Millis, bytes: number, run: () => void, onFree?: () => void): void {
+  #enqueue(at: Millis, bytes: number, run: () => void, onFree?: () => void): void {
     this.#queue.push({ at, bytes, run, onFree });
     this.#lastAt = at;
     this.#queuedBytes += bytes;
-    if (this.#queue.length === 1) this.#arm();
+    if (this.#queue.length === 1) this.#armQueueTimer();
   }
 
+  /**
+   * Runs the queued operations that are due, and calls `onDrain` if the owner is waiting for it and no bytes are left.
+   */
   #pump(): void {
     const now = this.#parts.state.clock.now();
     for (let [head] = this.#queue; head !== undefined && head.at <= now && this.#mayDepart(); [head] = this.#queue) {
@@ -563,7 +612,7 @@ class FaultStream implements ByteStream {
       this.#queuedBytes -= head.bytes;
       head.run();
     }
-    this.#arm();
+    this.#armQueueTimer();
     if (!this.#owesDrain || this.#isFull || this.#queuedBytes > 0) return;
     this.#owesDrain = false;
     if (this.#isLive()) this.#guard(() => this.#handlers.onDrain?.());
@@ -573,14 +622,18 @@ class FaultStream implements ByteStream {
     return !this.#isStalled && !this.#isFull;
   }
 
-  #arm(): void {
+  #armQueueTimer(): void {
     const { clock } = this.#parts.state;
     const [head] = this.#queue;
     this.#cancelQueueTimer();
     if (head !== undefined && this.#mayDepart()) this.#cancelQueueTimer = clock.wakeAt(head.at, () => this.#pump());
   }
 
-  /** When these bytes reach the peer: after the delay, a retransmission for each lost segment, and all earlier ones. */
+  /**
+   * Returns when a write of this size is due: after the configured delay and any simulated retransmissions, but not
+   * before earlier operations. The first attempt fails if any of its segments is lost. Each retransmission is treated
+   * as a single segment.
+   */
   #arrivalOf(bytes: number): Millis {
     const { random, state } = this.#parts;
     const { loss } = state.settings;

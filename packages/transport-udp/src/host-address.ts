@@ -1,4 +1,9 @@
-// Chooses the address at which other hosts reach this one. Nodes, messengers and single sockets all use it.
+// Chooses the address that this host advertises to others. A socket bound to `0.0.0.0` or `[::]` listens on all of the
+// host's addresses, but peers must be told a single one. A host often has several (a LAN, a VPN, a Docker bridge), and
+// the peers may be unable to reach some of them.
+//
+// `openNetwork`, the node in @grp/host and the messenger all call `chooseHostAddress`. In this file, a "link" is the
+// name of a network interface, such as `eth0`.
 import { createSocket } from 'node:dgram';
 import { once } from 'node:events';
 import { readFile } from 'node:fs/promises';
@@ -8,23 +13,24 @@ import { networkInterfaces, type NetworkInterfaceInfo } from 'node:os';
 import { isLoopback } from '@grp/core/edge';
 import { canonicalHost, type Family } from './endpoints.ts';
 
-/** What this host knows about its networks. Tests replace it. */
+/** The queries about this host's interfaces and routes. Tests replace them. */
 export interface HostFacts {
   readonly interfaces: () => Readonly<Record<string, readonly NetworkInterfaceInfo[] | undefined>>;
-  /** The source address of packets to this IP address; undefined: there is no route. */
+  /** Returns the source address that packets to this IP address would have, or undefined if there is no route. */
   readonly sourceTo: (host: string) => Promise<string | undefined>;
-  /** The interface of the default route; undefined if unknown. */
+  /** Returns the interface of the default route, or undefined if it is unknown. */
   readonly defaultLink: (family: Family) => Promise<string | undefined>;
 }
 
 /** What is known about the hosts that must reach this one. */
 export interface HostWishes {
   readonly family: Family;
-  /** The address by which they know this host. */
+  /** The address that this host has advertised before, and by which the peers therefore know it. */
   readonly kept?: string | undefined;
   /**
-   * Their IP addresses, which may include this host. Called only if there is a choice, because it may look up names.
-   * Without it, routes do not count.
+   * Returns the peers' IP addresses, typically from a list of seeds, which may include this host itself. It may have to
+   * look up names, so it is called only if there is a choice to make. If it is omitted, routes are not consulted, not
+   * even the default route.
    */
   readonly peers?: (() => Promise<readonly string[]>) | undefined;
 }
@@ -38,7 +44,7 @@ export interface HostAddress {
   readonly cidr: string | null;
 }
 
-/** As `networkInterfaces` of Node.js. Empty: a sandbox forbids this query. */
+/** Like `networkInterfaces` of Node.js, but returns no interfaces if a sandbox forbids the query. */
 export function systemInterfaces(read = networkInterfaces): ReturnType<HostFacts['interfaces']> {
   try {
     return read();
@@ -48,12 +54,23 @@ export function systemInterfaces(read = networkInterfaces): ReturnType<HostFacts
 }
 
 const systemFacts: HostFacts = { interfaces: systemInterfaces, sourceTo, defaultLink };
-/** A name with more addresses has them in the same few networks. */
+/**
+ * The maximum number of peers whose route is checked. A name that resolves to more addresses has them in the same few
+ * networks.
+ */
 const routesMax = 8;
 
 /**
- * The address to advertise for a socket that listens on all addresses, with the reason as a clause. Undefined: this host
- * has only loopback in this family.
+ * Chooses the address to advertise for a socket that listens on all addresses. The first rule that applies wins:
+ * 1. The host's only usable address in this family.
+ * 2. The address that it has advertised before (`kept`), if it still has that address.
+ * 3. The source address of the route to a peer. Peers in one of this host's own networks are tried first.
+ * 4. An address of this host that appears among the peers, unless it belongs to a bridge (see `bridge`).
+ * 5. The address of the interface that has the default route.
+ * 6. The first address, preferably one that does not belong to a bridge.
+ *
+ * `because` names the rule, as a clause for messages to the user. Returns undefined if the host has only loopback and
+ * link-local addresses in this family.
  */
 export async function chooseHostAddress(
   { family, kept, peers }: HostWishes,
@@ -74,7 +91,8 @@ export async function chooseHostAddress(
   for (const host of [...new Set([...near, ...others])].slice(0, routesMax)) {
     const source = find(await facts.sourceTo(host));
     if (source === undefined) continue;
-    if (source !== listed && source.link === listed?.link) break; // the others know a second address of that interface
+    // The route's interface has a second address, and the seeds name that one. Prefer it, because the peers know it.
+    if (source !== listed && source.link === listed?.link) break;
     return { ...source, because: `the route to ${host} uses it` };
   }
   if (listed !== undefined) return { ...listed, because: 'it is among the seeds' };
@@ -84,10 +102,10 @@ export async function chooseHostAddress(
   return { ...first, because: 'it is the first address of this host' };
 }
 
-// A link-local address needs the name of an interface, which differs from host to host.
+// A link-local address is usable only together with an interface name, which differs from host to host.
 const linkLocal = /^(?:fe[89ab]|169\.254\.)/i;
 
-/** The addresses of this host that other hosts may reach. */
+/** Returns this host's addresses, except for loopback and link-local ones. */
 export function hostAddresses({ interfaces }: Pick<HostFacts, 'interfaces'> = systemFacts): readonly HostAddress[] {
   return Object.entries(interfaces()).flatMap(([link, addresses = []]) =>
     addresses
@@ -103,8 +121,8 @@ export function isOwnHost(host: string): boolean {
 }
 
 /**
- * Bridges of containers and virtual machines. Each host has its own, with the same addresses, so other hosts cannot
- * reach them.
+ * Matches the interface names of the bridges that containers and virtual machines use. Every host has its own bridges,
+ * with the same addresses, so other hosts cannot reach them.
  */
 const bridge = /^(?:docker|br-|podman|cni|virbr|lxcbr|lxdbr|vmnet|vboxnet|flannel|cali|veth|kube-|nerdctl)/i;
 
@@ -113,7 +131,7 @@ export function isBridge(link: string): boolean {
   return bridge.test(link);
 }
 
-/** Whether an IP address is in the network of an address of this host. */
+/** Whether `host` is in the same subnet as the given address of this host. */
 export function isInNetwork(host: string, { cidr }: HostAddress): boolean {
   const [network = '', bits = ''] = cidr?.split('/') ?? [];
   if (isIP(network) === 0) return false;
@@ -123,7 +141,10 @@ export function isInNetwork(host: string, { cidr }: HostAddress): boolean {
   return list.check(host, family);
 }
 
-/** Connecting a UDP socket asks the system for the route, and sends nothing. */
+/**
+ * Finds the source address for packets to `host`. Connecting a UDP socket makes the system choose a route without
+ * sending anything, so the port is arbitrary.
+ */
 async function sourceTo(host: string): Promise<string | undefined> {
   const socket = createSocket(isIP(host) === 6 ? 'udp6' : 'udp4');
   try {
@@ -137,16 +158,16 @@ async function sourceTo(host: string): Promise<string | undefined> {
   }
 }
 
-/** Reads the interface of the default route from the files of Linux. */
+/** Reads the interface of the default route with the lowest metric from Linux's /proc. Returns undefined elsewhere. */
 async function defaultLink(family: Family): Promise<string | undefined> {
   const text = await readFile(family === 4 ? '/proc/net/route' : '/proc/net/ipv6_route', 'utf8').catch(() => '');
   const routes = text.split('\n').map((line) => line.trim().split(/\s+/));
   if (family === 4) {
-    // Interface, destination, gateway, flags, references, use, metric, mask …
+    // The columns: interface, destination, gateway, flags, references, use, metric, mask …
     const defaults = routes.filter(([, destination, , , , , , mask]) => isZero(destination) && isZero(mask));
     return defaults.toSorted((a, b) => Number(a[6]) - Number(b[6]))[0]?.[0];
   }
-  // Destination, its length, source, its length, next hop, metric, references, use, flags, interface.
+  // The columns: destination, its length, source, its length, next hop, metric, references, use, flags, interface.
   const defaults = routes.filter(([to, bits, , , , , , , , link]) => isZero(to) && isZero(bits) && link !== 'lo');
   return defaults.toSorted((a, b) => Number.parseInt(a[5] ?? '', 16) - Number.parseInt(b[5] ?? '', 16))[0]?.[9];
 }

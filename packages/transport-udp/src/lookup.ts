@@ -1,5 +1,8 @@
-// Looks up names as the system does. Node.js runs two lookups at a time in its thread pool, which leaves two threads for
-// the disk. But it queues all others without a limit, and each takes 10 seconds or more if the name server is silent.
+// Looks up host names with the system's resolver, and limits the harm that an unresponsive name server can do.
+//
+// Node.js runs lookups in its thread pool, two at a time, which leaves two threads for the disk. It queues all further
+// lookups without a limit, and each takes 10 seconds or more if the name server does not respond. Retries would make
+// that queue grow, and even a name in /etc/hosts would wait behind them.
 import { lookup } from 'node:dns/promises';
 import { readFile } from 'node:fs/promises';
 import { isIP } from 'node:net';
@@ -10,16 +13,22 @@ interface Found {
   readonly family: number;
 }
 
-/** What a lookup asks. */
+/** The system's resolver, and the content of the hosts file. Tests replace them. */
 interface NameSources {
   readonly system: (name: string) => Promise<readonly Found[]>;
   readonly hostsFile: () => Promise<string>;
 }
 
-const atOnceMax = 2;
+/** How many lookups Node.js runs concurrently. We assume that any further lookup is queued. */
+const concurrentMax = 2;
+/** How long a queued lookup waits before we try the hosts file. */
 const queuedMs = 20;
 
-/** Callers share the running lookup of a name, so the queue has each name once. A name of the hosts file passes the queue. */
+/**
+ * Returns a lookup function that keeps the queue short. Concurrent callers share one lookup per name, so a name is in
+ * the queue at most once. If a queued lookup takes longer than `queuedMs` and the hosts file lists the name, the caller
+ * gets the file's addresses without waiting further.
+ */
 export function sharedLookup({ system, hostsFile }: NameSources): NameSources['system'] {
   const running = new Map<string, Promise<readonly Found[]>>();
   const queued = new Set<string>();
@@ -38,7 +47,7 @@ export function sharedLookup({ system, hostsFile }: NameSources): NameSources['s
   };
 
   function start(name: string): Promise<readonly Found[]> {
-    if (running.size >= atOnceMax) queued.add(name);
+    if (running.size >= concurrentMax) queued.add(name);
     const asked = system(name).finally(() => {
       running.delete(name);
       queued.delete(name);
@@ -55,7 +64,9 @@ function listedIn(hostsFile: string, name: string): readonly Found[] {
   });
 }
 
-/** All addresses of a name, in the order of the system. One for the process, as the thread pool is. */
+/**
+ * Returns all addresses of a name, in the system's order. The whole process shares it, as it shares the thread pool.
+ */
 export const lookUp: NameSources['system'] = sharedLookup({
   system: (name) => lookup(name, { all: true, verbatim: true }),
   hostsFile: () => readFile('/etc/hosts', 'utf8'),

@@ -1,3 +1,8 @@
+// `openNetwork`, which opens the UDP socket and the TCP server that grp's protocols run on. It resolves the address to
+// bind and the address to advertise, binds both sockets to one port (bind.ts), and wraps them as a `Transport`
+// (datagrams.ts) and as `Streams` (streams.ts).
+//
+// Encryption of streams (sealed/port.ts) and fault injection (faults.ts) are separate layers that wrap the result.
 import {
   BandwidthMeter,
   formatAddress,
@@ -21,16 +26,16 @@ import { networkError, systemCode } from './errors.ts';
 
 /** Datagrams and byte streams on one address of this host. */
 export interface Network {
-  /** With `connect`, it also reports peers whose port is closed. */
+  /** Sends and receives datagrams. With the setting `connect`, it also reports peers whose port is closed. */
   readonly transport: RefusingTransport;
   readonly streams: Streams;
-  /** Counts sent, received and dropped messages, by reason. */
+  /** Counts the traffic in both directions, and the dropped messages by reason. */
   readonly meter: BandwidthMeter;
   /** The advertised address, at which peers reach this node. */
   readonly self: Address;
   /** The bound address; `0.0.0.0` or `[::]` if the sockets listen on all addresses. */
   readonly bound: Address;
-  /** Aborts all streams and closes both sockets within a second. Can be called again. */
+  /** Aborts all streams and closes both sockets within a second. It is idempotent. */
   close(): Promise<void>;
 }
 
@@ -40,7 +45,8 @@ export interface OpenedNetwork extends Network, AsyncDisposable {
 }
 
 /**
- * Opens a UDP socket and a TCP server on one port. Checks all options first. If it fails, no socket stays open.
+ * Opens a UDP socket and a TCP server on one port. It checks all options before it binds anything, and leaves no
+ * socket open if it fails.
  * @throws GrpError CONFIG_INVALID, ADDRESS_INVALID, NETWORK_CIDR_INVALID, NETWORK_HOST_UNKNOWN,
  * NETWORK_ADVERTISE_UNKNOWN, NETWORK_ADVERTISE_INVALID, NETWORK_PORT_IN_USE, NETWORK_PERMISSION,
  * NETWORK_ADDRESS_UNAVAILABLE, NETWORK_FAMILY_UNSUPPORTED, NETWORK_BIND_FAILED
@@ -54,7 +60,7 @@ export async function openNetwork(options: NetworkOptions): Promise<OpenedNetwor
   return opening(signal, () => bindNetwork(checked, bindPair));
 }
 
-/** Like `openNetwork`, but leaves the TCP port alone. The caller has checked the options. */
+/** Like `openNetwork`, but does not bind the TCP port. The caller must have checked the options. */
 export function openDatagrams({ signal, ...checked }: NetworkOptions): Promise<OpenedNetwork> {
   return opening(signal, () => bindNetwork(checked, bindDatagrams));
 }
@@ -71,7 +77,8 @@ async function bindNetwork(
   const origins = new Origins(allowList(allow));
   const wanted = await resolveBind(bind);
   const advertised = await resolveAdvertised(advertise, wanted);
-  // Other systems do not pass each datagram to the socket that is connected to its sender.
+  // Connected sockets need Linux. When several sockets share a port, other systems do not deliver each datagram to the
+  // socket that is connected to its sender.
   const isShared = settings.connect && process.platform === 'linux';
   const { udp, tcp, port } = await bindPort(wanted, isShared ? sharedPort : undefined);
 
@@ -81,6 +88,8 @@ async function bindNetwork(
   const shared = { self, family, origins, meter, logger, report, settings };
   const streams = new TcpStreams({ ...shared, server: tcp, localHost, clock });
   const connected = isShared ? { clock, local: { host, port, family } } : undefined;
+  // A tunnel on the way to a peer may silently drop long datagrams, so recommend the safe `pathBytes` to protocols.
+  // That is unnecessary on loopback, or if the user has chosen a size.
   const isPathKnown = isLoopback(host) || numbers.datagramBytesMax !== undefined;
   const pathPayloadBytes = isPathKnown ? settings.datagramBytesMax : pathBytes;
   const transport = new UdpTransport({ ...shared, socket: udp, connected, pathPayloadBytes });
@@ -108,7 +117,8 @@ export async function resolveBind(bind: string): Promise<Endpoint> {
 }
 
 /**
- * Resolves the address for peers. Returns a function that completes it with the port, once that is bound.
+ * Resolves the address to advertise to peers. This happens before the bind, when the port may still be unknown, so it
+ * returns a function that takes the bound port and returns the complete address.
  * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, NETWORK_ADVERTISE_UNKNOWN, NETWORK_ADVERTISE_INVALID
  */
 export async function resolveAdvertised(
@@ -117,7 +127,7 @@ export async function resolveAdvertised(
   facts?: HostFacts,
 ): Promise<(port: number) => Address> {
   if (advertise === undefined) {
-    const host = isWildcard(bound.host) ? await ownHost(bound, facts) : bound.host;
+    const host = isWildcard(bound.host) ? await chooseOwnHost(bound, facts) : bound.host;
     return (port) => formatAddress(host, port);
   }
   const given = isIP(advertise) === 6 ? { host: advertise, port: 0 } : parseAddress(advertise, 0);
@@ -131,9 +141,9 @@ export async function resolveAdvertised(
 
 /** The options of `resolveAddress`. */
 export interface ResolveAddressOptions {
-  /** For a host without a port. Without it, the port is required. */
+  /** The port to use if the text has none. Without this option, the text must include a port. */
   readonly defaultPort?: number | undefined;
-  /** Preferred if a name has addresses of both families (default 4). */
+  /** The IP family to prefer if a name has addresses of both (default 4). */
   readonly family?: 4 | 6 | undefined;
 }
 
@@ -164,7 +174,8 @@ async function resolveHost(host: string, preferred: Family = 4): Promise<{ host:
   throw networkError('NETWORK_HOST_UNKNOWN', { context: { host, reason: 'no addresses' } });
 }
 
-async function ownHost({ host, family }: Endpoint, facts: HostFacts | undefined): Promise<string> {
+/** Chooses which of this host's addresses to advertise for a socket that listens on all of them. */
+async function chooseOwnHost({ host, family }: Endpoint, facts: HostFacts | undefined): Promise<string> {
   const chosen = await chooseHostAddress({ family }, facts);
   if (chosen !== undefined) return chosen.host;
   const other = family === 4 ? '[::]' : '0.0.0.0';

@@ -1,3 +1,8 @@
+// `openUdp`, a UDP socket for applications, which sends and receives values instead of bytes.
+//
+// An outgoing message is encoded by the codec, encrypted if there are keys, and then passes the fault injector
+// (faults.ts) on its way to the socket (datagrams.ts). Incoming datagrams take the same steps in reverse. The fault
+// injector is always present, so that faults can be switched on at run time.
 import { isIP } from 'node:net';
 import {
   Events,
@@ -40,13 +45,19 @@ import type { NetworkOptions } from './options.ts';
 export interface OpenUdpOptions extends NetworkOptions {
   /** Converts messages to bytes and back (default: JSON). */
   readonly codec?: Codec | undefined;
-  /** Keys of 16, 24 or 32 bytes, or their base64, that encrypt every datagram. The first one encrypts, all decrypt. */
+  /**
+   * Encrypts every datagram. Each key has 16, 24 or 32 bytes, and may be given as base64. The first key encrypts, and
+   * all keys are tried for decryption.
+   */
   readonly keys?: readonly (Uint8Array | string)[] | undefined;
-  /** Network faults from the start, such as `{ loss: 0.2 }`. */
+  /** Network faults to simulate from the start, such as `{ loss: 0.2 }`. */
   readonly faults?: Partial<FaultSettings> | undefined;
 }
 
-/** A received datagram. Those that cannot be decrypted or decoded are dropped, and counted as `unopened` or `undecoded`. */
+/**
+ * A received message. A datagram that cannot be decrypted or decoded causes no event. The meter counts it as dropped,
+ * with the reason `unopened` or `undecoded`.
+ */
 export interface UdpEvent<Message = unknown> {
   readonly type: 'message';
   readonly message: Message;
@@ -58,7 +69,7 @@ export interface OpenedUdp<Message = unknown> extends Listenable<UdpEvent<Messag
   /** The address at which peers reach this socket. */
   readonly self: Address;
   /**
-   * Sends one datagram to `host:port`. It can be lost, repeated or overtaken. A host name is looked up each time.
+   * Sends one datagram to `host:port`. It can be lost, duplicated or reordered. A host name is looked up on every call.
    * @throws GrpError ADDRESS_INVALID, NETWORK_HOST_UNKNOWN, NETWORK_DATAGRAM_TOO_LONG, NETWORK_CLOSED, NETWORK_TIMEOUT,
    * and the errors of the codec
    */
@@ -101,7 +112,10 @@ export async function openUdp<Message = unknown>(options: OpenUdpOptions): Promi
   }
 }
 
-/** Authenticated with every datagram, so that those of another protocol with the same key are dropped. */
+/**
+ * The additional authenticated data of every encrypted datagram. It makes decryption fail for another protocol's
+ * datagrams, even if that protocol uses the same key.
+ */
 const purpose = utf8('grp udp 1');
 
 interface UdpParts extends NetworkOptions {
@@ -109,11 +123,16 @@ interface UdpParts extends NetworkOptions {
   readonly keyring: ReturnType<typeof keyringOf>;
 }
 
+/** Describes a slow name lookup, for the warning that a send is making no progress. */
 function stallAt(to: string): Stall {
   return { what: `A send to ${to}`, waitsFor: 'the name server', hint: 'Check it, or give an IP address.' };
 }
 
-/** Warns once. A rejection could end a server, because it responds to whichever port a datagram names. */
+/**
+ * Returns a function that warns, at most once, about a destination that the socket cannot send to: port 0, or the other
+ * IP family. `send` does not reject in this case. A server replies to whatever source port a datagram names, so a
+ * datagram from port 0 could otherwise crash it with an unhandled rejection.
+ */
 function addressWarning(self: Address, { logger }: NetworkOptions): (to: Address, port: number) => void {
   let hasWarned = false;
   return (to, port) => {
@@ -132,8 +151,9 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
   const ending = new Ending();
   const warnIfUnusable = addressWarning(self, parts);
   const stalls = new Stalls(clock, parts.logger, 'udp.stalled');
-  // Anybody can send garbage. So only the first decoding error is reported, and only for a codec of the program.
-  let reportsCodec = codec !== jsonCodec;
+  // Anybody can send garbage, so a decoding error is rarely worth reporting. Report only the first one, and only if the
+  // application has supplied its own codec, which might have a bug.
+  let shouldReportDecodeError = codec !== jsonCodec;
   transport.onReceive((from, datagram) => {
     const payload = keyring === undefined ? datagram : keyring.open(datagram, purpose);
     if (payload === undefined) return meter.drop('unopened');
@@ -141,8 +161,8 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
     try {
       message = callNow('codec.decode', () => codec.decode(payload)) as Message;
     } catch (cause) {
-      if (reportsCodec) report(callbackError('codec.decode', cause));
-      reportsCodec = false;
+      if (shouldReportDecodeError) report(callbackError('codec.decode', cause));
+      shouldReportDecodeError = false;
       return meter.drop('undecoded');
     }
     events.emit({ type: 'message', message, from });
@@ -171,7 +191,7 @@ function udpOn<Message>(network: Network & { readonly faults: Faults }, parts: U
       wait.signal?.throwIfAborted();
       const { host, port } = parseAddress(to);
       const known = canonicalHost(host);
-      // A copy if the name is looked up, because the caller may reuse its bytes meanwhile.
+      // If we have to wait for a name lookup, copy the datagram, because the caller may reuse its bytes meanwhile.
       const datagram = known === undefined ? new Uint8Array(encodeDatagram(message)) : encodeDatagram(message);
       const timedOut = (timeoutMs: number): Error => networkError('NETWORK_TIMEOUT', { context: { to, timeoutMs } });
       const lookUp = (): Promise<Address> => within(wait, { clock, timedOut }, () => resolveAddress(to, { family }));

@@ -1,3 +1,8 @@
+// Resolves seeds, the addresses through which a node first contacts its cluster. Users write them as IP addresses, host
+// names or SRV names, while transports need an IP address and a port.
+//
+// Seeds are resolved concurrently, each with its own timeout. A seed that fails is listed in the result instead of
+// causing an error, because the caller can usually join through the remaining seeds.
 import { resolveSrv } from 'node:dns/promises';
 import { isIP } from 'node:net';
 import { defineErrors, formatAddress, sleep, systemClock, tryParseAddress, type Address, type Clock } from '@grp/core';
@@ -15,7 +20,7 @@ export interface SrvRecord {
   readonly weight: number;
 }
 
-/** DNS lookups. Errors have the system's `code`, such as `ENOTFOUND`. */
+/** The DNS lookups that `resolveSeeds` uses. Their errors should have the system's `code`, such as `ENOTFOUND`. */
 export interface SeedResolver {
   /** All addresses of a host, A and AAAA. */
   readonly host: (name: string) => Promise<readonly { readonly address: string; readonly family: number }[]>;
@@ -26,16 +31,16 @@ export interface SeedResolver {
 export interface ResolveSeedsOptions {
   /** The port for seeds without one. */
   readonly defaultPort: number;
-  /** Only addresses of this family; default both. */
+  /** Returns only addresses of this IP family. Default: both families. */
   readonly family?: Family;
-  /** Timeout for each seed in ms (default 5,000). The system itself may take half a minute. */
+  /** Timeout for each seed in ms (default 5,000). The system's own timeout can be half a minute. */
   readonly timeoutMs?: number;
   /** Default: the system's resolver, which also uses the hosts file. */
   readonly resolver?: SeedResolver;
   readonly clock?: Clock;
 }
 
-/** A seed without an address, with a hint. */
+/** Why a seed has yielded no address, with a hint for the user. */
 export interface SeedFailure {
   readonly seed: string;
   readonly code: 'SEED_INVALID' | 'SEED_UNKNOWN' | 'SEED_TIMEOUT' | 'SEED_NO_ADDRESS' | 'SEED_LIMIT';
@@ -43,9 +48,9 @@ export interface SeedFailure {
   readonly hint: string;
 }
 
-/** The addresses of seeds, and the seeds without an address. */
+/** The addresses that the seeds resolved to, and the seeds that failed. */
 export interface SeedsResult {
-  /** Without repetition, in the order of the seeds; SRV records by priority, then weight. */
+  /** The addresses in the order of the seeds, without duplicates. SRV targets are ordered by priority, then weight. */
   readonly addresses: readonly Address[];
   readonly failures: readonly SeedFailure[];
 }
@@ -65,9 +70,13 @@ const timeoutMsDefault = 5_000;
 const systemResolver: SeedResolver = { host: lookUp, srv: resolveSrv };
 
 /**
- * Looks up the addresses of seeds: `10.0.0.1:7946`, `[::1]:7946`, `node.example` (every address that it has),
- * `srv:_swim._udp.example` or `_swim._udp.example` (every target and port that it names). Rejects only wrong types. `failures`
- * contains the seeds without an address. At most 256 seeds and 1,024 addresses are used.
+ * Resolves seeds to addresses. A seed has one of these forms:
+ * - `10.0.0.1:7946` or `[::1]:7946`: that address.
+ * - `node.example`: every address that the name has.
+ * - `srv:_swim._udp.example` or `_swim._udp.example`: every target of the SRV records (up to 32), with its port.
+ *
+ * A seed that yields no address is listed in `failures`. The call rejects only if an argument is invalid, such as a
+ * seed that is not a string. It uses at most 256 seeds, and returns at most 1,024 addresses.
  */
 export async function resolveSeeds(text: readonly string[], given: ResolveSeedsOptions): Promise<SeedsResult> {
   checkValue('resolveSeeds', 'seeds', text, is.listOf(is.string));
@@ -104,17 +113,20 @@ async function resolveOne(seed: string, options: ResolveSeedsOptions): Promise<F
     if (broken !== undefined) throw broken.reason;
     return failure(seed, 'SEED_NO_ADDRESS', family === undefined ? '' : ` IPv${family}`);
   };
-  const over = new AbortController();
-  const late = sleep(clock, timeoutMs, over.signal).then(() => failure(seed, 'SEED_TIMEOUT'));
+  const finished = new AbortController();
+  const timeout = sleep(clock, timeoutMs, finished.signal).then(() => failure(seed, 'SEED_TIMEOUT'));
   try {
-    return await Promise.race([ask(), late]);
+    return await Promise.race([ask(), timeout]);
   } catch (cause) {
     return failure(seed, 'SEED_UNKNOWN', systemCode(cause));
   } finally {
-    over.abort();
+    finished.abort();
   }
 }
 
+/**
+ * Returns the hosts and ports that a seed stands for, or undefined if it is malformed. The hosts may still be names.
+ */
 async function resolveTargets(
   seed: string,
   resolver: SeedResolver,
@@ -133,6 +145,7 @@ async function resolveTargets(
   const parsed = tryParseAddress(seed, defaultPort);
   if (parsed === undefined || parsed.port === 0) return undefined;
   const isNumeric = isIP(parsed.host) !== 0;
+  // A host name must contain a letter, so that a mistyped IP address such as 10.0.0.300 is not looked up as a name.
   return isNumeric || /^(?=.*[a-z])[\w.-]{1,253}$/i.test(parsed.host) ? [parsed] : undefined;
 }
 

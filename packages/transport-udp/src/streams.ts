@@ -1,3 +1,11 @@
+// Byte streams over TCP, without encryption.
+//
+// `TcpStreams` dials and accepts connections, and applies the allow-list and the limits on incoming streams.
+// `openNetwork` creates it with a listening server, and `dialStreams` without one. `SocketStream` adapts one Node.js
+// socket to the `ByteStream` interface of @grp/core. A stream's "owner" is the code that dialled or accepted it.
+//
+// The delicate part is how a stream ends. The peer must be able to tell a complete stream from one that was cut off, so
+// an abort has to reach it as a TCP reset and not as an orderly close. See `SocketStream.fail`.
 /** @ts-ignore: a browser project reads this declaration without the types of Node.js. */
 import { connect, type OnReadOpts, type Server, type Socket } from 'node:net';
 import {
@@ -31,31 +39,31 @@ import { systemCode } from './errors.ts';
 import { networkConfig, type NetworkOptions, type NetworkSettings } from './options.ts';
 
 export interface StreamsOptions {
-  /** The listening server; undefined: these streams only connect to others. */
+  /** The listening server, or undefined if there are only outgoing streams. */
   readonly server: Server | undefined;
   readonly self: Address;
-  /** Undefined: both. */
+  /** The IP family that can be dialled. If it is undefined, both families and host names can be dialled. */
   readonly family: Family | undefined;
   /**
-   * The local address of outgoing streams, so that allow-lists of peers see the bound address; undefined: the system
-   * chooses it.
+   * The source address of outgoing streams, so that a peer's allow-list sees the address that we are bound to. If it is
+   * undefined, the system chooses.
    */
   readonly localHost: string | undefined;
   readonly origins: Origins;
   readonly meter: BandwidthMeter;
   readonly clock: Clock;
   readonly logger: Logger;
-  /** Gets the errors of handlers. */
+  /** Receives the errors that handlers throw. */
   readonly report: Report;
   readonly settings: NetworkSettings;
 }
 
-/** An endpoint, or a name. */
+/** Where to connect. Unlike in an `Endpoint`, the host may be a name, in which case the family is undefined. */
 type Target = Omit<Endpoint, 'family'> & { readonly family: Family | undefined };
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
 const dialTimeoutMsDefault = 10_000;
-// `close` must take less than a second. The rest of the time is for the caller.
+// `close` promises to finish within a second. This limit leaves the caller some of that time.
 const closeWithinMs = 900;
 
 /** `Streams` over one TCP server and its incoming and outgoing sockets. */
@@ -64,7 +72,8 @@ export class TcpStreams implements Streams {
   readonly #options: StreamsOptions;
   readonly #endpoints = new Endpoints();
   readonly #open = new Set<SocketStream>();
-  readonly #incoming = new Map<string, number>(); // streams by host; no entry is 0
+  /** The number of incoming streams from each host. A host without streams has no entry. */
+  readonly #incoming = new Map<string, number>();
   #incomingCount = 0;
   #accept: Accept | undefined;
   #closing: Promise<void> | undefined;
@@ -74,7 +83,7 @@ export class TcpStreams implements Streams {
     this.#options = options;
     this.self = self;
     streamReports.set(this, options.report);
-    server?.on('connection', (socket) => this.#arrive(socket));
+    server?.on('connection', (socket) => this.#onConnection(socket));
     server?.on('error', (cause) => {
       meter.drop(`stream.${systemCode(cause)}`);
       logger.log('warn', 'network.accept-failed', { code: systemCode(cause) });
@@ -83,17 +92,19 @@ export class TcpStreams implements Streams {
 
   dial(to: Address, handlers: StreamHandlers, options: { readonly timeoutMs?: number } = {}): ByteStream {
     checkDial(to, handlers, options);
-    // Later requests use the connection, too.
+    // The connection can outlive the request that dials it and serve later requests, so it must not inherit that
+    // request's async context (docs/adr/0036-one-edge-for-all-calls.md).
     return detached(() => this.#dial(to, handlers, options));
   }
 
   #dial(to: Address, handlers: StreamHandlers, options: { readonly timeoutMs?: number }): ByteStream {
     const { report } = this.#options;
     if (this.#closing !== undefined) return deadStream(report, to, handlers, 'aborted');
-    const endpoint = this.#endpoints.find(to) ?? this.#named(to);
+    const endpoint = this.#endpoints.find(to) ?? this.#targetByName(to);
     const { family = endpoint?.family } = this.#options;
     if (endpoint === undefined || endpoint.family !== family) return deadStream(report, to, handlers, 'unreachable');
     const { readInto } = handlers;
+    // With `readInto`, Node.js reads directly into memory that the owner provides.
     const onread: OnReadOpts | undefined = readInto && {
       buffer() {
         try {
@@ -101,6 +112,7 @@ export class TcpStreams implements Streams {
         } catch (cause) {
           report(callbackError('A handler of a stream', cause));
           queueMicrotask(() => stream.abort());
+          // Node.js needs a buffer that is not empty, even though the stream is about to be aborted.
           return new Uint8Array(1);
         }
       },
@@ -144,17 +156,20 @@ export class TcpStreams implements Streams {
     return connect({ host, port, ...(family && { family }), allowHalfOpen: true, noDelay: true, onread, ...local });
   }
 
-  /** Only programs that just connect to others can use host names here. Nodes look them up before. */
-  #named(to: Address): Target | undefined {
+  /**
+   * Parses an address whose host is a name. Only `dialStreams` allows names. A node has to resolve them before it
+   * dials.
+   */
+  #targetByName(to: Address): Target | undefined {
     const parsed = this.#options.family === undefined ? tryParseAddress(to) : undefined;
     return parsed === undefined || parsed.port === 0 ? undefined : { ...parsed, family: undefined };
   }
 
-  #arrive(socket: Socket): void {
+  #onConnection(socket: Socket): void {
     const { remoteAddress: host, remotePort: port } = socket;
     const { origins, meter, report } = this.#options;
     const peer = host === undefined || port === undefined ? undefined : origins.find(host, port);
-    const refusal = this.#refusal(host, peer);
+    const refusal = this.#refusalReason(host, peer);
     if (peer === undefined || host === undefined || refusal !== undefined) {
       meter.drop(refusal ?? 'stream.gone');
       socket.on('error', () => {});
@@ -173,7 +188,8 @@ export class TcpStreams implements Streams {
     stream.attach(guardedHandlers(report, handlers, stream));
   }
 
-  #refusal(host: string | undefined, peer: Address | undefined): string | undefined {
+  /** Returns why an incoming connection must be refused, as a drop reason for the meter, or undefined to accept it. */
+  #refusalReason(host: string | undefined, peer: Address | undefined): string | undefined {
     const { settings } = this.#options;
     if (host === undefined) return 'stream.gone'; // it was reset before it was accepted
     if (peer === undefined) return 'stream.not-allowed';
@@ -212,7 +228,7 @@ export class TcpStreams implements Streams {
   }
 }
 
-/** Byte streams for a program that only connects to others. It opens no port. */
+/** Returns byte streams for a program that only connects to others. It listens on no port, and can dial host names. */
 export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'logger' | 'onError'> = {}): Streams {
   const checks = { meter: meterCheck, clock: clockCheck, logger: openChecks.logger, onError: openChecks.onError };
   const checked = checkOptions('dialStreams', options, checks);
@@ -225,7 +241,10 @@ export function dialStreams(options: Pick<NetworkOptions, 'meter' | 'clock' | 'l
   return new TcpStreams({ ...nobody, self, meter, clock, logger, report, settings: networkConfig.defaults });
 }
 
-/** A stream that could not be opened. The reason is reported after the current call. */
+/**
+ * Returns a stream that failed before it had a socket. Its `onClose` is called asynchronously, after `dial` has
+ * returned.
+ */
 function deadStream(report: Report, peer: Address, handlers: StreamHandlers, reason: StreamEnd): ByteStream {
   const nothing = (): void => {};
   queueMicrotask(() => guardedHandlers(report, handlers, { abort: nothing }).onClose?.(reason));
@@ -240,14 +259,18 @@ const endByErrorCode: Readonly<Record<string, StreamEnd>> = {
   ETIMEDOUT: 'timeout',
 };
 
-/** A `ByteStream` over one TCP socket. `onClose` is called after the socket has closed, never during a call. */
+/**
+ * A `ByteStream` over one TCP socket. `onClose` is called from the socket's 'close' event, so never synchronously from
+ * one of these methods.
+ */
 class SocketStream implements ByteStream {
   readonly peer: Address;
   readonly bufferBytesMax: number;
   readonly #socket: Socket;
   readonly #meter: BandwidthMeter;
   #handlers: StreamHandlers = {};
-  #reason: StreamEnd | undefined; // the first cause wins
+  /** Why the stream has ended. The first cause wins. Once it is set, the owner gets no more events except `onClose`. */
+  #reason: StreamEnd | undefined;
   #writable = true;
 
   constructor(socket: Socket, peer: Address, { meter, settings }: Pick<StreamsOptions, 'meter' | 'settings'>) {
@@ -256,36 +279,39 @@ class SocketStream implements ByteStream {
     this.#meter = meter;
     this.bufferBytesMax = settings.streamBufferBytesMax;
     socket.setNoDelay(true);
-    // A peer that disappears is noticed after about 40 s: 30 s of silence, then ten probes, one per second.
+    // TCP keepalive detects a vanished peer after about 40 s: 30 s of silence, then ten probes, one per second.
     socket.setKeepAlive(true, 30_000);
-    socket.on('error', (cause) => (this.#reason ??= endByErrorCode[systemCode(cause)] ?? 'unreachable'));
-    socket.on('close', () => this.#closed());
+    socket.on('error', (cause) => {
+      this.#reason ??= endByErrorCode[systemCode(cause)] ?? 'unreachable';
+    });
+    socket.on('close', () => this.#onSocketClosed());
   }
 
-  /** Sets the handlers of the owner. */
+  /** Starts to deliver the socket's events to the owner's handlers. */
   attach(handlers: StreamHandlers): void {
     this.#handlers = handlers;
     const socket = this.#socket;
-    if (socket.connecting) socket.once('connect', () => this.#alive() && handlers.onOpen?.());
+    if (socket.connecting) socket.once('connect', () => this.#isAlive() && handlers.onOpen?.());
     socket.on('data', (chunk) => this.arrived(new Uint8Array(chunk.buffer, chunk.byteOffset, chunk.length)));
-    socket.on('end', () => this.#alive() && !this.#wasReset() && handlers.onEnd?.());
-    socket.on('drain', () => this.#alive() && handlers.onDrain?.());
+    socket.on('end', () => this.#isAlive() && !this.#probeForReset() && handlers.onEnd?.());
+    socket.on('drain', () => this.#isAlive() && handlers.onDrain?.());
   }
 
+  /** Counts received bytes and passes them to the owner. */
   arrived(bytes: Uint8Array): void {
     this.#meter.stream('in', bytes.length);
-    if (this.#alive()) this.#handlers.onData?.(bytes);
+    if (this.#isAlive()) this.#handlers.onData?.(bytes);
   }
 
   write(given: Uint8Array): boolean {
     const bytes = writtenBytes(given);
-    if (!this.#takes(bytes)) return false;
+    if (!this.#admitWrite(bytes)) return false;
     return this.#socket.write(Buffer.from(bytes)); // a copy: the caller may reuse its buffer
   }
 
   give(given: Uint8Array, onFree: () => void): boolean {
     const bytes = writtenBytes(given);
-    if (this.#takes(bytes)) return this.#socket.write(bytes, () => onFree());
+    if (this.#admitWrite(bytes)) return this.#socket.write(bytes, () => onFree());
     queueMicrotask(onFree);
     return false;
   }
@@ -308,35 +334,47 @@ class SocketStream implements ByteStream {
     this.fail('aborted');
   }
 
-  /** Like `abort`, with another reason. */
+  /** Aborts the stream, and gives `reason` to `onClose`. */
   fail(reason: StreamEnd): void {
     this.#reason ??= reason;
     this.#writable = false;
     const socket = this.#socket;
     if (socket.destroyed) return;
 
-    // `destroy` looks like an orderly end to the peer, so it may never drop bytes of a connection. But a socket that has
-    // written everything and is ending cannot be reset; Node.js would use the CPU without end when the process exits.
+    // The peer sees `destroy` as an orderly end, so using it on a connection with unsent bytes would make a truncated
+    // stream look complete. We therefore send a reset, with two exceptions:
+    // - A socket that is still connecting cannot be reset yet.
+    // - A socket that has written everything and is shutting down must not be reset, because Node.js would then spin
+    //   forever when the process exits. No bytes are lost in this case, so `destroy` is safe.
     const hasUnsent = socket.writableLength > 0;
+    const isShuttingDown = socket.writableEnded && !socket.writableFinished && !hasUnsent;
     if (socket.connecting && hasUnsent && socket.localPort !== undefined) this.#resetIfConnected();
-    else if (socket.connecting || (socket.writableEnded && !socket.writableFinished && !hasUnsent)) socket.destroy();
+    else if (socket.connecting || isShuttingDown) socket.destroy();
     else socket.resetAndDestroy();
   }
 
-  /** The kernel may have connected already. Node.js learns that in the next turn, and only then can it reset. */
+  /**
+   * Aborts a connecting socket that has unsent bytes. The kernel may already have completed the connection, in which
+   * case the peer would see `destroy` as an empty but complete stream. Node.js learns of the connection only in the
+   * next turn of the event loop, so wait that long. Reset the socket if it connects, and destroy it otherwise.
+   */
   #resetIfConnected(): void {
     const socket = this.#socket;
     socket.prependOnceListener('connect', () => socket.destroyed || socket.resetAndDestroy());
     setImmediate(() => setImmediate(() => socket.destroy()));
   }
 
-  /** Resolves when the socket has closed and the owner was informed. */
+  /** Resolves when the socket has closed and `onClose` has been called. */
   async gone(): Promise<void> {
     if (!this.#socket.closed) await new Promise<void>((resolve) => this.#socket.once('close', () => resolve()));
   }
 
-  #takes(bytes: Uint8Array): boolean {
-    if (!this.#writable || !this.#alive()) return false;
+  /**
+   * Returns whether the bytes may be written, and if so, counts them in the meter. Aborts the stream if its owner has
+   * ignored backpressure until the buffer reached its limit.
+   */
+  #admitWrite(bytes: Uint8Array): boolean {
+    if (!this.#writable || !this.#isAlive()) return false;
     if (this.#socket.writableLength >= this.bufferBytesMax) {
       this.#meter.drop('stream.write-overflow');
       this.abort();
@@ -346,17 +384,21 @@ class SocketStream implements ByteStream {
     return true;
   }
 
-  /** Node.js 20 reports a reset that arrives together with data as an end. An empty write shows the difference. */
-  #wasReset(): boolean {
+  /**
+   * Returns whether an 'end' event was really a reset. Node.js 20 reports a reset that arrives together with data as a
+   * normal end. An empty write reveals the reset, but is possible only if our side is still open and has no unsent
+   * bytes. See "A broken stream on Node.js 20" in PROTOCOL.md.
+   */
+  #probeForReset(): boolean {
     if (this.#writable && this.#socket.writableLength === 0) this.#socket.write('');
     return systemCode(this.#socket.errored) === 'ECONNRESET';
   }
 
-  #alive(): boolean {
+  #isAlive(): boolean {
     return this.#reason === undefined;
   }
 
-  #closed(): void {
+  #onSocketClosed(): void {
     const orderly = this.#socket.readableEnded && this.#socket.writableFinished;
     this.#reason ??= orderly ? 'ended' : 'reset';
     this.#writable = false;

@@ -1,6 +1,9 @@
 import type { Address, Cancel } from '@grp/core';
 
-/** Which handshakes the encrypted streams of a process have used, in both directions. */
+/**
+ * How many encrypted streams, incoming and outgoing, have used each handshake. The "old" handshake is the one that
+ * releases without TLS use.
+ */
 export interface HandshakeReport {
   /** Streams that were opened with TLS. */
   readonly tls: number;
@@ -8,15 +11,15 @@ export interface HandshakeReport {
   readonly old: number;
   /** Streams with the old handshake that are open now. */
   readonly oldOpen: number;
-  /** Streams that were refused only because their dialer does not know TLS. */
+  /** Streams that were refused only because the peer does not support TLS. */
   readonly oldRefused: number;
   /** The peer of the latest stream that used the old handshake or was refused for it. */
   readonly lastOldPeer: Address | undefined;
 }
 
 /**
- * Counts the handshakes of `sealStreams`. Several ports can share one meter. The old handshake can be switched off when
- * `oldOpen` is 0 and `old` no longer rises.
+ * Counts the handshakes of `sealStreams`. Several ports can share one meter. It is safe to switch the old handshake off
+ * (`oldHandshake: 'refuse'`) when `oldOpen` is 0 and `old` no longer rises.
  */
 export class HandshakeMeter {
   #tls = 0;
@@ -25,7 +28,7 @@ export class HandshakeMeter {
   #oldRefused = 0;
   #lastOldPeer: Address | undefined;
 
-  /** Counts a stream. Call the result when it has closed. */
+  /** Counts a stream whose handshake has succeeded. Returns a function to call when the stream closes. */
   opened(kind: 'tls' | 'old', peer: Address): Cancel {
     if (kind === 'tls') {
       this.#tls++;

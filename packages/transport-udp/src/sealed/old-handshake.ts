@@ -1,6 +1,17 @@
-// The old handshake (version 1) and its records. It exists only for nodes and client programs of releases that do not
-// know TLS, and the option `oldHandshake: 'refuse'` switches it off. It has no forward secrecy: the keys of a stream
-// follow from the cluster key and from salts that everybody on the network can see. Do not use it for anything new.
+// The old handshake (version 1) and its record format. It exists only to interoperate with nodes and clients of
+// releases that do not support TLS, and `oldHandshake: 'refuse'` switches it off. It has no forward secrecy: a stream's
+// keys are derived from the cluster key and from salts that anybody on the network can see. Do not use it for anything
+// new.
+//
+// The dialer (the side that connects) and the acceptor each send a "hello", and then encrypted records:
+//
+//   dialer -> acceptor   mark, dialer's salt, HMAC(key, dialer's salt)
+//   acceptor -> dialer   mark, acceptor's salt, HMAC(key, both salts)
+//   both directions      AES-256-GCM records, with one key per direction, derived from the key and both salts
+//
+// The mark identifies the handshake's version (see session.ts), and the HMAC is the "proof" that the sender has the
+// cluster key. To "seal" is to encrypt and authenticate, and to "open" is to verify and decrypt. PROTOCOL.md has the
+// exact format.
 import {
   createCipheriv,
   createDecipheriv,
@@ -15,10 +26,10 @@ import {
 import { freeMemory, type ByteStream } from '@grp/core';
 import { markOf, noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
 
-/** Each side encrypts with its own key, so that bytes cannot be sent back to their sender. */
+/** Each side encrypts with its own key, so that an attacker cannot reflect records back to their sender. */
 type Side = 'dialer' | 'acceptor';
 
-/** The keys of one side of a stream. */
+/** The keys of one side of a stream: `seals` encrypts what it sends, and `opens` decrypts what it receives. */
 interface StreamKeys {
   readonly seals: Uint8Array;
   readonly opens: Uint8Array;
@@ -33,12 +44,16 @@ const keyBytes = 32;
 /** The first bytes of each side: the mark, a salt, and the proof that it has a key. */
 const helloBytes = oldMark.length + saltBytes + proofBytes;
 /**
- * A dialer that knows TLS begins its salt with these bytes. They mean nothing to an old acceptor, but one that knows TLS
- * refuses the stream, as in RFC 7507. The proof covers the salt. So nobody can make two new programs use this handshake.
+ * Protects against downgrade attacks, as in RFC 7507. A dialer that supports TLS begins its salt with these bytes. An
+ * old acceptor sees them as random, but an acceptor that also supports TLS refuses the stream. The proof covers the
+ * salt, so an attacker cannot remove them, and cannot force two new programs to use this handshake.
  */
 const knowsTls = Buffer.from('TLS3');
 
-/** Starts the session of an outgoing connection, after the peer has closed one with TLS without a response. */
+/**
+ * Starts the session of an outgoing connection. This is the fallback after the peer has closed a TLS connection without
+ * responding.
+ */
 export function dialOld(connection: ByteStream, events: SessionEvents, key: Uint8Array): Session {
   const salt = Buffer.concat([knowsTls, randomBytes(saltBytes - knowsTls.length)]);
   connection.write(helloOf(key, 'dialer', salt));
@@ -47,7 +62,10 @@ export function dialOld(connection: ByteStream, events: SessionEvents, key: Uint
   );
 }
 
-/** Starts the session of an incoming connection, whose mark was read. */
+/**
+ * Starts the session of an incoming connection, whose mark has already been read. If `isAllowed` is false, it still
+ * checks the hello before it refuses, so that an old member of the cluster can be told from a stranger without a key.
+ */
 export function acceptOld(
   connection: ByteStream,
   events: SessionEvents,
@@ -66,12 +84,16 @@ export function acceptOld(
   });
 }
 
-/** Collects the peer's hello, of which `start` has already arrived, and then sends and receives records. */
+/**
+ * Collects the peer's hello, and then sends and receives records.
+ * @param start the part of the hello that has already been read
+ * @param checkHello gets the complete hello, and returns the stream's keys or the reason to refuse it
+ */
 function oldSession(
   connection: ByteStream,
   events: SessionEvents,
   start: Uint8Array,
-  judge: (hello: Uint8Array) => StreamKeys | Refusal,
+  checkHello: (hello: Uint8Array) => StreamKeys | Refusal,
 ): Session {
   let hello = start;
   let sealing: Sequence | undefined;
@@ -79,7 +101,7 @@ function oldSession(
   const takeHello = (bytes: Uint8Array): void => {
     hello = Buffer.concat([hello, bytes]);
     if (hello.length < helloBytes) return;
-    const keys = judge(hello);
+    const keys = checkHello(hello);
     if (typeof keys === 'string') return events.failed(keys);
     sealing = sequenceOf(keys.seals);
     opening = new OpeningRecords(keys.opens);
@@ -93,7 +115,7 @@ function oldSession(
       if (opening === undefined) return;
       const contents = opening.open(bytes.subarray(wanted));
       if (contents === undefined) return events.failed('altered');
-      freeMemory(bytes); // the decrypted bytes are a copy
+      freeMemory(bytes); // safe, because the decrypted bytes are a copy
       for (const content of contents) events.data(content);
     },
     onEnd: () => (opening?.isBetweenRecords === true ? events.ended() : events.failed(undefined)),
@@ -104,26 +126,26 @@ function oldSession(
   };
 }
 
-/** Creates the hello of one side. `asked` is the salt of the other side, if it is a response. */
-export function helloOf(key: Uint8Array, side: Side, salt: Uint8Array, asked: Uint8Array = noBytes): Buffer {
-  return Buffer.concat([oldMark, salt, proofOf(key, side, asked, salt)]);
+/** Creates the hello of one side. For the acceptor, `challenge` is the dialer's salt. For the dialer, it is empty. */
+export function helloOf(key: Uint8Array, side: Side, salt: Uint8Array, challenge: Uint8Array = noBytes): Buffer {
+  return Buffer.concat([oldMark, salt, proofOf(key, side, challenge, salt)]);
 }
 
 function saltOf(hello: Uint8Array): Uint8Array {
   return hello.subarray(oldMark.length, oldMark.length + saltBytes);
 }
 
-/** The acceptor's proof contains the dialer's salt, so that a recorded response cannot be replayed. */
-function proofOf(key: Uint8Array, side: Side, asked: Uint8Array, salt: Uint8Array): Buffer {
-  return createHmac('sha256', key).update(`grp stream 1 ${side}`).update(asked).update(salt).digest();
+/** The acceptor's proof covers the dialer's salt, so that a recorded response cannot be replayed. */
+function proofOf(key: Uint8Array, side: Side, challenge: Uint8Array, salt: Uint8Array): Buffer {
+  return createHmac('sha256', key).update(`grp stream 1 ${side}`).update(challenge).update(salt).digest();
 }
 
-/** Whether these bytes are a hello whose sender has the key. */
-export function proves(hello: Uint8Array, key: Uint8Array, side: Side, asked: Uint8Array): boolean {
-  return timingSafeEqual(hello, helloOf(key, side, saltOf(hello), asked));
+/** Whether `hello` is a valid hello from `side`, which proves that its sender has the key. */
+export function proves(hello: Uint8Array, key: Uint8Array, side: Side, challenge: Uint8Array): boolean {
+  return timingSafeEqual(hello, helloOf(key, side, saltOf(hello), challenge));
 }
 
-/** Calculates the keys of one side of a stream. `salts` starts with the dialer's one. */
+/** Derives the keys of one side of a stream. `salts` holds the dialer's salt and then the acceptor's. */
 export function keysOf(key: Uint8Array, side: Side, salts: readonly Uint8Array[]): StreamKeys {
   const salt = Buffer.concat(salts);
   const keyOf = (from: Side): Uint8Array =>
@@ -131,17 +153,23 @@ export function keysOf(key: Uint8Array, side: Side, salts: readonly Uint8Array[]
   return { seals: keyOf(side), opens: keyOf(side === 'dialer' ? 'acceptor' : 'dialer') };
 }
 
-// A record is its length (four bytes, little-endian, protected by the tag), the ciphertext, and a tag of 16 bytes.
+// A record consists of a head, the ciphertext and a 16-byte authentication tag. The head is the length of the
+// ciphertext (four bytes, little-endian), and the tag covers it too.
 const headBytes = 4;
 const tagBytes = 16;
 const nonceBytes = 12;
-/** Longest record. It stays in memory until its tag is checked. */
+/** The maximum length of a record's content. The receiver has to buffer all of it until it has verified the tag. */
 const recordBytesMax = 262_144;
-/** Shorter pieces are copied, which is cheaper than another call. */
+/**
+ * Up to this size, a record is copied into a single buffer, which is cheaper than writing its three parts separately.
+ */
 const smallBytesMax = 16_384;
 const cipher = 'aes-256-gcm';
 
-/** One key and a counting nonce, so that records cannot be repeated, removed or reordered. */
+/**
+ * The cipher state of one direction. A record's number is its nonce, so a record that was replayed or reordered, or
+ * that follows a removed one, fails to decrypt.
+ */
 interface Sequence {
   readonly key: KeyObject;
   count: number;
@@ -158,8 +186,8 @@ function nextNonce(sequence: Sequence): Buffer {
 }
 
 /**
- * Encrypts the next bytes of a stream. False: the stream accepts no more for now. `onFree` is called when all bytes were
- * sent.
+ * Encrypts the bytes as one or more records, and writes them to the connection. Returns false to signal backpressure.
+ * Calls `onFree` when the connection is done with the last record.
  */
 export function sendSealed(to: ByteStream, sequence: Sequence, bytes: Uint8Array, onFree: () => void): boolean {
   if (bytes.length === 0) {
@@ -167,14 +195,14 @@ export function sendSealed(to: ByteStream, sequence: Sequence, bytes: Uint8Array
     return true;
   }
   if (bytes.length <= smallBytesMax) return giveTo(to, Buffer.concat(seal(sequence, bytes)), onFree);
-  let before = noBytes; // the tag of each record is sent together with the next head
+  let previousTag = noBytes; // each tag is sent with the next record's head, which saves a write
   for (let at = 0; at < bytes.length; at += recordBytesMax) {
     const [head, body, tag] = seal(sequence, bytes.subarray(at, at + recordBytesMax));
-    giveTo(to, Buffer.concat([before, head]));
+    giveTo(to, Buffer.concat([previousTag, head]));
     giveTo(to, body);
-    before = tag;
+    previousTag = tag;
   }
-  return giveTo(to, before, onFree);
+  return giveTo(to, previousTag, onFree);
 }
 
 function seal(sequence: Sequence, content: Uint8Array): [head: Buffer, body: Buffer, tag: Buffer] {
@@ -183,11 +211,11 @@ function seal(sequence: Sequence, content: Uint8Array): [head: Buffer, body: Buf
   head.writeUInt32LE(content.length);
   sealer.setAAD(head);
   const body = sealer.update(content);
-  sealer.final(); // GCM holds nothing back
+  sealer.final(); // GCM buffers nothing, so this only computes the tag
   return [head, body, sealer.getAuthTag()];
 }
 
-/** Sends bytes that nobody changes afterwards, without a copy if the connection can. */
+/** Writes bytes that will not be changed afterwards. Avoids a copy if the connection supports `give`. */
 function giveTo(connection: ByteStream, bytes: Uint8Array, onFree: () => void = () => {}): boolean {
   if (connection.give !== undefined) return connection.give(bytes, onFree);
   const hasRoom = connection.write(bytes);
@@ -195,14 +223,20 @@ function giveTo(connection: ByteStream, bytes: Uint8Array, onFree: () => void = 
   return hasRoom;
 }
 
-/** Decrypts the incoming bytes of one stream, in pieces of any size. */
+/**
+ * Decrypts the incoming records of one stream, which may arrive in chunks of any size. It reads each record's head,
+ * ciphertext and tag in turn, and releases the plaintext only after it has verified the tag.
+ */
 export class OpeningRecords {
   readonly #sequence: Sequence;
-  /** The received part of a head or tag. */
+  /** Collects the fixed-size part that is being read: a head or a tag. */
   readonly #fixed = Buffer.alloc(tagBytes);
   #fixedFilled = 0;
+  /** The current record's decipher. It is undefined until the record's head is complete. */
   #opener: DecipherGCM | undefined;
+  /** How many bytes of the current ciphertext are still to come. */
   #left = 0;
+  /** The current record's plaintext so far, which is not yet verified. */
   #opened: Uint8Array[] = [];
 
   constructor(key: Uint8Array) {
@@ -213,7 +247,7 @@ export class OpeningRecords {
     return this.#opener === undefined && this.#fixedFilled === 0;
   }
 
-  /** Returns the content of complete records; undefined: the bytes are invalid. */
+  /** Returns the plaintext of the records that this chunk completes, or undefined if a record is invalid. */
   open(chunk: Uint8Array): Uint8Array[] | undefined {
     const whole: Uint8Array[] = [];
     for (let rest = chunk; rest.length > 0;) {
@@ -231,12 +265,13 @@ export class OpeningRecords {
       rest = rest.subarray(part.length);
       if (this.#fixedFilled < wanted) break;
       this.#fixedFilled = 0;
-      if (this.#opener === undefined ? !this.#begin() : !this.#finish(this.#opener, whole)) return undefined;
+      const isValid = this.#opener === undefined ? this.#beginRecord() : this.#finishRecord(this.#opener, whole);
+      if (!isValid) return undefined;
     }
     return whole;
   }
 
-  #begin(): boolean {
+  #beginRecord(): boolean {
     const head = Buffer.from(this.#fixed.subarray(0, headBytes));
     this.#left = head.readUInt32LE();
     if (this.#left > recordBytesMax) return false;
@@ -245,7 +280,7 @@ export class OpeningRecords {
     return true;
   }
 
-  #finish(opener: DecipherGCM, whole: Uint8Array[]): boolean {
+  #finishRecord(opener: DecipherGCM, whole: Uint8Array[]): boolean {
     this.#opener = undefined;
     const opened = this.#opened;
     this.#opened = [];

@@ -1,3 +1,13 @@
+// `sealStreams`, which wraps any `Streams` so that its streams are encrypted and authenticated ("sealed") with the keys
+// of a keyring. See PROTOCOL.md and docs/adr/0011-keys-for-each-stream.md.
+//
+// This file holds what all streams of one port share: the listeners, the choice of handshake, and the logging.
+// stream.ts runs a single stream, and tls.ts and old-handshake.ts implement the two handshakes.
+//
+// The side that connects (the dialer) first sends a five-byte "mark" that names its handshake. It always tries TLS
+// first, and falls back to the old handshake if the peer closes the connection without responding. An incoming stream
+// is "unproven" until its handshake shows that the dialer has a key, and only then does the application see it. Anybody
+// can open unproven streams, so their number and their lifetime are limited.
 import type { SecureContext } from 'node:tls';
 import {
   systemClock,
@@ -38,22 +48,25 @@ export interface SealStreamsOptions {
   readonly streams: Streams;
   readonly keyring: Keyring;
   /**
-   * Whether streams from and to programs that do not know TLS are possible (default `accept`). They have no forward
-   * secrecy. Two programs that know TLS always use it.
+   * Whether to allow streams from and to older releases that do not support TLS (default `accept`). Such streams have
+   * no forward secrecy. Two programs that support TLS always use it.
    */
   readonly oldHandshake?: 'accept' | 'refuse' | undefined;
   /** Counts the streams by their handshake. */
   readonly meter?: HandshakeMeter | undefined;
-  /** Called for each stream whose peer has no common key (`no-key`), or whose bytes were changed (`altered`). */
+  /**
+   * Called for each stream that fails because the peer has none of our keys (`no-key`), or because its bytes were
+   * changed in transit (`altered`).
+   */
   readonly onRefused?: (peer: Address, why: 'no-key' | 'altered') => void;
-  /** Default: the system's. */
+  /** Default: the system clock. */
   readonly clock?: Clock;
   /**
-   * Receives `network.unsealed` for refused streams and `network.old-handshake` for streams without TLS, each at most
-   * once a minute and with their number (default: silent).
+   * Receives the event `network.unsealed` for refused streams, and `network.old-handshake` for streams without TLS.
+   * Each is logged at most once a minute, with the number of occurrences. By default, nothing is logged.
    */
   readonly logger?: Logger;
-  /** Gets the errors of handlers and listeners. Default: a process warning. */
+  /** Receives the errors that handlers and listeners throw. By default, they become process warnings. */
   readonly onError?: ((error: GrpError) => void) | undefined;
 }
 
@@ -72,29 +85,35 @@ const sealChecks: OptionChecks<SealStreamsOptions> = {
 /** Encrypted streams, and the unencrypted ones on the same port. */
 export interface SealedStreams extends Streams {
   /**
-   * Unencrypted streams on the same port, for peers of a version without encryption. A program that accepts them must
-   * decide which peers to trust. Without a listener here, they are refused.
+   * Unencrypted streams on the same port, for peers that run a release without encryption. They are not authenticated,
+   * so a program that accepts them must decide for itself which peers to trust. They are refused unless a listener is
+   * registered here.
    */
   readonly plain: Streams;
 }
 
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
-/** Incoming streams in their handshake at the same time. If there are more, the oldest is closed. */
+/** How many incoming streams may be in their handshake at the same time. One more closes the oldest. */
 const unprovenMax = 256;
-/** Time for the handshake of an incoming stream. */
+/** An incoming stream is aborted if its handshake takes longer than this. */
 const handshakeMs = 3_000;
 const dialMsDefault = 10_000;
-/** An event is logged at once, and then at most once in this time. */
+/** After an event has been logged, further events of its kind are only counted for this long. */
 const quietMs = 60_000;
 
 /**
- * Encrypts byte streams. Each stream is a connection of TLS 1.3, in which a key of the keyring is the pre-shared
- * key. A fresh key exchange gives it its own keys, so that a key that is stolen later does not decrypt
- * it (forward secrecy). Records cannot be repeated, reordered or sent to others. The dialer uses the primary key, and the
- * acceptor the same key as the dialer, so keys can be changed without interruption. A removed key opens no new stream.
- * A stream is reported only after its dialer has proved that it has a key. Unencrypted streams are refused.
- * @throws GrpError NETWORK_HANDSHAKE_INVALID if `oldHandshake` has another value; NETWORK_TLS_UNSUPPORTED
+ * Encrypts byte streams. Each stream is a TLS 1.3 connection whose pre-shared key comes from the keyring. A fresh key
+ * exchange gives every stream its own keys, so a key that is stolen later cannot decrypt it (forward secrecy). Records
+ * cannot be replayed, reordered or redirected to another stream.
+ *
+ * The side that connects uses its primary key, and the other side accepts any key in its keyring, so keys can be
+ * rotated without interruption. A removed key cannot open new streams, but existing streams stay open.
+ *
+ * `onAccept` reports a stream only after the peer has proved that it has a key. Unencrypted streams are refused, unless
+ * you listen for them on `plain`.
+ * @throws GrpError NETWORK_HANDSHAKE_INVALID if `oldHandshake` is neither `accept` nor `refuse`;
+ * NETWORK_TLS_UNSUPPORTED on Bun and Deno
  */
 export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   const options = checkOptions('sealStreams', wanted, sealChecks);
@@ -106,12 +125,12 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   const report = reporterOf({ onError: options.onError, logger }, 'network.listener-failed');
   const { self } = streams;
   const listeners: { sealed?: Accept | undefined; plain?: Accept | undefined } = {};
-  const unproven = new Set<SealedStream>(); // sorted by arrival
+  const unproven = new Set<SealedStream>(); // oldest first
   let cancelInner: Cancel | undefined;
-  const { accepting, ...starts } = handshakes(keyring, oldHandshake === 'accept');
+  const { accepting, ...starts } = createHandshakes(keyring, oldHandshake === 'accept');
   const port: SealingPort = {
     clock,
-    ...reports({ ...options, logger }, clock, report),
+    ...createReporting({ ...options, logger }, clock, report),
     closed: (stream) => unproven.delete(stream),
     proven(stream) {
       unproven.delete(stream);
@@ -127,6 +146,7 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
     unproven.add(stream);
     return stream.accept(inner, accepting, () => listeners.plain?.(inner));
   };
+  // The sealed and the plain listener share one listener on the inner streams, which is registered while either is set.
   const listen = (kind: keyof typeof listeners, accept: Accept): Cancel => {
     checkValue('onAccept', 'the listener', accept, is.function);
     listeners[kind] = accept;
@@ -164,8 +184,11 @@ export function sealStreams(wanted: SealStreamsOptions): SealedStreams {
   return sealed;
 }
 
-/** Chooses between TLS and the old handshake. Each stream gets the keys that the ring has at its start. */
-function handshakes(
+/**
+ * Returns the functions that start a session with TLS or with the old handshake. They read the keyring for each
+ * connection, so a change of keys applies to all later connections.
+ */
+function createHandshakes(
   keyring: Keyring,
   allowsOld: boolean,
 ): Pick<Dialling, 'start' | 'startOld'> & { accepting: Accepting } {
@@ -187,8 +210,10 @@ function handshakes(
   };
 }
 
-/** Counts opened and refused streams, and logs some of them. */
-function reports(
+/**
+ * Returns the callbacks that report opened and refused streams to the meter, the log and the application's `onRefused`.
+ */
+function createReporting(
   options: SealStreamsOptions & { readonly logger: Logger },
   clock: Clock,
   report: Report,
@@ -210,7 +235,10 @@ function reports(
   };
 }
 
-/** Passes on one call in `quietMs`, with the number of calls since the last one that it passed on. */
+/**
+ * Wraps `log` so that it is called at most once per `quietMs`. It adds the field `count`, which is the number of calls
+ * since the previous log line.
+ */
 function rateLimited(clock: Clock, log: (fields: LogFields) => void): (fields: LogFields) => void {
   let count = 0;
   let loggedAt: Millis = -Infinity;

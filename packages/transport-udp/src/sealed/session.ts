@@ -1,9 +1,11 @@
+// The interface between an encrypted stream (stream.ts) and its encryption, which is either TLS (tls.ts) or the old
+// handshake (old-handshake.ts). The "dialer" is the side that connects, and the "acceptor" is the other side.
 /**
  * Why this side refuses a stream:
- * - `no-key`: the peer has no common key.
- * - `altered`: somebody has changed bytes of the stream.
- * - `old-handshake`: the peer has a key but does not know TLS, and this side requires it.
- * - `downgrade`: the peer knows TLS, but its first connection was cut, so it tries the old handshake.
+ * - `no-key`: the peer has none of our keys.
+ * - `altered`: bytes of the stream were changed in transit.
+ * - `old-handshake`: the peer has a key but does not support TLS, and this side requires it.
+ * - `downgrade`: the peer supports TLS, but has fallen back to the old handshake because its first connection was cut.
  */
 export type Refusal = 'no-key' | 'altered' | 'old-handshake' | 'downgrade';
 
@@ -12,32 +14,35 @@ export interface Session {
   readonly kind: 'tls' | 'old';
   /** Encrypted bytes have arrived on the connection. */
   onData(bytes: Uint8Array): void;
-  /** The connection brings no more bytes. */
+  /** The peer has ended its side of the connection. */
   onEnd(): void;
-  /** The connection accepts bytes again. */
+  /** The connection can take more bytes after backpressure. */
   onDrain(): void;
-  /** Encrypts and sends, as `ByteStream.give`. Only after `opened`. */
+  /** Encrypts and sends bytes, with the contract of `ByteStream.give`. Call it only after the `opened` event. */
   give(bytes: Uint8Array, onFree: () => void): boolean;
-  /** Ends this side. Only after `opened`. */
+  /** Ends this side of the stream. Call it only after the `opened` event. */
   end(): void;
-  /** Releases what the session holds, when its connection has closed. */
+  /** Releases the session's resources after its connection has closed. */
   close(): void;
 }
 
-/** What a session reports. */
+/** The events that a session reports to its stream. */
 export interface SessionEvents {
   /** The handshake has succeeded. */
   opened(): void;
-  /** Decrypted bytes. */
+  /** Bytes have been decrypted and verified. */
   data(bytes: Uint8Array): void;
   /** The peer has ended its side. */
   ended(): void;
+  /** The session can take more bytes after `give` has returned false. */
   drained(): void;
-  /** Undefined: the peer has refused this side, or the connection was cut. */
+  /**
+   * The session has failed. `why` is undefined if we did not refuse the peer: it refused us, or the connection was cut.
+   */
   failed(why: Refusal | undefined): void;
 }
 
-/** The dialer's first bytes: `GRPS`, and one byte for the version of the handshake. */
+/** Returns the "mark" with which a dialer begins a connection: `GRPS`, and one byte for the handshake's version. */
 export function markOf(version: number): Buffer {
   return Buffer.from([...Buffer.from('GRPS'), version]);
 }

@@ -1,3 +1,17 @@
+// One encrypted byte stream. It sits between its "owner", the code that dialled or accepted it, and the "inner"
+// connection, which carries the encrypted bytes. A `Session` (session.ts) does the cryptography, and this class makes
+// the result behave like any other `ByteStream`. Both `sealStreams` (port.ts) and the tracker's `tlsStreams` use it.
+//
+// A stream goes through these stages:
+// 1. Handshake. An outgoing stream starts its session immediately. An incoming stream first reads the "mark", the
+//    leading bytes that say which handshake the peer uses. The owner's writes are buffered meanwhile.
+// 2. Open (`#isOpen`). Writes go straight to the session. Decrypted bytes go to the owner, or are held back while the
+//    owner has paused the stream.
+// 3. Closing (`#reason` is set). Nothing more is delivered. Once the inner connection has closed, `#finish` calls the
+//    owner's `onClose`.
+//
+// A release without TLS closes a TLS connection without sending a byte. When that happens, an outgoing stream dials a
+// second connection with the old handshake, if that is allowed. The owner does not notice the retry.
 import type { Address, ByteStream, Cancel, Clock, Millis, StreamEnd, StreamHandlers } from '@grp/core';
 import { writtenBytes } from '../edge.ts';
 import { noBytes, type Refusal, type Session, type SessionEvents } from './session.ts';
@@ -6,10 +20,11 @@ import { tlsMark } from './tls.ts';
 /** What the streams of one port share. */
 export interface SealingPort {
   readonly clock: Clock;
-  /** A handshake has succeeded. The result is called when the stream has closed. */
+  /** Called when a handshake has succeeded. Returns a function that the stream calls when it closes. */
   opened?(kind: Session['kind'], peer: Address): Cancel;
-  /** The dialer of an incoming stream has passed the handshake. */
+  /** Called when an incoming stream has passed the handshake, so that the port can hand it to the application. */
   proven(stream: SealedStream): void;
+  /** Called when a stream has closed, or has turned out to be unencrypted and was handed over to other handlers. */
   closed(stream: SealedStream): void;
   refused?(peer: Address, why: Refusal): void;
 }
@@ -19,45 +34,52 @@ type StartSession = (connection: ByteStream, events: SessionEvents) => Session;
 /** How an outgoing stream gets its connections. */
 export interface Dialling {
   readonly connect: (handlers: StreamHandlers) => ByteStream;
-  /** For each connection, with its handshake: a host may accept the connection and send nothing. */
+  /**
+   * The time limit for each connection attempt. It includes the handshake, because a host may accept the connection and
+   * then send nothing.
+   */
   readonly timeoutMs: Millis;
   readonly start: StartSession;
-  /** For a second connection, if the peer closes the first one without a response. */
+  /**
+   * Starts the old handshake on a second connection, if the peer closes the first without responding. If it is
+   * undefined, there is no second attempt.
+   */
   readonly startOld?: StartSession | undefined;
 }
 
 /** How an incoming stream gets its session. */
 export interface Accepting {
-  /** For the handshake. */
+  /** The time limit for the handshake. */
   readonly timeoutMs: Millis;
   readonly markBytes: number;
-  /** Undefined: no handshake has this mark. */
+  /** Starts the session that the mark asks for. Returns undefined if the mark is unknown. */
   readonly start: (connection: ByteStream, events: SessionEvents, mark: Uint8Array) => Session | undefined;
 }
 
+/** A write that is buffered until the handshake completes. */
 interface Waiting {
   readonly bytes: Uint8Array;
   readonly onFree: () => void;
 }
 
-/** Bytes that can wait for the end of the handshake. A writer that continues at this limit loses the stream. */
+/** If the owner ignores backpressure during the handshake, the stream is aborted when this many bytes are buffered. */
 const waitingBytesMax = 16_777_216;
-/** From this size on, `write` returns false, as that of a socket does. */
+/**
+ * During the handshake, `write` returns false once this many bytes are buffered. This matches a socket's high-water
+ * mark.
+ */
 const waitingBytesHigh = 65_536;
 const nothing = (): void => {};
 
-/**
- * One encrypted stream, of `sealStreams` or of the tracker's `tlsStreams`. It buffers writes during the handshake, and
- * received bytes while it is paused.
- */
+/** An encrypted `ByteStream`. After creating it, call either `dial` or `accept`. */
 export class SealedStream implements ByteStream {
   readonly peer: Address;
   readonly #port: SealingPort;
   readonly #innerHandlers: StreamHandlers = {
-    onData: (bytes) => this.#take(bytes),
-    onEnd: () => this.#takeEnd(),
+    onData: (bytes) => this.#receive(bytes),
+    onEnd: () => this.#receiveEnd(),
     onDrain: () => this.#session?.onDrain(),
-    onClose: (end) => this.#closed(end),
+    onClose: (end) => this.#onInnerClosed(end),
   };
   readonly #sessionEvents: SessionEvents = {
     opened: () => this.#open(),
@@ -66,32 +88,42 @@ export class SealedStream implements ByteStream {
     drained: () => this.#reason ?? this.#handlers.onDrain?.(),
     failed: (why) => this.#refuse(why),
   };
-  /** The connection below. Undefined: it has closed. */
+  /** The connection that carries the encrypted bytes. It is undefined once that has closed. */
   #inner: ByteStream | undefined;
   #handlers: StreamHandlers = {};
 
-  /** Undefined: this side is the acceptor. */
+  /** Set only for an outgoing stream. */
   #dialling: Dialling | undefined;
   #accepting: Accepting | undefined;
-  /** The mark: the first bytes of an incoming stream, which show the handshake that it uses. */
+  /** The part of an incoming stream's mark that has arrived so far. */
   #mark = noBytes;
   #session: Session | undefined;
-  /** The peer has not responded to TLS so far. If it closes the connection now, it may only know the old handshake. */
+  /**
+   * True while a fallback is possible and the peer has not responded to TLS. If the peer closes the connection now, it
+   * may support only the old handshake.
+   */
   #mayBeOld = false;
   #cancelTimeout: Cancel = nothing;
-  #uncount: Cancel = nothing;
+  /** The function that `SealingPort.opened` has returned. */
+  #reportClosed: Cancel = nothing;
 
   #isOpen = false;
   #waiting: Waiting[] = [];
+  /** The bytes that were written during the handshake. `#open` still needs the total after it has flushed them. */
   #waitingBytes = 0;
-  /** What has arrived while the owner had paused the stream. */
+  /** Decrypted bytes, and perhaps the end, that arrived while the owner had paused the stream. */
   #held: (Uint8Array | 'end')[] = [];
-  /** The last bytes have completed no record. */
+  /**
+   * Set before a chunk goes to the session, and cleared if that yields any plaintext. If it stays set, the chunk was
+   * only part of a record, and `onPartialRecord` tells the owner that the peer is still sending.
+   */
   #isInRecord = false;
   #isPaused = false;
+  /** The owner has called `end`. */
   #isEnding = false;
-  /** The owner knows that the peer has ended its side. */
+  /** The peer has ended its side, and the owner's `onEnd` has been called. */
   #hasEnded = false;
+  /** Why the stream is closing. The first cause wins. */
   #reason: StreamEnd | undefined;
 
   constructor(port: SealingPort, peer: Address) {
@@ -115,8 +147,9 @@ export class SealedStream implements ByteStream {
   }
 
   /**
-   * Starts an incoming stream, and returns its handlers. If its first byte shows that it is not encrypted, the handlers
-   * that `plain` returns get it.
+   * Starts an incoming stream, and returns the handlers for the inner connection. If the first byte is not that of a
+   * mark, the connection is unencrypted. If `plain` then returns handlers, they take the connection over, and this
+   * stream is discarded.
    */
   accept(inner: ByteStream, accepting: Accepting, plain?: () => StreamHandlers | undefined): StreamHandlers {
     this.#inner = inner;
@@ -161,7 +194,8 @@ export class SealedStream implements ByteStream {
 
   pause(): void {
     this.#isPaused = true;
-    if (this.#isOpen) this.#inner?.pause(); // the handshake must be read
+    // During the handshake we must keep reading. `#open` applies the pause afterwards.
+    if (this.#isOpen) this.#inner?.pause();
   }
 
   resume(): void {
@@ -191,41 +225,42 @@ export class SealedStream implements ByteStream {
     this.#cancelTimeout = clock.wakeAt(clock.now() + timeoutMs, () => this.fail(reason));
   }
 
-  #take(chunk: Uint8Array): void {
+  #receive(chunk: Uint8Array): void {
     if (this.#reason !== undefined || chunk.length === 0) return;
     this.#mayBeOld = false;
-    if (this.#session === undefined) return this.#takeMark(chunk);
+    if (this.#session === undefined) return this.#receiveMark(chunk);
 
-    const { length } = chunk; // the session may free it
+    const { length } = chunk; // read it now, because the session may free the chunk
     this.#isInRecord = this.#isOpen;
     this.#session.onData(chunk);
     if (this.#isInRecord && this.#reason === undefined) this.#handlers.onPartialRecord?.(length);
   }
 
-  /** Reads the mark of an incoming stream, and starts that session. */
-  #takeMark(chunk: Uint8Array): void {
+  /** Collects an incoming stream's mark. Once it is complete, starts the session and gives it the rest of the chunk. */
+  #receiveMark(chunk: Uint8Array): void {
     const { markBytes, start } = this.#accepting as Accepting;
     const wanted = markBytes - this.#mark.length;
     this.#mark = Buffer.concat([this.#mark, chunk.subarray(0, wanted)]);
     if (this.#mark.length < markBytes) return;
     this.#session = start(this.#inner as ByteStream, this.#sessionEvents, this.#mark);
     if (this.#session === undefined) return this.#refuse('no-key');
-    this.#take(chunk.subarray(wanted));
+    this.#receive(chunk.subarray(wanted));
   }
 
-  #takeEnd(): void {
+  #receiveEnd(): void {
     if (this.#reason !== undefined) return;
-    if (this.#mayBeOld) this.#inner?.abort(); // and `#closed` dials again
+    if (this.#mayBeOld) this.#inner?.abort(); // `#onInnerClosed` then dials again
     else if (this.#session === undefined) this.fail('reset');
     else this.#session.onEnd();
   }
 
+  /** Completes the handshake: flushes the buffered writes, and announces the stream to its owner or to the port. */
   #open(): void {
     const session = this.#session;
     if (this.#reason !== undefined || session === undefined) return;
     this.#cancelTimeout();
     this.#isOpen = true;
-    this.#uncount = this.#port.opened?.(session.kind, this.peer) ?? nothing;
+    this.#reportClosed = this.#port.opened?.(session.kind, this.peer) ?? nothing;
     if (this.#isPaused) this.#inner?.pause();
 
     let hasRoom = true;
@@ -234,11 +269,12 @@ export class SealedStream implements ByteStream {
 
     if (this.#dialling === undefined) this.#port.proven(this);
     else this.#handlers.onOpen?.();
-    // Without room, the session reports the drain itself.
+    // If we signalled backpressure during the handshake, the owner is waiting for `onDrain`. If the flush has filled
+    // the session's buffer, the session reports the drain later. Otherwise we have to report it now.
     if (hasRoom && this.#waitingBytes >= waitingBytesHigh) this.#sessionEvents.drained();
   }
 
-  /** Passes decrypted bytes or their end to the owner, now or when it resumes. */
+  /** Passes decrypted bytes, or the end of the stream, to the owner. Holds them back while the stream is paused. */
   #deliver(next: Uint8Array | 'end'): void {
     this.#isInRecord = false;
     if (this.#reason !== undefined) return;
@@ -246,6 +282,7 @@ export class SealedStream implements ByteStream {
     if (next !== 'end') return this.#handlers.onData?.(next);
     this.#hasEnded = true;
     this.#handlers.onEnd?.();
+    // If the connection has already closed, `#onInnerClosed` has left it to us to close the stream.
     if (this.#inner === undefined) this.fail('ended');
   }
 
@@ -254,7 +291,7 @@ export class SealedStream implements ByteStream {
     this.fail('reset');
   }
 
-  /** Like `abort`, with another reason. */
+  /** Closes the stream, aborting the connection if it is still open, and gives `reason` to `onClose`. */
   fail(reason: StreamEnd): void {
     if (this.#reason !== undefined) return;
     this.#reason = reason;
@@ -262,19 +299,21 @@ export class SealedStream implements ByteStream {
     else this.#inner.abort();
   }
 
-  #closed(end: StreamEnd): void {
+  #onInnerClosed(end: StreamEnd): void {
     this.#inner = undefined;
     const hasNoFailure = this.#reason === undefined;
     if (hasNoFailure && this.#mayBeOld && (end === 'reset' || end === 'aborted')) return this.#dialAgain();
-    // The owner still gets the last bytes and their end.
+    // The connection has closed normally, but the owner has not yet seen the last bytes and the end, for example
+    // because it has paused the stream. `#deliver` closes the stream after it has delivered them.
     if (hasNoFailure && end === 'ended' && !this.#hasEnded) return;
-    this.#finish((this.#reason ??= end));
+    this.#reason ??= end;
+    this.#finish(this.#reason);
   }
 
   #finish(reason: StreamEnd): void {
     this.#cancelTimeout();
     this.#session?.close();
-    this.#uncount();
+    this.#reportClosed();
     this.#port.closed(this);
     this.#held = [];
     for (const { onFree } of this.#waiting.splice(0)) onFree();
@@ -282,7 +321,10 @@ export class SealedStream implements ByteStream {
     this.#handlers = {};
   }
 
-  /** Every stream tries TLS first, so that a peer gets it as soon as it is upgraded. */
+  /**
+   * Retries with the old handshake on a new connection. We don't remember which peers are old. Every stream tries TLS
+   * first, so that a peer gets TLS as soon as it has been upgraded.
+   */
   #dialAgain(): void {
     this.#mayBeOld = false;
     this.#cancelTimeout();

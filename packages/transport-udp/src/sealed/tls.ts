@@ -1,5 +1,14 @@
-// TLS 1.3 over any `ByteStream`, and its handshake with a pre-shared key and a fresh key exchange (`psk_dhe_ke`, RFC 8446
-// section 4.2.9).
+// TLS 1.3 over any `ByteStream`. See PROTOCOL.md and docs/adr/0011-keys-for-each-stream.md.
+//
+// `dialTls` and `acceptTls` run the handshake of `sealStreams`. It uses no certificates. Instead, both sides prove that
+// they have a pre-shared key derived from the cluster key, and a fresh key exchange provides forward secrecy
+// (`psk_dhe_ke`, RFC 8446 section 4.2.9).
+//
+// `TlsSession` connects `node:tls` to the connection, through a Node.js stream called the "wire":
+//
+//   SealedStream <-- plaintext --> TLSSocket <-- ciphertext --> wire <--> connection
+//
+// It does not depend on how the peer is authenticated, so the tracker also uses it, with certificates.
 import { constants, hkdfSync } from 'node:crypto';
 import { Duplex } from 'node:stream';
 import { connect, createSecureContext, TLSSocket, type SecureContext, type TlsOptions } from 'node:tls';
@@ -10,11 +19,11 @@ export const tlsMark = markOf(2);
 
 /** What differs between TLS with a pre-shared key and with certificates. */
 export interface TlsSessionOptions {
-  /** Sent together with the first message. */
+  /** Bytes to send ahead of the first TLS message, which tell the peer which handshake follows. */
   readonly mark?: Uint8Array;
-  /** The bytes that a peer may send in a handshake. */
+  /** The session fails if the peer sends more than this many bytes without completing the handshake. */
   readonly handshakeBytesMax: number;
-  /** Bytes that can wait for their encryption. A writer that ignores backpressure is disconnected at this limit. */
+  /** If a writer ignores backpressure, the connection is aborted when this many bytes are waiting to be encrypted. */
   readonly unsentBytesMax: number;
 }
 
@@ -23,7 +32,7 @@ const limits: TlsSessionOptions = { handshakeBytesMax: 16_384, unsentBytesMax: 6
 const keyBytes = 32;
 const identityBytes = 16;
 
-/** The name of this runtime if its `node:tls` has no pre-shared keys. */
+/** Returns the runtime's name if it is Bun or Deno, whose `node:tls` does not support pre-shared keys. */
 export function runtimeWithoutTls(): string | undefined {
   return ['Bun', 'Deno'].find((name) => name.toLowerCase() in process.versions);
 }
@@ -33,10 +42,10 @@ export function tlsContext(): SecureContext {
   return createSecureContext({
     minVersion: 'TLSv1.3',
     maxVersion: 'TLSv1.3',
-    // Node.js ties pre-shared keys to SHA-256.
+    // Node.js supports pre-shared keys only with cipher suites that use SHA-256.
     ciphers: 'TLS_AES_128_GCM_SHA256',
     ecdhCurve: 'X25519',
-    // Only a key of the cluster admits a peer: no certificate, and no ticket of an earlier session.
+    // Only a cluster key may admit a peer, so trust no certificate authority and turn off session tickets.
     ca: [],
     secureOptions: constants.SSL_OP_NO_TICKET,
   });
@@ -60,7 +69,10 @@ export function dialTls(
   return session;
 }
 
-/** Starts the session of an incoming connection, whose mark was read. It uses the same key as the dialer. */
+/**
+ * Starts the session of an incoming connection, whose mark has already been read. The dialer names the key that it
+ * uses, which may be any of `keys`.
+ */
 export function acceptTls(
   connection: ByteStream,
   events: SessionEvents,
@@ -78,40 +90,51 @@ export function acceptTls(
   return session;
 }
 
-/** TLS treats a pre-shared key like a resumed session. Otherwise the peer has shown a certificate and not the key. */
+/**
+ * Opens the session only if the handshake has used the pre-shared key, which TLS reports as a resumed session. Any
+ * other completed handshake was based on a certificate, and does not prove that the peer has the key.
+ */
 function requireKey(session: TlsSession, socket: TLSSocket): void {
   if (socket.isSessionReused()) session.open();
   else session.fail('no-key');
 }
 
-/** The cluster key also encrypts datagrams, so TLS gets a key of its own. */
+/** Derives a separate key for TLS, because the cluster key itself is already used to encrypt datagrams. */
 function preSharedKeyOf(key: Uint8Array): Buffer {
   return Buffer.from(hkdfSync('sha256', key, noBytes, 'grp stream 2 key', keyBytes));
 }
 
-/** The name of a key, which is sent without encryption. */
+/** Derives the name by which the dialer tells the acceptor which key it uses. The name is sent unencrypted. */
 function identityOf(key: Uint8Array): string {
   return Buffer.from(hkdfSync('sha256', key, noBytes, 'grp stream 2 identity', identityBytes)).toString('hex');
 }
 
 /**
- * Runs `node:tls` over a connection. Its owner makes the handshake on `wire`, and calls `use`, and then `open` or `fail`.
- * Decrypted bytes always flow: the stream pauses the connection instead.
+ * Runs `node:tls` over a connection. The caller creates a TLS socket on `wire` and passes it to `use`. When the
+ * handshake completes, the caller checks the peer and calls `open` or `fail`.
+ *
+ * The TLS socket is never paused. `SealedStream` applies backpressure by pausing the connection instead.
  */
 export class TlsSession implements Session {
   readonly kind = 'tls';
   readonly #connection: ByteStream;
   readonly #events: SessionEvents;
-  /** The connection, as `node:tls` needs it. */
+  /** The connection as a Node.js stream, which is what `node:tls` needs. */
   readonly wire: Duplex;
   readonly #unsentBytesMax: number;
   #socket: TLSSocket | undefined;
   #phase: 'handshake' | 'open' | 'closed' = 'handshake';
+  /** The mark that has yet to be sent. It is empty after the first write. */
   #mark: Uint8Array;
   #handshakeBytesLeft: number;
-  /** Lets TLS write again, when the connection has room. */
+  /**
+   * The callback of the wire's current write, held back while the connection is full. Calling it lets TLS write again.
+   */
   #onRoom: (() => void) | undefined;
-  /** The `onFree` of each unfinished write. A TLS socket that is destroyed does not call them all. */
+  /**
+   * The `onFree` callbacks of the unfinished writes, oldest first. We track them ourselves because a destroyed TLS
+   * socket does not call all its write callbacks.
+   */
   readonly #unfreed: (() => void)[] = [];
 
   constructor(connection: ByteStream, events: SessionEvents, options: TlsSessionOptions) {
@@ -127,11 +150,14 @@ export class TlsSession implements Session {
           chunks.map(({ chunk }) => chunk as Buffer),
           written,
         ),
-      final: (done) => (connection.end(), done()),
+      final: (done) => {
+        connection.end();
+        done();
+      },
     });
   }
 
-  /** Takes the socket that runs on `wire`. */
+  /** Adopts the TLS socket that runs on `wire`, and turns its events into session events. */
   use(socket: TLSSocket): void {
     const events = this.#events;
     const onError = ({ code = '' }: NodeJS.ErrnoException): void => {
@@ -147,7 +173,7 @@ export class TlsSession implements Session {
       .on('end', () => (this.#phase === 'open' ? events.ended() : this.fail(undefined)))
       .on('drain', () => this.#phase === 'open' && events.drained())
       .on('error', onError)
-      .on('_tlsError', onError); // without a `tls.Server`, an acceptor reports an invalid record only in this way
+      .on('_tlsError', onError); // a server socket without a `tls.Server` reports an invalid record only here
   }
 
   onData(bytes: Uint8Array): void {
@@ -159,12 +185,17 @@ export class TlsSession implements Session {
       rest = bytes.subarray(allowed.length);
     }
     if (rest.length === 0) return;
+    // The push above may have completed the handshake. If it has not, the peer has exceeded `handshakeBytesMax`.
     if (this.#phase !== 'open') return this.fail('no-key');
     this.wire.push(rest);
-    if (this.wire.readableLength === 0) freeMemory(bytes); // TLS has made a copy
+    if (this.wire.readableLength === 0) freeMemory(bytes); // TLS has consumed the bytes and has its own copy
   }
 
-  /** The end is not passed to `node:tls`, which would report it even without the peer's `close_notify`. */
+  /**
+   * The peer has ended the connection. We don't pass this on to `node:tls`, which would report a normal end even
+   * without the peer's `close_notify`, so that an attacker could truncate the stream unnoticed. Instead, we give TLS
+   * one turn of the event loop to process what it has received, and fail unless that included `close_notify`.
+   */
   onEnd(): void {
     setImmediate(() => this.#socket?.readableEnded === true || this.fail(undefined));
   }
@@ -184,8 +215,9 @@ export class TlsSession implements Session {
   }
 
   /**
-   * Waits for a turn, because `node:tls` discards the records that it has not decrypted yet when it ends. There are such
-   * records while it calls a handler. Example: a line arrives together with the handshake, and the acceptor ends at once.
+   * Ends this side in the next turn of the event loop. When `node:tls` ends, it discards the records that it has not
+   * decrypted yet, and it can hold such records while it is calling a handler. For example, data arrives together with
+   * the last handshake message, and the acceptor ends the stream as soon as it opens.
    */
   end(): void {
     setImmediate(() => {
@@ -202,11 +234,12 @@ export class TlsSession implements Session {
 
   readonly #onWritten = (): void => this.#unfreed.shift()?.();
 
+  /** Writes the output of TLS to the connection, and calls `written` when the connection can take more. */
   #send(chunks: readonly Uint8Array[], written: () => void): void {
     const pieces = this.#mark.length > 0 ? [Buffer.concat([this.#mark, ...chunks])] : chunks;
     this.#mark = noBytes;
     let hasRoom = true;
-    // Only `give` says when a connection has finished with the memory.
+    // Prefer `give`, which tells us when the connection is done with the bytes, so that we can free them early.
     for (const bytes of pieces) {
       hasRoom = this.#connection.give?.(bytes, () => freeMemory(bytes)) ?? this.#connection.write(bytes);
     }
@@ -214,7 +247,7 @@ export class TlsSession implements Session {
     else this.#onRoom = written;
   }
 
-  /** The handshake has succeeded, and the peer is trusted. */
+  /** Call this when the handshake has succeeded and the peer is trusted. */
   open(): void {
     if (this.#phase !== 'handshake') return;
     this.#phase = 'open';
