@@ -16,7 +16,8 @@ export interface HostPort {
 }
 
 /**
- * Splits `host:port` or `[v6]:port`. With a default port, the host alone is enough. A port alone is not.
+ * Splits `host:port` or `[v6]:port` into host and port. If `defaultPort` is given, the text may be just a host. A port
+ * without a host is invalid.
  * @throws GrpError ADDRESS_INVALID
  */
 export function parseAddress(text: string, defaultPort?: number): HostPort {
@@ -26,7 +27,7 @@ export function parseAddress(text: string, defaultPort?: number): HostPort {
   throw invalidAddress(text, defaultPort || 7_946);
 }
 
-/** The error for a text that is no address. Its hint has examples with this port. */
+/** Creates the error for a text that is not a valid address. The examples in its hint use `port`. */
 export function invalidAddress(text: string, port: number): GrpError {
   return new GrpError({
     code: 'ADDRESS_INVALID',
@@ -47,18 +48,19 @@ export function tryParseAddress(text: string, defaultPort?: number): HostPort | 
   return isBarePort(text) ? undefined : { host, port };
 }
 
-/** The longest name in DNS, with its final dot. */
+/** The maximum length of a DNS name, including its final dot. */
 const hostLengthMax = 254;
 
-/** Whether a text is a host without a port, so that a client adds its default ports. */
+/** Whether the text is a host without a port. Clients add their default ports to such a host. */
 export function isBareHost(text: string): boolean {
   const hasPort = tryParseAddress(text) !== undefined;
   return !hasPort && text.length <= hostLengthMax && tryParseAddress(text, 0) !== undefined;
 }
 
 /**
- * As a host, 7976 would be the IP address 0.0.31.40. Other numbers stay hosts: `0` is all addresses, and the name of a
- * container may have only digits.
+ * Whether the text is just a port number. It must not be accepted as a host, because "7976" would resolve to the IP
+ * address 0.0.31.40. Numbers outside the range of ports are valid hosts: `0` means all addresses, and a container's
+ * name may consist only of digits.
  */
 function isBarePort(text: string): boolean {
   return /^[1-9]\d{0,4}$/.test(text) && Number(text) <= 65_535;
@@ -67,7 +69,10 @@ function isBarePort(text: string): boolean {
 const loopback4 = /^127(?:\.(?:25[0-5]|2[0-4]\d|1\d\d|[1-9]?\d)){3}$/;
 const loopback6 = /^(?:(?:0{1,4}:){7}|(?:(?:0{1,4}:){1,6}|:):(?:0{1,4}:){0,6})0{0,3}1$/;
 
-/** True for `localhost`, 127.0.0.0/8 and `::1`, also with its zeros written out. The host has no brackets and no port. */
+/**
+ * Whether the host is `localhost`, an address in 127.0.0.0/8, or `::1` (even with its zeros written out). Pass the host
+ * without brackets or a port.
+ */
 export function isLoopback(host: string): boolean {
   return loopback4.test(host) || loopback6.test(host) || host.toLowerCase() === 'localhost';
 }

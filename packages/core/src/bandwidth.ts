@@ -1,3 +1,8 @@
+// Traffic statistics for one node. The transport and the protocol on top of it call a `BandwidthMeter` for each
+// datagram, stream chunk and message, and `report` returns the totals by peer and by message type.
+//
+// The number of counters is limited, so that traffic from many different addresses cannot exhaust memory. Once a table
+// is full, new keys share a single counter named `other`.
 import { checkValue, is } from './edge/checks.ts';
 import type { Address, Clock } from './ports.ts';
 
@@ -17,20 +22,21 @@ export interface BandwidthReport {
   readonly since: number;
   /** Datagrams, with their IP and UDP headers (28 bytes on IPv4, 48 on IPv6), as a packet capture counts them. */
   readonly total: Traffic;
-  /** The same by peer address, those with the most traffic first. Addresses above the limit are counted as `other`. */
+  /** Datagrams by peer address, the busiest peer first. Peers beyond the first 1,024 are combined as `other`. */
   readonly peers: readonly (Traffic & { readonly address: string })[];
   /** Encoded messages by type, without headers and encryption, in datagrams and streams. */
   readonly messages: readonly (Traffic & { readonly type: string })[];
-  /** Bytes on streams, without TCP/IP headers; `packets` count chunks. */
+  /** Bytes on streams, without TCP/IP headers. Here, `packetsIn` and `packetsOut` count chunks. */
   readonly streams: Traffic;
   /** Dropped messages by reason. */
   readonly dropped: Readonly<Record<string, number>>;
 }
 
 const peersMax = 1_024;
+/** The maximum number of message types, and of reasons for dropped messages, that get their own counter. */
 const kindsMax = 256;
 
-/** Counts received and sent bytes and packets by peer and message type. Its memory is limited. */
+/** Counts received and sent bytes and packets by peer and message type, in a bounded amount of memory. */
 export class BandwidthMeter {
   readonly #clock: Pick<Clock, 'wallMs'>;
   #since: number;
@@ -46,22 +52,24 @@ export class BandwidthMeter {
     this.#since = clock.wallMs();
   }
 
-  /** One datagram of `payloadBytes`, to or from `peer`. */
+  /** Counts one datagram to or from `peer`. The size of the IP and UDP headers is added to `payloadBytes`. */
   datagram(direction: 'in' | 'out', peer: Address, payloadBytes: number): void {
     const bytes = payloadBytes + (peer.startsWith('[') ? 48 : 28);
     add(this.#total, direction, bytes);
-    add(slot(this.#peers, peer, peersMax), direction, bytes);
+    add(counterFor(this.#peers, peer, peersMax), direction, bytes);
   }
 
+  /** Counts one chunk that was read from a stream or written to it. */
   stream(direction: 'in' | 'out', bytes: number): void {
     add(this.#streams, direction, bytes);
   }
 
-  /** One encoded message of a type. */
+  /** Counts one encoded message under its type. */
   message(direction: 'in' | 'out', type: string, bytes: number): void {
-    add(slot(this.#messages, type, kindsMax), direction, bytes);
+    add(counterFor(this.#messages, type, kindsMax), direction, bytes);
   }
 
+  /** Counts messages that were dropped for this reason. */
   drop(reason: string, count = 1): void {
     const key = this.#dropped.size < kindsMax || this.#dropped.has(reason) ? reason : 'other';
     this.#dropped.set(key, (this.#dropped.get(key) ?? 0) + count);
@@ -106,7 +114,8 @@ function add(counter: Counter, direction: 'in' | 'out', bytes: number): void {
   }
 }
 
-function slot(map: Map<string, Counter>, key: string, limit: number): Counter {
+/** Returns the counter for `key`, creating it if necessary. If the map is full, a new key gets the counter `other`. */
+function counterFor(map: Map<string, Counter>, key: string, limit: number): Counter {
   const known = map.get(key);
   if (known !== undefined) return known;
   const kept = map.size < limit ? key : 'other';

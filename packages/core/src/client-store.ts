@@ -1,6 +1,17 @@
-// Keeps the store of a client up to date: it probes the client's addresses, and warns when they lead to another store.
+// Keeps track of which store (which Raft group) a client is talking to, and notices when that store has been replaced,
+// for example by a restore from a backup. The clients of kv, dfs, raft and chat each have one `ClientStore`.
 //
-// A probe only reads the name of a store. `StoreIdentity` decides what follows from the names.
+// A client has "given" addresses, which the program passed to it, and "learnt" addresses, which servers advertised. The
+// given addresses define the store. The rules for that are in `StoreIdentity` (store-identity.ts), which does no I/O.
+// This file adds the warnings and the probes. A probe asks servers for the name of their store, and changes nothing on
+// them. The client's own traffic starts the probes:
+// - After a learnt address has turned out to belong to another store, the client probes all addresses, to see whether
+//   its own store still exists.
+// - While the client has no final store id, as in a group that is still being founded, it probes all addresses with
+//   exponential backoff.
+// - Otherwise, it probes the given addresses at most every 30 s, and warns if they lead to another store.
+//
+// See docs/adr/0037-a-client-knows-its-store.md.
 import { detached } from './edge/context.ts';
 import { warnThrough } from './edge/stalls.ts';
 import { defineErrors, type GrpError } from './errors.ts';
@@ -9,10 +20,14 @@ import type { AnyLogger } from './logger.ts';
 import type { Clock, Millis } from './ports.ts';
 import { isExpectedStore, StoreIdentity, type KnownStore, type StoreName } from './store-identity.ts';
 
-/** The pause between probes while a learnt address has another store. Without a final id, it doubles up to `rarelyMs`. */
+/** The minimum pause between probes while a learnt address belongs to another store. */
 const soonMs: Millis = 250;
+/** The minimum pause between routine probes. */
 const rarelyMs: Millis = 30_000;
-/** A client whose given addresses have two stores can change between them with each request. */
+/**
+ * The same warning is given at most once in this interval. If the given addresses lead to two different stores, the
+ * client can switch between them on every request, and would otherwise flood the log.
+ */
 const sameWarningMs: Millis = 60_000;
 const warningsMax = 16;
 
@@ -20,26 +35,39 @@ const warningsMax = 16;
 export interface ClientStorePorts {
   readonly clock: Clock;
   readonly logger: AnyLogger | undefined;
-  /** Of the log events, such as `kv`. */
+  /** The prefix of the log events, such as `kv`. */
   readonly prefix: string;
-  /** The given and the learnt addresses, the one in use first. */
+  /** Returns all given and learnt addresses, starting with the address in use. */
   readonly servers: () => readonly string[];
-  /** Asks a server for its store, without demanding one. `signal` aborts when the result is no longer needed. */
+  /**
+   * Asks a server for the name of its store, without requiring it to match the client's. `signal` aborts when the
+   * result is no longer needed.
+   */
   readonly nameAt: (server: string, signal: AbortSignal) => Promise<StoreName | undefined>;
-  /** The store was replaced by that of this server. */
+  /** Called when the client has switched to a different store. `server` is the address that named the new store. */
   readonly onChange: (server: string) => void;
-  /** For a client of a node: `OwnStore.expected`. While it returns an id, given addresses count for nothing. */
+  /**
+   * Only for a client that belongs to a node: the node's `OwnStore.expected`. While it returns an id, every server must
+   * have that id, and the given addresses do not define the store.
+   */
   readonly ownStore?: (() => string | undefined) | undefined;
 }
 
-/** A `StoreIdentity` that asks for itself. It has a timer only during a probe, so an idle client costs nothing. */
+/**
+ * A `StoreIdentity` that probes the servers itself. It has timers only during a probe, so an idle client costs nothing.
+ */
 export class ClientStore extends StoreIdentity {
   readonly #ports: ClientStorePorts;
+  /** The requests of the probe in progress. */
   readonly #requests = new Set<AbortController>();
-  /** When each message was last given. */
+  /** When each warning was last given, by its message. */
   readonly #warnedAt = new Map<string, Millis>();
-  /** Undefined until a server has named a store. Those up to 0.4.0 do not, so nobody probes them. */
+  /**
+   * When the last probe ended or, before the first probe, when a server first named its store. Routine probes do not
+   * start while this is undefined, because servers up to release 0.4.0 cannot name their store.
+   */
   #probedAt: Millis | undefined;
+  /** The pause between probes while the client has no final store id. It doubles with each probe, up to `rarelyMs`. */
   #foundingPauseMs = soonMs;
   #isProbing = false;
   #isCancelled = false;
@@ -50,7 +78,7 @@ export class ClientStore extends StoreIdentity {
     this.#ports = ports;
   }
 
-  /** Whether the node of this client decides its store. */
+  /** Whether the client belongs to a node that currently dictates its store id. Such a client does not probe. */
   get isOfNode(): boolean {
     return this.#ports.ownStore?.() !== undefined;
   }
@@ -63,6 +91,7 @@ export class ClientStore extends StoreIdentity {
     return this.#ports.ownStore?.() ?? super.expectedAt(server);
   }
 
+  /** Also warns and calls `onChange` if the store has changed, and probes if a learnt server names another store. */
   override record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
     if (name === undefined || this.isOfNode) return;
     const { id: former = '', generation } = this;
@@ -76,14 +105,18 @@ export class ClientStore extends StoreIdentity {
     } else if (!isGiven && name !== '' && !isExpectedStore(name, this.id)) this.refused();
   }
 
-  /** A server has responded. */
+  /** Call this when a server has responded. It starts a probe if one is due. */
   used(): void {
-    if (this.#probedAt !== undefined) this.#probeAfter(this.id === undefined ? this.#foundingPauseMs : rarelyMs, false);
+    if (this.#probedAt === undefined) return;
+    this.#probeIfDue(this.id === undefined ? this.#foundingPauseMs : rarelyMs, { wasRefused: false });
   }
 
-  /** A learnt address has another store, which may have replaced the client's. */
+  /**
+   * Call this when a learnt address belongs to another store. That store may have replaced the client's, so this starts
+   * a probe unless one is running or has just ended.
+   */
   refused(): void {
-    this.#probeAfter(soonMs, true);
+    this.#probeIfDue(soonMs, { wasRefused: true });
   }
 
   close(): void {
@@ -91,13 +124,14 @@ export class ClientStore extends StoreIdentity {
     this.cancelProbe();
   }
 
-  /** For a client that can be used again after it was closed. */
+  /** Aborts the probe in progress, but allows later probes. This is for clients that can be reused after closing. */
   cancelProbe(): void {
     this.#isCancelled = true;
     for (const request of this.#requests) request.abort();
   }
 
-  #probeAfter(pauseMs: Millis, wasRefused: boolean): void {
+  /** Starts a probe in the background, unless one is running or the last one ended less than `pauseMs` ago. */
+  #probeIfDue(pauseMs: Millis, { wasRefused }: { readonly wasRefused: boolean }): void {
     const { clock } = this.#ports;
     if (this.isOfNode) return;
     if (this.#isProbing || this.#isClosed || clock.now() - (this.#probedAt ?? -Infinity) < pauseMs) return;
@@ -113,14 +147,17 @@ export class ClientStore extends StoreIdentity {
 
   async #probe(wasRefused: boolean): Promise<void> {
     const { id } = this;
-    // Only a probe of all addresses shows that the store is gone. A routine probe can only warn.
+    // Only a probe of all addresses can show that the client's store is gone. A routine probe asks just the given
+    // addresses, so it can lead to a warning but not to a change of store.
     const asksAll = wasRefused || id === undefined;
     const servers = new Set([...(asksAll ? this.#ports.servers() : []), ...this.given]);
     const ask = async (server: string) => ({ server, name: await this.#nameAt(server) });
     const found = await Promise.all([...servers].map(ask));
+    // If the id has changed during the probe, the results may be stale.
     if (this.#isCancelled || this.id !== id) return;
 
     const next = this.nextStore(found);
+    // `nextStore` has approved this store, so record it as if a given address had named it.
     if (next !== undefined) this.record(next.server, next.name, true);
 
     const other = this.otherGiven(found);
@@ -129,7 +166,7 @@ export class ClientStore extends StoreIdentity {
     }
   }
 
-  /** Empty: the server has named no store in time. */
+  /** Asks one server for its store name. Returns '' if the request fails or times out, or the server names no store. */
   async #nameAt(server: string): Promise<StoreName> {
     const { clock, nameAt } = this.#ports;
     const request = new AbortController();
@@ -159,7 +196,6 @@ export class ClientStore extends StoreIdentity {
   }
 }
 
-/** The warnings of a client about its store. */
 const storeWarning = defineErrors({
   STORE_CHANGED: {
     kind: 'conflict',

@@ -1,10 +1,13 @@
+// Parses and validates the cluster file (`cluster_config.json`), a fixed list of the servers of a cluster and their
+// addresses. Both the CLI and nodes read it. People write this file by hand, so the parser tries to explain typical
+// mistakes. The caller does the file I/O.
 import { formatAddress, tryParseAddress, type HostPort } from './address.ts';
 import { defineErrors } from './errors.ts';
 import { foreignNotation } from './text.ts';
 import type { Address } from './ports.ts';
 import { isRecord } from './values.ts';
 
-/** What is wrong with a cluster file. */
+/** Creates the error for an invalid cluster file. */
 export const clusterFileError = defineErrors({
   CHAT_CLUSTER_FILE: {
     kind: 'usage',
@@ -23,19 +26,20 @@ export interface ClusterServer {
 }
 
 const serversMax = 64;
-/** If the file has only a client port, the port for other servers is this much higher. */
+/** If the file gives only a server's client port, its peer port is this much higher. */
 const peerPortOffset = 1_000;
-/** The ports of a server if the file has only its host: the default ports of a node. */
+/** The default ports of a node, which apply if the file gives a host without a port. */
 const defaultPorts = { client: 7_951, peer: 7_950 };
 const idPattern = /^[A-Za-z0-9.-]{1,63}$/;
 
 /**
- * Reads `cluster_config.json`: `{"servers": {"server1": "localhost:8001", …}}`, where the text is the address for
- * clients, and the port for other servers is 1,000 higher. Instead of the text, `{"client": …, "peer": …}` has both
- * addresses. A host without a port has the default ports, 7951 for clients and 7950 for the other servers. Every
- * problem is reported at once.
- * @param text as `decodeText` of `@grp/core` reads it from the file
- * @throws GrpError CHAT_CLUSTER_FILE
+ * Parses the content of a cluster file, such as `{"servers": {"server1": "localhost:8001", …}}`.
+ *
+ * A server's entry is either its address for clients, or an object `{"client": …, "peer": …}` that also gives its
+ * address for the other servers. Without `peer`, that port is 1,000 higher than the client port. A host without a port
+ * gets the default ports: 7951 for clients and 7950 for peers.
+ * @param text the file's content, as decoded by `decodeText` of `@grp/core`
+ * @throws GrpError CHAT_CLUSTER_FILE, which lists the problems of all servers together
  */
 export function parseClusterFile(text: string): readonly ClusterServer[] {
   const problems: string[] = [];
@@ -54,7 +58,10 @@ export function parseClusterFile(text: string): readonly ClusterServer[] {
   return servers;
 }
 
-/** What a valid cluster file says in vain: a name that is there twice, and a misspelt `peer`. */
+/**
+ * Returns warnings about the parts of a cluster file that the parser ignores: duplicate keys, and an unknown key in an
+ * entry without `peer`, which is probably a misspelling of it.
+ */
 export function clusterFileWarnings(text: string): readonly string[] {
   const doubled = doubledKeys(text).map((key) => `${key} is there twice, and only the last one counts`);
   const unknown = Object.entries(parseServers(text)).flatMap(([id, value]) => {
@@ -64,8 +71,12 @@ export function clusterFileWarnings(text: string): readonly string[] {
   return [...doubled, ...unknown];
 }
 
-/** The keys that an object of valid JSON has twice, with their quotes. `JSON.parse` drops the first in silence. */
+/**
+ * Returns the keys, with their quotes, that occur more than once in the same object. `JSON.parse` silently keeps the
+ * last value, so this has to scan the text, which must be valid JSON.
+ */
 function doubledKeys(json: string): readonly string[] {
+  // The keys seen so far in each object that encloses the current position.
   const open: Set<string>[] = [];
   const doubled = new Set<string>();
   for (const [token, key = '', colon] of json.matchAll(/("(?:[^"\\]|\\.)*")(\s*:)?|[{}]/g)) {
@@ -90,6 +101,7 @@ function parseServers(text: string): Readonly<Record<string, unknown>> {
   return servers;
 }
 
+/** Explains why `JSON.parse` has rejected the text. Common mistakes get a clearer message than the parser's. */
 function syntaxProblem(text: string, { message }: Error): string {
   if (text.trim() === '') return 'it is empty';
   const extraComma = /,\s*[}\]]/.exec(text);
@@ -98,6 +110,7 @@ function syntaxProblem(text: string, { message }: Error): string {
   return `line ${line} ends with a comma, although nothing follows: remove it`;
 }
 
+/** Returns the server, or a description of the problem if its entry is invalid. */
 function parseServer(id: string, value: unknown): ClusterServer | string {
   if (!idPattern.test(id)) return `${JSON.stringify(id)} is not a valid server name`;
   const [clientText, peerText] = isRecord(value) ? [value['client'], value['peer']] : [value, undefined];
@@ -112,6 +125,7 @@ function parseHostPort(text: unknown, defaultPort: number): HostPort | undefined
   return typeof text === 'string' ? tryParseAddress(text.trim(), defaultPort) : undefined;
 }
 
+/** Derives the peer address from the client address, for an entry without `peer`. */
 function peerOf({ host, port }: HostPort, clientText: unknown): HostPort {
   const hasPort = tryParseAddress(String(clientText).trim()) !== undefined;
   return { host, port: hasPort ? port + peerPortOffset : defaultPorts.peer };

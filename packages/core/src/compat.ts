@@ -1,5 +1,6 @@
 /**
- * What Node.js 20 lacks or gets wrong. The packages of grp import these functions, so that no global is changed.
+ * Replacements for built-in functions that Node.js 20 lacks or implements badly. The packages of grp import them from
+ * here instead of installing polyfills, so that they don't change the program's globals.
  *
  * @module
  */
@@ -35,12 +36,12 @@ export function groupBy<Key, Item>(items: Iterable<Item>, keyOf: (item: Item, in
   return groups;
 }
 
-/** Undefined in browsers. */
+/** Returns the global `process`, or undefined in a browser. */
 function nodeProcess(): NodeJS.Process | undefined {
   return (globalThis as { readonly process?: NodeJS.Process }).process;
 }
 
-/** The same as `process.emitWarning`, with the type `GrpWarning`. Browsers print the warning. */
+/** Calls `process.emitWarning` with the type `GrpWarning`. In a browser, prints the warning to the console instead. */
 export function emitWarning(
   message: string,
   { code, cause, detail }: { readonly code: string; readonly cause?: unknown; readonly detail?: string | undefined },
@@ -52,36 +53,49 @@ export function emitWarning(
 
 const nodeEvents = nodeProcess()?.getBuiltinModule?.('node:events');
 
-/** Allows a listener for each running request. Node.js 20 and 22.12 would print a warning at the eleventh. */
+/**
+ * Removes the limit on a signal's listeners, so that any number of concurrent requests can listen to it. Node.js 20 and
+ * 22.12 would otherwise print a warning about a leak at the eleventh listener. Returns the same signal.
+ */
 export function shareSignal(signal: AbortSignal): AbortSignal {
   try {
     nodeEvents?.setMaxListeners(0, signal);
   } catch {
-    // The signal of a library, which has no limit.
+    // The signal is a library's implementation rather than that of Node.js, so it has no limit to remove.
   }
   return signal;
 }
 
-/** A controller whose signal has a listener for each running request. */
+/** Creates an `AbortController` whose signal allows any number of listeners. See `shareSignal`. */
 export function sharedAbortController(): AbortController {
   const controller = new AbortController();
   shareSignal(controller.signal);
   return controller;
 }
 
-/** The controllers that abort with one signal, and stand in for it. */
+/**
+ * The relays of one frequently used signal, the `source`. A relay is a controller that is aborted when the source is.
+ * `anySignal` passes the relay's signal to `AbortSignal.any` in place of the source, so the memory that
+ * `AbortSignal.any` leaks is attached to the relay. Relays are replaced regularly and referenced only weakly from here,
+ * so that memory is freed when an old relay is garbage-collected.
+ */
 interface Relays {
   readonly source: AbortSignal;
   readonly all: Set<WeakRef<AbortController>>;
+  /** The single listener on `source`. It is registered only while there are relays. */
   readonly abortAll: () => void;
+  /** The relay that new calls of `anySignal` use. */
   newest?: WeakRef<AbortController>;
 }
 
-/** How often one signal or relay is passed to `AbortSignal.any`. */
+/** How many times a signal or relay is passed to `AbortSignal.any` before a new relay takes its place. */
 const usesMax = 64;
 const usesOf = new WeakMap<AbortSignal, number>();
 const relaysOf = new WeakMap<AbortSignal, Relays>();
-/** Invariant: a relay lives as long as a result of `anySignal` depends on it, also through other results. */
+/**
+ * For each result of `anySignal`, the relays that it depends on, directly or through other results. These strong
+ * references prevent a relay from being collected while it may still have to forward an abort.
+ */
 const keptBy = new WeakMap<AbortSignal, readonly AbortController[]>();
 const collected = new FinalizationRegistry<readonly [Relays, WeakRef<AbortController>]>(([relays, relay]) => {
   relays.all.delete(relay);
@@ -89,11 +103,12 @@ const collected = new FinalizationRegistry<readonly [Relays, WeakRef<AbortContro
 });
 
 /**
- * The same as `AbortSignal.any`. That leaves bytes in each of `signals` for as long as it lives: 70 on Node.js 20, and 180
- * on 22.20. So the signal of a client would grow with each request. Here, short-lived relays stand in for a signal that is
- * used often, and the bytes are freed with them.
+ * Like `AbortSignal.any`, but without its memory leak. Each call of the built-in function leaves data in every source
+ * signal for as long as that signal lives (70 bytes on Node.js 20, and 180 on 22.20), so a client's long-lived signal
+ * would grow with every request.
  *
- * Remove your listeners from the result, or it stays in memory. If you pass it to `AbortSignal.any`, keep a reference to it.
+ * Remove your listeners from the result when you are done, or it stays in memory. If you pass the result to
+ * `AbortSignal.any`, keep a reference to it.
  */
 export function anySignal(signals: AbortSignal[]): AbortSignal {
   const kept: AbortController[] = [];
@@ -109,7 +124,10 @@ export function anySignal(signals: AbortSignal[]): AbortSignal {
   return any;
 }
 
-/** Counts a use. Undefined: the signal needs no relay. */
+/**
+ * Counts one use of `source`, and returns the relay to use in its place. Returns undefined if no relay is needed,
+ * because the signal has not been used often or has already aborted.
+ */
 function relayFor(source: AbortSignal): AbortController | undefined {
   const uses = usesOf.get(source) ?? 0;
   usesOf.set(source, uses + 1);

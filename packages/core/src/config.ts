@@ -1,14 +1,19 @@
+// Declares and validates the tunable settings of a package, such as timeouts and size limits.
+//
+// A package describes each setting with `setting`, `fractional` or `flag`, and passes the table to `defineConfig`. The
+// result's `resolve` merges a user's values with the defaults and rejects invalid values. The manual's page "Settings"
+// is generated from the same tables.
 import { checkValue, is, nearestName } from './edge/checks.ts';
 import { GrpError } from './errors.ts';
 
-/** One setting with inclusive bounds. */
+/** A numeric setting. `min` and `max` are inclusive. */
 export interface NumberSetting {
   readonly default: number;
   readonly min: number;
   readonly max: number;
   /** `ms`, `bytes`, `count`, … */
   readonly unit: string;
-  /** Explains the default. The build takes it from the comment of the setting, which editors show. */
+  /** Explains the setting and its default. The build copies this text from the setting's doc comment. */
   readonly reason: string;
   /** Fractions are allowed (default: whole numbers only). */
   readonly fraction?: boolean;
@@ -26,7 +31,7 @@ export type ConfigTable = Readonly<Record<string, Setting>>;
 export type ConfigOf<Table extends ConfigTable> = {
   readonly [Name in keyof Table]: Table[Name] extends NumberSetting ? number : boolean;
 };
-/** A rule for several settings: a sentence that says it, and the test. */
+/** A constraint between several settings: the sentence to report if it is violated, and the function that tests it. */
 export type ConfigRule<Table extends ConfigTable> = readonly [
   sentence: string,
   holds: (config: ConfigOf<Table>) => boolean,
@@ -60,11 +65,16 @@ export function flag<const Value extends boolean>(value: Value): { readonly defa
 export interface ConfigDefinition<Table extends ConfigTable> {
   readonly table: Table;
   readonly defaults: ConfigOf<Table>;
-  /** Returns the settings with defaults, after checking them. @throws GrpError CONFIG_INVALID with all problems */
+  /**
+   * Validates the given settings, and fills in the defaults for the others.
+   * @throws GrpError CONFIG_INVALID, which lists all the problems found
+   */
   resolve(given?: Partial<ConfigOf<Table>>): ConfigOf<Table>;
 }
 
-/** Defines a package's settings: a table with unit, default, bounds and reason, and rules for several settings. */
+/**
+ * Defines a package's settings from a table that describes each setting, and rules that constrain their combinations.
+ */
 export function defineConfig<const Table extends ConfigTable>(
   table: Table,
   rules: readonly ConfigRule<Table>[] = [],
@@ -85,7 +95,7 @@ export function defineConfig<const Table extends ConfigTable>(
       else problems.push(problem);
     }
     const resolved = config as ConfigOf<Table>;
-    // If a value is invalid, rules about it would only repeat the problem.
+    // Skip the rules if a value is invalid, because they would only report follow-up problems.
     if (problems.length === 0) {
       for (const [sentence, holds] of rules) if (!holds(resolved)) problems.push(sentence);
     }
@@ -104,6 +114,7 @@ export function defineConfig<const Table extends ConfigTable>(
   return { table, defaults, resolve };
 }
 
+/** Returns what is wrong with the value, or undefined if it is valid. */
 function check(name: string, setting: Setting, value: unknown): string | undefined {
   if (typeof setting.default === 'boolean') {
     return typeof value === 'boolean' ? undefined : `${name} must be true or false, not ${shown(value)}`;

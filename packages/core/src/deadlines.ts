@@ -1,3 +1,5 @@
+// Two helpers for waiting on a `Clock`. `Deadlines` is a priority queue in which a protocol machine (see driver.ts)
+// keeps its timeouts, because machines cannot set timers themselves. `sleep` is for ordinary async code.
 import { checkValue, is } from './edge/checks.ts';
 import type { Millis, Clock } from './ports.ts';
 
@@ -6,18 +8,21 @@ const clockCheck = is.objectWith('now', 'wakeAt');
 interface Entry<Key> {
   readonly key: Key;
   readonly at: Millis;
+  /** A sequence number that breaks ties between equal deadlines. */
   readonly order: number;
+  /** False once the deadline has been deleted or moved. */
   live: boolean;
 }
 
 /**
- * The timers of a machine as data. `nextDeadline` of the machine returns `earliest()`. Deadlines at the same time are
- * returned in the order in which they were set. Setting and taking a deadline costs O(log n).
+ * A set of deadlines, at most one for each key. A machine typically returns `earliest()` from its `nextDeadline`, and
+ * calls `takeDue` in each step. Equal deadlines become due in the order in which they were set. Setting or taking a
+ * deadline costs O(log n).
  */
 export class Deadlines<Key> {
   readonly #current = new Map<Key, Entry<Key>>();
-  // A binary min-heap, sorted by time and order. Deleted entries stay until they reach the top, so the heap can be
-  // larger than the map. `#compact` limits its size.
+  // A binary min-heap, ordered by `at` and then by `order`. Deleted entries stay in it until they reach the top, so the
+  // heap can be larger than the map. `#compact` removes them when they make up most of it.
   #heap: Entry<Key>[] = [];
   #order = 0;
 
@@ -47,12 +52,13 @@ export class Deadlines<Key> {
     return this.#current.get(key)?.at;
   }
 
+  /** Returns the earliest deadline, or undefined if there is none. */
   earliest(): Millis | undefined {
     while (this.#heap[0]?.live === false) this.#pop();
     return this.#heap[0]?.at;
   }
 
-  /** Removes and returns the first key whose deadline has come. */
+  /** Removes the earliest deadline and returns its key if it is due at `now`. Otherwise returns undefined. */
   takeDue(now: Millis): Key | undefined {
     const at = this.earliest();
     if (at === undefined || at > now) return undefined;
@@ -103,7 +109,7 @@ function before<Key>(a: Entry<Key>, b: Entry<Key>): boolean {
   return a.at < b.at || (a.at === b.at && a.order < b.order);
 }
 
-/** Resolves after `ms`, or at once when the signal aborts. Never rejects. */
+/** Resolves after `ms`, or as soon as the signal aborts. An abort does not reject the promise. */
 export function sleep(clock: Clock, ms: Millis, signal?: AbortSignal): Promise<void> {
   return new Promise((resolve) => {
     checkValue('sleep', 'clock', clock, clockCheck);

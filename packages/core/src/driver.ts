@@ -1,3 +1,14 @@
+// The `Machine` interface, which grp's protocols implement, and `drive`, the loop that runs a machine.
+//
+// A machine does no I/O, which lets the same code run in production and in the deterministic simulator. The driver
+// connects it to the outside world. It collects inputs in an inbox, passes them to `step` as a batch, performs the
+// returned effects in order, and sets one timer for the machine's next deadline.
+//
+// The driver is in one of four states:
+// - `idle`: the inbox is empty. The next input or the timer starts a run, either immediately or through `defer`.
+// - `scheduled`: a run has been requested through `defer`, and further inputs join its batch.
+// - `busy`: a run is in progress. Inputs that its effects push wait for the next step, so steps are never nested.
+// - `stopped`: `stop` was called, or the machine or an effect has thrown. This state is final.
 import { detached } from './edge/context.ts';
 import { invariant } from './errors.ts';
 import type { Cancel, Clock, Millis } from './ports.ts';
@@ -8,13 +19,13 @@ export interface DriveOptions<Input, Effect> {
   readonly clock: Clock;
   /** Executes one effect. It can push inputs, which wait for the next step. */
   readonly perform: (effect: Effect) => void;
-  /** Called if the machine or an effect has thrown an error, which is a bug. The driver has stopped then. */
+  /** Called if the machine or an effect throws, which indicates a bug. The driver has already stopped at that point. */
   readonly onFatal: (cause: unknown) => void;
-  /** Inputs that wait for the next step (default 65,536). More are dropped and counted. */
+  /** How many inputs may wait for the next step (default 65,536). Further inputs are dropped and counted. */
   readonly inboxMax?: number;
   /**
-   * Calls a function at the end of the event-loop turn (`setImmediate` in Node.js), so that one step handles all inputs
-   * of the turn. Default: each input causes a step at once.
+   * Schedules a callback for the end of the event-loop turn (`setImmediate` in Node.js), so that one step handles all
+   * inputs of that turn. By default, each input causes a step immediately.
    */
   readonly defer?: (callback: () => void) => void;
 }
@@ -22,22 +33,25 @@ export interface DriveOptions<Input, Effect> {
 /** A running machine. */
 export interface Driver<Input> {
   /**
-   * Passes an input to the machine. False: it was dropped, because too many are waiting or the driver has stopped.
-   * @param isResult the machine waits for this input, so it is accepted however many are waiting
+   * Passes an input to the machine. Returns false if it was dropped, because the inbox is full or the driver has
+   * stopped.
+   * @param isResult marks an input that the machine is waiting for, such as the result of an effect. It is accepted
+   * even if the inbox is full.
    */
   push(input: Input, isResult?: boolean): boolean;
   /** Stops the driver and drops waiting inputs. Further calls do nothing. */
   stop(): void;
-  /** Inputs that were dropped since the start, because too many were waiting. */
+  /** How many inputs have been dropped because the inbox was full. */
   readonly droppedCount: number;
 }
 
-/** After this time, a busy machine lets the process do other things, if it has `defer`. */
+/** With `defer`, a run that has lasted this long yields to the event loop before its next step. */
 const turnMsMax = 10;
 
 /**
- * Runs a machine: passes the inputs to it, performs the effects in order, and sets the timer for its next deadline. It
- * never waits for a promise; results arrive as inputs. Steps have no async context, because one step serves many callers.
+ * Runs a machine: passes inputs to it, performs its effects in order, and sets a timer for its next deadline. The
+ * driver never awaits an effect, so push the result of asynchronous work as a new input. Steps run outside any async
+ * context (`AsyncLocalStorage`), because one step can serve many callers.
  */
 export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driver<Input> {
   const { machine, clock, perform, onFatal, defer, inboxMax = 65_536 } = options;
@@ -45,10 +59,11 @@ export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driv
   let state: 'idle' | 'scheduled' | 'busy' | 'stopped' = 'idle';
   let armedAt: Millis | undefined;
   let cancelTimer: Cancel = () => {};
-  // Without a getter, because V8 would create a hidden class for each object, and there is a driver for each request.
+  // `droppedCount` is a plain field because a getter would make V8 create a hidden class for each driver, and clients
+  // create a driver for every request.
   const driver = { push: accept, stop, droppedCount: 0 };
 
-  // A function, because TypeScript would otherwise assume that `state` is still 'busy' after `perform`.
+  // This is a function because TypeScript would otherwise assume that `state` is still 'busy' after `perform`.
   const isStopped = (): boolean => state === 'stopped';
 
   function accept(input: Input | Wake, isResult = false): boolean {
@@ -81,7 +96,7 @@ export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driv
         const inputs = inbox;
         inbox = [];
         for (const effect of machine.step(inputs, clock.now())) {
-          perform(effect); // effects must be performed in order
+          perform(effect);
           if (isStopped()) return;
         }
       }
@@ -94,6 +109,7 @@ export function drive<Input, Effect>(options: DriveOptions<Input, Effect>): Driv
     }
   }
 
+  /** Moves the timer to `at`, or cancels it if `at` is undefined. */
   function arm(at: Millis | undefined): void {
     if (at === armedAt) return;
     cancelTimer();
@@ -122,17 +138,17 @@ export interface Wake {
   readonly type: 'wake';
 }
 
-/** The input of a machine whose deadline has come. */
+/** The input that the driver passes to a machine when its deadline has come. */
 export const wake: Wake = { type: 'wake' };
 
 /**
- * The interface of all protocol machines. They receive inputs and the current time, and return effects. A machine reads
- * no clock and uses no network or disk. Its random numbers come from the `Random` that it has received. So the same
- * inputs at the same times with the same seed give the same effects.
+ * A protocol as a deterministic state machine. It receives inputs and the current time, and returns effects, such as
+ * "send this message". It never reads a clock or uses the network or a disk, and it takes random numbers from a
+ * `Random` that it was given. The same inputs, times and seed therefore always produce the same effects.
  */
 export interface Machine<Input, Effect> {
   /** Processes all inputs of one turn, in order. The caller performs the effects in order before the next step. */
   step(inputs: readonly (Input | Wake)[], now: Millis): readonly Effect[];
-  /** When the machine needs a `wake`; undefined: not at the moment. It can be in the past. */
+  /** Returns when the machine next needs a `wake` input, which may be in the past, or undefined if it needs none. */
   nextDeadline(): Millis | undefined;
 }

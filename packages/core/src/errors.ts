@@ -1,6 +1,11 @@
+// The two error classes of grp, and helpers for writing error messages.
+//
+// A `GrpError` is a failure that the caller can handle. It has a stable `code` for programs, a `message` and a `hint`
+// for people, and a `kind` that determines the exit code and the HTTP status. Each package declares its codes in a
+// table, with `defineErrors`. An `InvariantError` means that grp itself has a bug.
 import type { LogFields } from './ports.ts';
 
-/** By kind: the exit code, the HTTP status, and the hint for errors without their own. */
+/** For each kind of error: the exit code, the HTTP status, and the default hint. */
 const kinds = {
   failure: [1, 500, 'Try again; if it stays so, the log says more.'],
   usage: [2, 400, 'Correct what was given. Nothing was done.'],
@@ -26,11 +31,11 @@ function numbersOf(column: 0 | 1): Record<ErrorKind, number> {
   return Object.fromEntries(numbers) as Record<ErrorKind, number>;
 }
 
-/** What an error means for another attempt. */
+/** Tells retry logic whether and where a failed request may be repeated. */
 export interface ErrorTraits {
   /** The same request may soon succeed (default: true for the kinds `unreachable` and `no-quorum`). */
   readonly isTransient?: boolean;
-  /** It concerns only one server, so another one may succeed (default false). */
+  /** The error concerns only one server, so the request may succeed at another server (default false). */
   readonly isLocal?: boolean;
   /** The request may have had an effect (default true). */
   readonly mayBeDone?: boolean;
@@ -38,7 +43,7 @@ export interface ErrorTraits {
 
 /** The data of an error. */
 export interface GrpErrorInit {
-  /** The code, such as `PACKAGE_WHAT`. It never changes its meaning. */
+  /** A stable identifier of the form `PACKAGE_WHAT`, such as `SWIM_NAME_TAKEN`. Its meaning never changes. */
   readonly code: string;
   readonly message: string;
   readonly kind: ErrorKind;
@@ -53,7 +58,8 @@ export interface GrpErrorInit {
 const brand = Symbol.for('grp.error');
 
 /**
- * An error that the caller can handle. Bugs throw `InvariantError`. Invalid messages of peers are dropped and counted.
+ * An error that the caller can handle. Use `code` to tell errors apart. Bugs in grp throw `InvariantError` instead, and
+ * invalid messages from peers are dropped and counted without an error.
  */
 export class GrpError extends Error {
   override readonly name = 'GrpError';
@@ -61,7 +67,7 @@ export class GrpError extends Error {
   readonly kind: ErrorKind;
   readonly hint: string | undefined;
   readonly context: LogFields;
-  /** The traits that it was given. `mayRetry` of `@grp/core/edge` adds the defaults. */
+  /** The traits that were set explicitly. `mayRetry` of `@grp/core/edge` applies the defaults for the others. */
   declare readonly traits?: ErrorTraits;
 
   static {
@@ -84,20 +90,22 @@ export class GrpError extends Error {
     if (init.traits !== undefined) Object.defineProperty(this, 'traits', { value: init.traits });
   }
 
-  /** The JSON document for `--json` and the HTTP API. If the error has no hint, it contains that of its kind. */
+  /** Returns the JSON document for `--json` and the HTTP API. An error without a hint gets the default for its kind. */
   toJSON(): { readonly code: string; readonly message: string; readonly hint: string } {
     const { code, message, hint = kinds[this.kind][2] } = this;
     return { code, message, hint };
   }
 }
 
-/** The definition of one code. */
+/** The definition of one error code in the table for `defineErrors`. */
 export interface ErrorText {
   readonly kind: ErrorKind;
   readonly traits?: ErrorTraits;
-  /** `$name` is replaced by the context's value of that name. */
+  /** A template in which each `$name` is replaced by the field `name` of the error's context. */
   readonly message: string;
-  /** Like the message. The text after `Run: ` or `with: ` is a command, in which values are quoted for the shell. */
+  /**
+   * A template like `message`. Text after `Run: ` or `with: ` is a command, so values in it are quoted for the shell.
+   */
   readonly hint?: string;
 }
 
@@ -112,7 +120,7 @@ export interface ErrorDetails {
 }
 
 /**
- * Creates the function that creates a package's errors, from a table of its codes.
+ * Takes the table of a package's error codes, and returns a function that creates those errors.
  * @example
  * const swimError = defineErrors({
  *   SWIM_NAME_TAKEN: { kind: 'conflict', message: '$name is already a member.' },
@@ -130,9 +138,11 @@ export function defineErrors<Code extends string>(
         const value = context?.[name];
         if (value === undefined) return whole;
         if (command !== -1 && at > command) return shellWord(String(value));
+        // A `$problem` or `$reason` is often the message of another error, and has to be fitted into the sentence.
         const isReason = /^(?:problem|reason)s?$/.test(name);
         const after = template.slice(at + whole.length);
         const text = isReason ? clauseOf(String(value), fill(template.slice(0, at)), after) : String(value);
+        // If the template ends the sentence here, drop the value's own full stop.
         return /^\)?\./.test(after) ? text.replace(/(?<=[\w)"'])\.$/, '') : text;
       });
     };
@@ -148,10 +158,14 @@ export function defineErrors<Code extends string>(
   };
 }
 
-/** Words that begin a sentence with a capital letter, and are no names. */
+/** Common first words of a message. They are not names, so it is safe to lower-case them in mid-sentence. */
 const firstWords = /^(?:A|An|Another|It|No|None|Nobody|Nothing|The|There|This|Too) /;
 
-/** Continues a sentence with the text of another error, which may have the same words before and after its reason. */
+/**
+ * Adapts `reason`, the message of another error, for insertion between `before` and `after`. If that error came from
+ * the same template, the repeated text is removed. For example, the template "Cannot save: $reason." and the reason
+ * "Cannot save: The disk is full." produce "Cannot save: the disk is full."
+ */
 function clauseOf(reason: string, before: string, after: string): string {
   const repeatedAt = before === '' ? -1 : reason.lastIndexOf(before);
   const rest = repeatedAt === -1 ? reason : reason.slice(repeatedAt + before.length);
@@ -172,10 +186,10 @@ export function invariant(condition: boolean, what: string): asserts condition {
   if (!condition) throw new InvariantError(`invariant broken: ${what}`);
 }
 
-/** The message of anything that was thrown. */
+/** Returns the message of any thrown value, even if it is not an `Error`. Never throws. */
 export function causeText(cause: unknown): string {
   try {
-    // Without `instanceof`, because under Jest the errors of Node.js come from another realm.
+    // Avoid `instanceof Error`, which fails under Jest because the errors of Node.js come from another realm.
     const message = (cause as { readonly message?: unknown } | null | undefined)?.message;
     return typeof message === 'string' ? message : String(cause);
   } catch {
@@ -188,14 +202,14 @@ export function shellWord(word: string): string {
   return /^[\w@%+=:,./-]+$/.test(word) ? word : `'${word.replaceAll("'", String.raw`'\''`)}'`;
 }
 
-/** `1 member`, `1,200 members` */
+/** Formats a count with its noun, such as `1 member` or `1,200 members`. */
 export function plural(count: number, one: string, many = `${one}s`): string {
-  // `toLocaleString` would first load its locale, which delays a command.
+  // Avoid `toLocaleString`, which has to load locale data first and would slow down CLI commands.
   const digits = String(Math.round(count)).replaceAll(/\B(?=(?:\d{3})+$)/g, ',');
   return `${digits} ${count === 1 ? one : many}`;
 }
 
-/** `n1, n2 and n3` */
+/** Joins names for use in a sentence, such as `n1, n2 and n3`. */
 export function listText(names: readonly string[]): string {
   return names.length < 2 ? names.join('') : `${names.slice(0, -1).join(', ')} and ${names.at(-1)}`;
 }

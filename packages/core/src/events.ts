@@ -1,3 +1,9 @@
+// `Events` is the typed event emitter behind `on` and `events()` of the objects that grp returns to programs.
+//
+// It differs from the `EventEmitter` of Node.js in that a failing listener affects neither the emitter nor the other
+// listeners, and in that it also runs in browsers. Events can be received by a callback or with `for await`. The
+// emitter cannot wait for a slow iterator, so each iterator has a bounded `Backlog` that drops its oldest events when
+// it is full.
 import { checkOptions, checkValue, is, type OptionChecks } from './edge/checks.ts';
 import { bindContext, detached } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';
@@ -10,8 +16,9 @@ export interface IterateOptions {
   /** Ends the iteration, without an error. */
   readonly signal?: AbortSignal;
   /**
-   * Events that wait for a slow reader. If there are more, the oldest are dropped, and `onDropped` gets their number.
-   * Default: 1,024, and in addition up to 1,048,576 that arrive at once, before the reader had its turn.
+   * How many events may be buffered for a slow reader. Beyond that, the oldest events are dropped and reported to
+   * `onDropped`. The default is 1,024, plus up to 1,048,576 that are emitted in one synchronous burst, during which the
+   * reader has no chance to run.
    */
   readonly bufferMax?: number;
   /** Gets the number of events that were dropped because the reader was too slow. */
@@ -37,25 +44,29 @@ export type EventNamed<Event, Name> = Event extends { readonly type: infer Names
     : never
   : never;
 
-/** How a program listens to a handle. Each event has its name in `type`. */
+/** The methods for listening to an object's events. Each event has its name in the field `type`. */
 export interface Listenable<Event> {
   /** Calls the listener for each event with this name, until the returned function is called. */
   on<Name extends EventName<Event>>(name: Name, listener: (event: EventNamed<Event, Name>) => void): Cancel;
   /** Calls the listener for every event. */
   on(listener: (event: Event) => void): Cancel;
-  /** The events from now on. The iteration ends when the handle does. */
+  /** Iterates over all future events. The iteration ends when the object that emits them is closed. */
   events(options?: IterateOptions): AsyncIterableIterator<Event>;
 }
 
 /**
- * Listeners for one type of event. If a listener throws an error or rejects, the others are still called, and
- * `onListenerError` gets the error. By default, it becomes a process warning. A listener runs in the async context of
- * its `on`.
+ * An event emitter that isolates its listeners. If a listener throws or rejects, the others are still called, and the
+ * error goes to `onListenerError`, which by default emits a process warning. Each listener runs in the async context
+ * (`AsyncLocalStorage`) of the `on` call that added it.
  */
 export class Events<Event> {
   readonly #listeners = new Set<(event: Event) => unknown>();
-  /** A copy of `#listeners` for `emit`, during which they can change. Undefined: they have changed since the last copy. */
+  /**
+   * A cached copy of `#listeners`. `emit` iterates over the copy, because listeners may be added or removed meanwhile.
+   * It is reset to undefined whenever `#listeners` changes.
+   */
   #snapshot: readonly ((event: Event) => unknown)[] | undefined;
+  /** For each running iteration, the function that ends it. */
   readonly #closers = new Set<() => void>();
   readonly #onListenerError: (cause: unknown) => void;
   readonly #names: readonly string[] | undefined;
@@ -84,7 +95,8 @@ export class Events<Event> {
   on(first: unknown, second?: unknown): Cancel {
     const hasName = typeof first === 'string' || (typeof first !== 'function' && second !== undefined);
     const names = this.#names === undefined ? is.name : is.oneOf(...this.#names);
-    // Programs listen to `error` everywhere, because an EventEmitter would end the process otherwise.
+    // Programs add an `error` listener out of habit, because an EventEmitter without one would crash the process. So if
+    // there is no such event, only warn instead of throwing.
     if (first === 'error' && !names.holds(first)) {
       const context = { call: 'on', name: 'the name', wanted: names.wanted, given: '"error"' };
       warnOnce(edgeError('ARGUMENT_INVALID', { context }), 'The listener is never called. Use the option onError.');
@@ -92,7 +104,7 @@ export class Events<Event> {
     const given = (hasName ? second : first) as (event: Event) => unknown;
     checkValue('on', 'the listener', given, is.function);
     const listener = bindContext(given);
-    // A function of its own, so that one listener can be added twice.
+    // Wrap the listener even if there is no name to filter by, so that the same function can be added twice.
     const own = hasName
       ? (event: Event) => ((event as { readonly type?: unknown }).type === first ? listener(event) : undefined)
       : (event: Event) => listener(event);
@@ -127,7 +139,10 @@ export class Events<Event> {
     return stoppable(iteration, reader.end);
   }
 
-  /** The same, after a first value without meaning. It sets `reader.end`. */
+  /**
+   * The generator behind `iterate`. It subscribes and then yields a dummy value, which `iterate` discards. It sets
+   * `reader.end` to a function that interrupts the wait for the next event, so that `return()` need not wait for one.
+   */
   async *#iterate(
     { signal, bufferMax, onDropped }: IterateOptions,
     reader: { end: () => void },
@@ -171,12 +186,14 @@ export class Events<Event> {
   }
 }
 
-/** The events that wait for one reader. */
+/** The queue of events that one iterator has not read yet. When it is full, it drops the oldest events. */
 class Backlog<Event> {
-  /** The reader has begun. Before that, it counts as slow. */
+  /** Whether the reader has asked for its first event. Until then, bursts get no extra room. */
   isRead = false;
+  /** The option `bufferMax`. If it is set, it is a hard limit, even during a burst. */
   readonly #max: number | undefined;
   #events: (Event | undefined)[] = [];
+  /** The index of the oldest unread event in `#events`. */
   #first = 0;
   #isInBurst = false;
 
@@ -188,10 +205,11 @@ class Backlog<Event> {
     return this.#events.length - this.#first;
   }
 
-  /** Returns how many events it has dropped. */
+  /** Appends an event. Returns how many old events were dropped to stay within the limit. */
   add(event: Event): number {
     this.#events.push(event);
-    // A burst lasts until promises run, because no reader can take an event before that.
+    // A burst is a series of events that are emitted before the next microtask. Even a fast reader cannot take an event
+    // during that time, so the default limit is raised until the burst ends.
     const max = this.#max ?? bufferMaxDefault + (this.#isInBurst ? burstMax : 0);
     if (this.#max === undefined && this.isRead && !this.#isInBurst) {
       this.#isInBurst = true;
@@ -205,6 +223,7 @@ class Backlog<Event> {
   take(): Event {
     const event = this.#events[this.#first] as Event;
     this.#events[this.#first++] = undefined;
+    // Discard the consumed slots only once they are at least half of the array, so that copying stays cheap on average.
     if (this.#first >= 1_024 && this.#first >= this.size) {
       this.#events = this.#events.slice(this.#first);
       this.#first = 0;

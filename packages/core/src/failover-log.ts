@@ -1,11 +1,12 @@
-// The lines that the clients of kv, dfs, raft and chat log about their retries and failovers.
+// Logs the retries and failovers of the clients of kv, dfs, raft and chat. The lines are rate-limited, because during
+// an outage every pending request retries many times.
 import { guardedLogger } from './edge/guard.ts';
 import type { AnyLogger } from './logger.ts';
 import type { Clock, LogFields, Logger, Millis } from './ports.ts';
 
-/** Each event is logged at most once in this time. */
+/** Each event is logged at most once in this interval. */
 const intervalMs: Millis = 5_000;
-/** A tunnel can cause this warning for as long as the client runs. */
+/** The interval for `client-other-store`. It is longer because, behind a tunnel, the condition can be permanent. */
 const otherStoreIntervalMs: Millis = 600_000;
 
 const otherStoreHint =
@@ -14,31 +15,34 @@ const otherStoreHint =
 const slowHint =
   'Later requests go to another server. Check the network and the load of this one. If all servers are named in turn, check those of the client.';
 
-/** Logs addresses and problems, but no part of a request. `skipped` counts the lines that were left out before one. */
+/**
+ * Logs addresses and problems, but never the content of a request. The field `skipped` of a line says how many lines of
+ * the same event were suppressed since the previous line.
+ */
 export class FailoverLog {
   readonly #logger: Logger;
   readonly #clock: Pick<Clock, 'now'>;
   readonly #prefix: string;
   readonly #limits = new Map<string, { readonly until: Millis; skipped: number }>();
-  /** The server that has executed the last request. */
+  /** The server that executed the last successful request. */
   #server: string | undefined;
-  /** Whether an attempt has failed since. */
+  /** Whether an attempt has failed since that request. */
   #hasRetried = false;
 
-  /** @param prefix of the events, such as `kv` */
+  /** @param prefix the prefix of the log events, such as `kv` */
   constructor(logger: AnyLogger | undefined, clock: Pick<Clock, 'now'>, prefix: string) {
     this.#logger = guardedLogger(logger);
     this.#clock = clock;
     this.#prefix = prefix;
   }
 
-  /** An attempt has failed, and the client tries again if it has time. */
+  /** Logs a failed attempt, which the client will retry if it has time left. */
   retry(server: string, problem: string): void {
     this.#hasRetried = true;
     this.#log('info', 'client-retry', { server, problem });
   }
 
-  /** A server has executed a request. */
+  /** Records a successful request. Logs it only if the server has changed or an attempt had failed before. */
   succeeded(server: string): void {
     const from = this.#server;
     if (from === server && !this.#hasRetried) return;
@@ -49,12 +53,12 @@ export class FailoverLog {
     this.#hasRetried = false;
   }
 
-  /** The client has left a server that responds, but slowly. */
+  /** Logs that the client has switched away from a slow server. It can be passed as `onSlow` to `callServers`. */
   readonly slow = (server: string, waitedMs: Millis): void => {
     this.#log('warn', 'client-slow-server', { server, waitedMs: Math.round(waitedMs), hint: slowHint });
   };
 
-  /** A learnt address has a server of another store. */
+  /** Logs that an address which a server advertised leads to a different store from the client's. */
   otherStore(server: string): void {
     this.#log('warn', 'client-other-store', { server, hint: otherStoreHint }, otherStoreIntervalMs);
   }
@@ -62,7 +66,10 @@ export class FailoverLog {
   #log(level: 'info' | 'warn', event: string, fields: LogFields, pauseMs: Millis = intervalMs): void {
     const now = this.#clock.now();
     const limit = this.#limits.get(event);
-    if (limit !== undefined && now < limit.until) return void limit.skipped++;
+    if (limit !== undefined && now < limit.until) {
+      limit.skipped++;
+      return;
+    }
 
     this.#limits.set(event, { until: now + pauseMs, skipped: 0 });
     const skipped = limit?.skipped ?? 0;

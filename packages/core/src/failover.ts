@@ -1,3 +1,22 @@
+// Client-side failover: decides which server of a Raft group gets a request, when to try another server, and when to
+// give up. The clients of kv, dfs and chat and the CLI send their requests through `callServers`.
+//
+// A "call" is one request of the user. It consists of one or more "attempts", each at one server. An attempt that fails
+// in a way that another attempt might fix ends with a `Setback`. A typical call after a change of leader:
+//
+//   client -> A   unreachable               ask the next server immediately
+//   client -> B   refused, "C is leader"    ask C immediately
+//   client -> C   response                  later calls start at C
+//
+// If a request is safe to repeat, the client also "hedges": when a server has been silent for `hedgeMs`, it sends the
+// request to another server as well, and takes the first response.
+//
+// The main parts are:
+// - `FailoverServers`, the client's list of servers and its guess at the leader. All calls of a client share it.
+// - `FailoverMachine`, the retry rules for one call, as a state machine without I/O.
+// - `callServers`, which runs that machine and makes the attempts.
+// - `CallProgress`, which tracks whether data is still flowing, to tell a slow server from a dead one. See
+//   docs/adr/0038-progress-is-not-silence.md.
 import { tryParseAddress } from './address.ts';
 import { drive, type Machine, type Wake } from './driver.ts';
 import { checkValue, is } from './edge/checks.ts';
@@ -11,11 +30,13 @@ import { SlowServers } from './slow-servers.ts';
 /** The result of a failed attempt at one server. Another server, or a later attempt, may succeed. */
 export interface Setback {
   readonly type: 'setback';
-  /** A text about the problem, with the name of the server. */
+  /** A description of the problem that includes the name of the server. */
   readonly problem: string;
   /**
-   * `unreached`: the server did not get the request. `refused`: it has responded that it did not execute it.
-   * `unknown`: it may have executed it.
+   * What happened to the request:
+   * - `unreached`: the server did not get it.
+   * - `refused`: the server responded that it did not execute it.
+   * - `unknown`: the server may have executed it.
    */
   readonly outcome: 'unreached' | 'refused' | 'unknown';
   /** The leader that the server named. */
@@ -23,11 +44,14 @@ export interface Setback {
   /** The server is running but cannot reach a majority. */
   readonly noQuorum?: boolean | undefined;
   /**
-   * A later attempt would fail, too, for example because of an untrusted certificate. If this is true for all servers,
-   * the client gives up.
+   * Retrying at this server would fail too, for example because its certificate is not trusted. Once this is true for
+   * all servers, a call with a finite deadline gives up early.
    */
   readonly isLasting?: boolean | undefined;
-  /** The leader has said why it refuses. This is the reason for giving up, whatever the other servers say. */
+  /**
+   * This problem is the root cause, such as the leader's own reason for refusing. If the call gives up, it reports this
+   * problem rather than those of the other servers.
+   */
   readonly isCause?: boolean | undefined;
   /** The server asks for a pause of this length. */
   readonly retryAfterMs?: Millis | undefined;
@@ -35,13 +59,13 @@ export interface Setback {
 
 /** The default timings for clients of all Raft groups. */
 export const failoverDefaults = {
-  /** Timeout for a TCP connection. The kernel also repeats a connection request after 1 s. */
+  /** The timeout for opening a TCP connection. It matches the 1 s after which the kernel retransmits its request. */
   dialMs: 1_000,
-  /** Timeout for a connection including TLS and HTTP/2. */
+  /** The timeout for opening a connection, including the handshakes of TLS and HTTP/2. */
   connectMs: 2_500,
-  /** If a connection with pending requests is silent for this time, it is replaced. */
+  /** A connection with pending requests is replaced if it is silent for this long. */
   silentMs: 2_000,
-  /** A server responds to nearly all requests within this time. */
+  /** How long to wait before also asking another server. A healthy server answers nearly all requests sooner. */
   hedgeMs: 300,
   /** First pause before the next attempt. It is short, because an election takes a fraction of a second. */
   backoffMinMs: 25,
@@ -51,30 +75,34 @@ export const failoverDefaults = {
 
 /** Timings of the attempts at one request. */
 export interface FailoverTimings {
-  /** If a server has not responded after this time, the next one is asked, too. Only for repeatable requests. */
+  /**
+   * If a server has not responded after this long, the next server is asked too, provided the request is repeatable.
+   */
   readonly hedgeMs: Millis;
-  /** The first pause after all servers have failed. Each further one is twice as long. */
+  /** The first pause, after a refusal or after all servers have failed. Each further pause is twice as long. */
   readonly backoffMinMs: Millis;
   /** The longest of these pauses. */
   readonly backoffMaxMs: Millis;
 }
 
-/** One request of a client. */
+/** The options of a `FailoverMachine`, which handles one request. */
 export interface FailoverOptions extends FailoverTimings {
   readonly servers: FailoverServers;
   readonly random: Random;
-  /** `Infinity`: it never gives up. */
+  /** The time at which the machine gives up. With `Infinity`, it keeps trying. */
   readonly deadline: Millis;
   /** Whether the request can be sent twice, because it has an id or changes nothing. */
   readonly isRepeatable: boolean;
 }
 
-/** An input: the result of an attempt, or a cancellation. */
+/** An input of `FailoverMachine`: the start of the call, or the failure of an attempt. */
 export type FailoverInput =
   | { readonly type: 'start' }
   | { readonly type: 'setback'; readonly server: string; readonly setback: Setback };
 
-/** Why a client gives up. `unknown`: the request may have been executed. */
+/**
+ * Why a client has given up. The reason `unknown` means that a request which is not repeatable may have been executed.
+ */
 export interface GivenUp {
   readonly reason: 'unreachable' | 'no-quorum' | 'unknown';
   readonly problem: string;
@@ -86,34 +114,47 @@ export type FailoverEffect =
   | ({ readonly type: 'give-up' } & GivenUp);
 
 /**
- * Decides which server gets a request, and when. All clients of groups use these rules.
+ * Decides which server gets a request, and when. The machine is not told of a success: its caller simply stops it.
  *
- * 1. If a server cannot be reached, the next one is asked at once, until all were tried.
- * 2. If a server names another leader, this one is asked at once.
- * 3. After any other refusal, there is a pause, because there is probably an election.
- * 4. A silent server is not waited for if the request is repeatable. Otherwise only one server has the request at a
- *   time, and nothing is sent again once the outcome is unknown.
- * 5. A server whose silence has lasted for `hedgeMs`, over one request or several, is no longer asked first.
- * 6. In `callServers`, a server is not silent while this request or an earlier one advances there. On a slow link, a copy
- *    for another server would only take away a part of the link.
- * 7. With `onSlow`, later requests begin at another server if one has taken `hedgeMs` or timed out despite its progress.
+ * 1. If a server cannot be reached, the next server is asked immediately, until all have been tried.
+ * 2. If a server refuses and names another server as the leader, that server is asked immediately.
+ * 3. After any other refusal, the machine pauses, because an election is probably in progress.
+ * 4. If the request is repeatable and a server is silent for `hedgeMs`, the next server is asked as well. Otherwise,
+ *    only one server has the request at a time, and it is never sent again after an `unknown` outcome.
+ * 5. A server that has been silent for `hedgeMs`, during one request or across several, is no longer asked first.
+ *
+ * Two more rules apply when the machine runs in `callServers`:
+ *
+ * 6. A server is not treated as silent while data of this request, or of an earlier one, is moving to or from it. On a
+ *    slow link, a second copy of the request would only compete for the bandwidth.
+ * 7. With `onSlow`, if a request makes progress but takes `hedgeMs` or times out, later requests may start at another
+ *    server.
  */
 export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   readonly #options: FailoverOptions;
   readonly #backoff: FailoverBackoff;
-  /** Servers that have the request and have not responded, with the time at which they were asked. */
+  /** The attempts in flight: each server that has not responded yet, and when it was asked. */
   readonly #silent = new Map<string, Millis>();
-  /** Servers asked since the last pause. */
+  /** The servers asked in the current round. A new round starts whenever `#askAt` expires. */
   readonly #tried = new Set<string>();
-  /** Servers at which later attempts would fail, too. */
+  /** The servers that have failed with `isLasting`. */
   readonly #hopeless = new Set<string>();
+  /** When to ask the next server: at the end of a pause, or when it is time to hedge. */
   #askAt: Millis | undefined;
   #isOver = false;
+  /** Whether a server has reported that it cannot reach a majority. */
   #isMinority = false;
+  /** The most informative problem so far, which is reported if the call gives up. */
   #problem: string | undefined;
-  /** The server that has named the cause, until it refuses for another reason or is gone. */
+  /**
+   * The server whose setback had `isCause`. While this is set, ordinary setbacks do not replace `#problem`. It is
+   * cleared when that server refuses for another reason or cannot be reached.
+   */
   #causeFrom: string | undefined;
-  /** The leader that a server has named last, and why the last attempt at it has failed, if it has not responded. */
+  /**
+   * The latest redirect: server `by` has named `leader` as the leader. `problem` is set if an attempt at that leader
+   * has since failed without a response.
+   */
   #named: { readonly leader: string; readonly by: string; problem?: string } | undefined;
   #now: Millis = 0;
   #effects: FailoverEffect[] = [];
@@ -130,9 +171,9 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     for (const input of inputs) {
       if (this.#isOver) break;
       if (input.type === 'start') this.#askNext();
-      else if (input.type === 'setback') this.#take(input.server, input.setback);
+      else if (input.type === 'setback') this.#handleSetback(input.server, input.setback);
     }
-    if (!this.#isOver) this.#watch();
+    if (!this.#isOver) this.#checkDeadlines();
     return this.#effects;
   }
 
@@ -141,7 +182,10 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     return this.#isOver || next === Infinity ? undefined : next;
   }
 
-  /** The caller no longer waits. */
+  /**
+   * Ends the call without a result. Servers that have been silent for `hedgeMs` are marked as failed, so that the next
+   * call does not start with them.
+   */
   abandon(now: Millis): void {
     const { servers, hedgeMs } = this.#options;
     this.#isOver = true;
@@ -152,9 +196,11 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     }
   }
 
-  #watch(): void {
+  /** Gives up at the deadline. Otherwise, asks the next server if that is due. */
+  #checkDeadlines(): void {
     if (this.#options.deadline <= this.#now) this.#giveUp();
     else if (this.#askAt !== undefined && this.#askAt <= this.#now) {
+      // Postpone the next attempt while any attempt in flight is still making progress (rule 6).
       this.#askAt = Math.max(this.#now, ...[...this.#silent].map(([server, at]) => this.#movesUntil(server, at)));
       if (this.#askAt > this.#now) return;
       this.#tried.clear();
@@ -162,7 +208,10 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     }
   }
 
-  /** Until then, the server does not count as silent. */
+  /**
+   * Returns the time until which the attempt at `server` is considered to be making progress, or -Infinity if there has
+   * been no progress since it was sent at `askedAt`.
+   */
   #movesUntil(server: string, askedAt: Millis): Millis {
     const { servers, hedgeMs } = this.#options;
     const last = historyOf(servers).advances.latest(server, askedAt);
@@ -170,16 +219,21 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     return last.at + hedgeMs + graceAfter(last.at - last.askedAt);
   }
 
+  /** Returns a description of the problem if an attempt is still transferring data, and otherwise undefined. */
   #slowLinkProblem(): string | undefined {
     const moving = [...this.#silent].find(([server, askedAt]) => this.#movesUntil(server, askedAt) > this.#now);
     return moving && stillMoving(moving[0]);
   }
 
+  /** Updates `#problem`. A root cause ranks highest, then a lack of quorum, and then the most recent setback. */
   #noteProblem(server: string, { outcome, problem, noQuorum = false, isCause = false }: Setback): void {
-    if (isCause) [this.#causeFrom, this.#problem, this.#isMinority] = [server, problem, false];
-    else if (this.#causeFrom === server && outcome !== 'unknown') this.#causeFrom = undefined;
+    if (isCause) {
+      this.#causeFrom = server;
+      this.#problem = problem;
+      this.#isMinority = false;
+    } else if (this.#causeFrom === server && outcome !== 'unknown') this.#causeFrom = undefined;
     if (this.#causeFrom !== undefined) return;
-    // The response of a server is a better reason than the silence of others.
+    // "No quorum" from a running server explains more than the failures of the other servers, so keep it.
     if (noQuorum || !this.#isMinority) this.#problem = problem;
     this.#isMinority ||= noQuorum;
   }
@@ -191,19 +245,24 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
     else if (leader !== this.#named?.leader) this.#named = { leader, by: server };
   }
 
-  /** The refusals of followers would hide that only the leader's address fails, as it does behind a NAT. */
+  /**
+   * Returns a description of the problem if a server has named a leader that did not respond. Reporting just the last
+   * refusal of a follower would hide that only the leader's address fails, as can happen behind a NAT.
+   */
   #leaderProblem(): string | undefined {
     if (this.#named === undefined || this.#causeFrom !== undefined || this.#isMinority) return undefined;
     const { leader, by, problem = this.#silent.has(leader) ? 'it did not respond in time' : undefined } = this.#named;
     return problem && `${by} says that the leader is at ${leader}, but ${problem}`;
   }
 
-  #take(server: string, setback: Setback): void {
+  /** Records a failed attempt, and then asks another server, pauses or gives up (rules 1 to 4). */
+  #handleSetback(server: string, setback: Setback): void {
     if (!this.#silent.delete(server)) return;
     const { servers, isRepeatable } = this.#options;
     const { outcome, leader, retryAfterMs = 0 } = setback;
     this.#noteProblem(server, setback);
     this.#noteLeader(server, setback);
+    // If a server refuses but names itself as the leader, it should not be the first to be asked again.
     if (outcome === 'refused') servers.lead(leader === server ? undefined : leader);
     else servers.failed(server);
     if (outcome === 'unknown' && !isRepeatable) return this.#giveUp('unknown');
@@ -218,18 +277,20 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 
   /**
-   * Whether no server can succeed. Without a deadline, the client still waits, because somebody may correct the
-   * problem.
+   * Whether every server has failed with `isLasting`. A call without a deadline keeps trying even then, because
+   * somebody may fix the problem.
    */
   #isHopeless(): boolean {
     const { servers, deadline } = this.#options;
     return deadline < Infinity && this.#hopeless.size > 0 && servers.all.every((server) => this.#hopeless.has(server));
   }
 
+  /** Whether the server has an attempt in flight, or was already asked in this round. */
   #isUsed(server: string): boolean {
     return this.#silent.has(server) || this.#tried.has(server);
   }
 
+  /** Asks the next server that has no attempt in flight. If all have one, waits. If no server is known, gives up. */
   #askNext(): void {
     const next = this.#options.servers.next((server) => this.#silent.has(server));
     if (next !== undefined) this.#ask(next);
@@ -246,14 +307,14 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
 
   #pause(ms: Millis): void {
     this.#askAt = this.#now + ms;
-    // No server can respond in time any more.
+    // Give up early if no attempt is in flight and the pause would last until the deadline.
     if (this.#silent.size === 0 && this.#askAt >= this.#options.deadline) this.#giveUp();
   }
 
   #giveUp(reason?: GivenUp['reason']): void {
     const silent = [...this.#silent.keys()].join(' and ');
     const isUnknown = silent !== '' && !this.#options.isRepeatable;
-    // The response of a server is a better reason than its silence.
+    // Report the most specific explanation available. Mere silence says the least.
     const problem =
       this.#slowLinkProblem() ??
       this.#leaderProblem() ??
@@ -265,7 +326,7 @@ export class FailoverMachine implements Machine<FailoverInput, FailoverEffect> {
   }
 }
 
-/** What the requests of a client have seen of its servers. */
+/** What all calls of one client have observed about its servers: recent progress, and long waits. */
 interface ServerHistory {
   readonly advances: Advances;
   readonly slow: SlowServers;
@@ -275,7 +336,10 @@ const histories = new WeakMap<FailoverServers, ServerHistory>();
 
 function historyOf(servers: FailoverServers): ServerHistory {
   let known = histories.get(servers);
-  if (known === undefined) histories.set(servers, (known = { advances: new Advances(), slow: new SlowServers() }));
+  if (known === undefined) {
+    known = { advances: new Advances(), slow: new SlowServers() };
+    histories.set(servers, known);
+  }
   return known;
 }
 
@@ -285,11 +349,11 @@ export interface FailoverBackoffOptions {
   readonly firstMs: Millis;
   /** The longest pause. */
   readonly maxMs: Millis;
-  /** Shortens each pause by a random part of up to a half, so that clients do not all return at the same time. */
+  /** Adds jitter: each pause is shortened by up to half, so that clients do not all retry at the same time. */
   readonly random?: Random;
 }
 
-/** Pauses that double up to a limit. */
+/** Exponential backoff: each call of `next` returns a pause twice as long as the last, up to a limit. */
 export class FailoverBackoff {
   readonly #options: FailoverBackoffOptions;
   #pauseMs: Millis;
@@ -313,8 +377,9 @@ export class FailoverBackoff {
 }
 
 /**
- * Sends the request to one server. The signal aborts when the response is no longer needed. If it throws an error, the
- * call ends with it. It can call `onProgress` while its request or response advances, so that no other server is asked.
+ * Sends the request to one server. Return a `Setback` to have the request retried, or throw to end the whole call with
+ * that error. `signal` aborts when the response is no longer needed. Call `onProgress` while data of the request or its
+ * response is moving, so that the server is not mistaken for a silent one.
  */
 export type FailoverAttempt<Result> = (
   server: string,
@@ -331,22 +396,23 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
   /** Makes the error for a call that has given up. */
   readonly errorOf: (givenUp: GivenUp) => Error;
   /**
-   * Pass it if each server can execute the request. If the request advances too slowly, later ones begin at another server,
-   * and this function gets the one that was left. The request itself stays where it is.
+   * Enables switching away from slow servers. Pass it only if any server can execute the request. If the request makes
+   * progress but is too slow, later requests may start at another server, and this function is then called with the
+   * slow server. The request itself is not moved.
    */
   readonly onSlow?: ((server: string, waitedMs: Millis) => void) | undefined;
 }
 
 /**
- * The reason with which remaining attempts are cancelled. It is a text, because creating an error with a stack for each
- * call would be slow.
+ * The abort reason for the attempts that are still in flight when the call ends. It is a string because creating an
+ * `Error` with a stack trace for each call would be slow.
  */
 const endedByOtherAttempt = 'another attempt has ended the call';
 
 /**
- * Sends a request to a Raft group until a server responds, by the rules of `FailoverMachine`. The first response
- * counts.
- * @throws the error of an attempt, the signal's reason, or the error of `errorOf`
+ * Sends a request to the servers of a Raft group, following the rules of `FailoverMachine`. Resolves with the first
+ * result that is not a `Setback`, and aborts the remaining attempts.
+ * @throws the error that an attempt throws, the signal's reason, or the error from `errorOf` if the call gives up
  */
 export function callServers<Result>(attempt: FailoverAttempt<Result>, options: FailoverCallOptions): Promise<Result> {
   const { clock, timeoutMs, signal, errorOf, servers } = options;
@@ -354,7 +420,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     const over = new AbortController();
     let isOver = false;
     let runningCount = 0;
-    // The machine finds the progress of an attempt by the time of the step that began it.
+    // The time of the machine's current step. The machine looks up an attempt's progress by the time of the step that
+    // started it, so `ask` must record exactly this time instead of reading the clock again.
     let steppedAt: Millis = 0;
     let stopListening: Cancel | undefined;
     const progress = new CallProgress(options);
@@ -365,7 +432,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       driver.stop();
       stopListening?.();
       settle();
-      // Usually there is no other attempt, and its event would take long.
+      // Dispatching an abort event is expensive, so skip it in the usual case that no attempt is left.
       if (runningCount > 0) over.abort(endedByOtherAttempt);
     };
     const onAbort = (): void => {
@@ -377,7 +444,8 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
       progress.timedOut();
       end(() => reject(errorOf(givenUp)));
     };
-    // The driver has no async context. With that of the caller, a trace shows each attempt as a part of its call.
+    // The driver performs effects outside any async context. Restore the caller's context, so that tracing shows each
+    // attempt as part of its call.
     const ask = bindContext((server: string): void => {
       runningCount++;
       progress.reset();
@@ -392,6 +460,7 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
             driver.push({ type: 'setback', server, setback: outcome });
             return;
           }
+          // The response itself is progress, both for requests queued behind it and for detecting a slow server.
           onProgress();
           runningCount--;
           if (!wasLeft(asked, servers)) servers.worked(server);
@@ -405,7 +474,10 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
     });
     const driver = drive({
       machine: {
-        step: (inputs: readonly (FailoverInput | Wake)[], now: Millis) => machine.step(inputs, (steppedAt = now)),
+        step: (inputs: readonly (FailoverInput | Wake)[], now: Millis) => {
+          steppedAt = now;
+          return machine.step(inputs, now);
+        },
         nextDeadline: () => machine.nextDeadline(),
       },
       clock,
@@ -418,27 +490,33 @@ export function callServers<Result>(attempt: FailoverAttempt<Result>, options: F
   });
 }
 
-/** One attempt. */
+/** Identifies an attempt by its server and the time at which it started. */
 interface Asked {
   readonly server: string;
   readonly askedAt: Millis;
 }
 
-/** Records the progress of one call, and finds out whether its server is slow. */
+/** Records the progress of one call in the client's history, and detects when its server is slow (rules 6 and 7). */
 class CallProgress {
   readonly #options: FailoverCallOptions;
-  /** The attempt that has advanced, while it is the only one. If several servers wait, none of them is the cause. */
+  /**
+   * The attempt that has made progress, provided that it is the only one in flight. If the call is waiting for several
+   * servers, the delay is not blamed on any of them.
+   */
   #moving: Asked | undefined;
 
   constructor(options: FailoverCallOptions) {
     this.#options = options;
   }
 
-  /** An attempt has begun or failed. */
+  /** Called when an attempt starts or fails. */
   reset(): void {
     this.#moving = undefined;
   }
 
+  /**
+   * Called when an attempt makes progress. `isAlone` says that it is the only attempt of a call that is still running.
+   */
   advanced(asked: Asked, { isAlone }: { readonly isAlone: boolean }): void {
     const { servers, clock, hedgeMs } = this.#options;
     const { server, askedAt } = asked;
@@ -449,11 +527,15 @@ class CallProgress {
     if (at - askedAt >= hedgeMs) leaveSlow(asked, this.#options);
   }
 
+  /** Called when the call gives up. If an attempt had made progress, its server is treated as slow. */
   timedOut(): void {
     if (this.#moving !== undefined) leaveSlow(this.#moving, this.#options);
   }
 
-  /** Callers that give up early add up their waits, as they do at a silent server. */
+  /**
+   * Called when the caller aborts. A caller with a short timeout may never wait for `hedgeMs` in a single call, so the
+   * wait is measured from the first of the aborted calls, as it is for a silent server.
+   */
   aborted(): void {
     const { servers, clock, hedgeMs, onSlow } = this.#options;
     if (this.#moving === undefined || onSlow === undefined) return;
@@ -462,7 +544,10 @@ class CallProgress {
   }
 }
 
-/** The attempt has taken too long. If the client is still at its server, it tries one that may be faster. */
+/**
+ * Records that an attempt has taken too long. If the client still prefers that server, and `SlowServers` knows a server
+ * that may be faster, directs later calls there and calls `onSlow`. Does nothing without `onSlow`.
+ */
 function leaveSlow({ server, askedAt }: Asked, { servers, clock, onSlow }: FailoverCallOptions): void {
   if (onSlow === undefined) return;
   const { slow } = historyOf(servers);
@@ -474,11 +559,15 @@ function leaveSlow({ server, askedAt }: Asked, { servers, clock, onSlow }: Failo
   const others = servers.all.filter((other) => other !== server);
   const next = slow.switchToFaster(others, waitedMs, now);
   if (next === undefined) return;
+  // `next` has not executed anything, but this makes it the first server that later calls ask.
   servers.worked(next);
   guarded(warn, 'onSlow', onSlow)(server, waitedMs);
 }
 
-/** The last responses of a slow server must not bring the client back. */
+/**
+ * Whether the server was found slow after this attempt started, and the client now prefers another server. A late
+ * response from it must not make the client switch back.
+ */
 function wasLeft({ server, askedAt }: Asked, servers: FailoverServers): boolean {
   return prefersOther(servers, server) && historyOf(servers).slow.isNotedSince(server, askedAt);
 }
@@ -488,8 +577,11 @@ function prefersOther({ leader }: FailoverServers, server: string): boolean {
 }
 
 /**
- * In Node.js, a removed listener still points to the next one. Once one of them is in the old heap, all later ones survive each
- * collection of the young heap. So this listener drops its callback, which holds the call and its response.
+ * Adds an abort listener, and returns a function that removes it.
+ *
+ * In Node.js, a removed listener still points to the next listener of the signal. Once one of them has been promoted to
+ * V8's old generation, it keeps all later listeners alive through every minor garbage collection. Removal therefore
+ * also clears the reference to `onAbort`, which holds the whole call and its response.
  */
 function listenForAbort(signal: AbortSignal, onAbort: () => void): Cancel {
   let callback: (() => void) | undefined = onAbort;
@@ -506,7 +598,7 @@ export function isSetback(outcome: unknown): outcome is Setback {
   return typeof outcome === 'object' && outcome !== null && (outcome as { type?: unknown }).type === 'setback';
 }
 
-/** Servers that a client has learned, in addition to the given ones. */
+/** The maximum number of advertised addresses that a client keeps. The same limit applies to former addresses. */
 const learntMax = 64;
 
 /** The options of `FailoverServers`. */
@@ -517,18 +609,21 @@ export interface FailoverServersOptions {
 }
 
 /**
- * The servers of a group, in the order in which a client asks them: first the leader, then the one that was not asked
- * for longest, and last the former addresses of servers. The servers send their current addresses, so a client finds them
- * even if all get new ones.
+ * The servers of a group, in the order in which a client asks them:
+ * 1. The leader, if one is known.
+ * 2. The addresses that the user gave or that the servers advertise, starting with the least recently asked.
+ * 3. Former addresses, which were advertised once but are missing from the latest list.
+ *
+ * Because the servers advertise their current addresses, a client can follow a group even if all of them change.
  */
 export class FailoverServers {
   readonly #given: readonly string[];
-  /** The newest list from a server. */
+  /** The latest list of addresses that a server has advertised. */
   #advertised: readonly string[] = [];
-  /** Sorted by the last request, the oldest first. */
+  /** All known addresses, the least recently asked first. */
   #order: readonly string[];
   #leader: string | undefined;
-  /** Since when the leader has responded to nothing, although callers have waited for it. */
+  /** When the oldest abandoned attempt at `#leader` started, or undefined if there was none since its last success. */
   #silentSince: Millis | undefined;
 
   constructor(options: FailoverServersOptions) {
@@ -538,26 +633,26 @@ export class FailoverServers {
     checkValue(call, 'servers', servers instanceof Set ? [...servers] : (servers ?? []), is.listOf(is.string));
     this.#given = [...new Set(servers)];
     if (this.#given.length > 0) checkValue(call, 'random', random, is.objectWith('nextU32'));
-    // A random first server, so that clients that start together use different ones.
+    // Start at a random server, so that clients that start together spread their load.
     const first = this.#given.length === 0 ? 0 : below(random, this.#given.length);
     this.#order = [...this.#given.slice(first), ...this.#given.slice(0, first)];
   }
 
-  /** The server that has responded last, or that another one has named as leader. */
+  /** The server to ask first: usually the last one that executed a request or was named as the leader. */
   get leader(): string | undefined {
     return this.#leader;
   }
 
   /** All servers, in the current order. */
   get all(): readonly string[] {
-    // A client that asks silent former addresses first would wait for each of them.
-    const [named, former] = [true, false].map((isNamed) =>
-      this.#order.filter((server) => server !== this.#leader && this.#isNamed(server) === isNamed),
-    );
-    return [...(this.#leader === undefined ? [] : [this.#leader]), ...(named ?? []), ...(former ?? [])];
+    // Former addresses come last. They may be dead, and the client would have to wait for each of them in turn.
+    const others = this.#order.filter((server) => server !== this.#leader);
+    const named = others.filter((server) => this.#isNamed(server));
+    const former = others.filter((server) => !this.#isNamed(server));
+    return [...(this.#leader === undefined ? [] : [this.#leader]), ...named, ...former];
   }
 
-  /** The next server to ask, which then goes to the end of the order. Undefined: all of them are excluded. */
+  /** Returns the next server to ask, and marks it as the most recently asked. Returns undefined if all are excluded. */
   next(isExcluded: (server: string) => boolean = () => false): string | undefined {
     const leader = this.#leader;
     const next = leader !== undefined && !isExcluded(leader) ? leader : this.all.find((server) => !isExcluded(server));
@@ -565,7 +660,7 @@ export class FailoverServers {
     return next;
   }
 
-  /** Stores the list of servers from one of them. Invalid addresses are skipped. */
+  /** Stores the list of addresses that a server has advertised. Invalid addresses and empty lists are ignored. */
   learn(servers: readonly string[]): void {
     const advertised = [...new Set(servers)]
       .filter((server) => tryParseAddress(server) !== undefined)
@@ -580,29 +675,37 @@ export class FailoverServers {
     if (surplus.length > 0) this.#order = this.#order.filter((server) => !surplus.includes(server));
   }
 
-  /** Stores the leader that a server has named. Undefined: it knows none. */
+  /** Stores the leader that a server has named. Pass undefined if that server knows no leader. */
   lead(server: string | undefined): void {
     if (server !== this.#leader) this.#silentSince = undefined;
     this.#leader = server !== undefined && tryParseAddress(server) !== undefined ? server : undefined;
   }
 
-  /** The server has executed a request. */
+  /** Records that the server has executed a request, so that the next request goes to it first. */
   worked(server: string): void {
     this.#leader = server;
     this.#silentSince = undefined;
   }
 
-  /** Notes that a request of this time has got no response, and returns since when the server has been silent. */
+  /**
+   * Records that the request sent at `askedAt` got no response, and returns the time since which the server has been
+   * silent. For the leader, this spans consecutive requests. For any other server, it is just `askedAt`.
+   */
   silentSince(server: string, askedAt: Millis): Millis {
-    return server === this.#leader ? (this.#silentSince ??= askedAt) : askedAt;
+    if (server !== this.#leader) return askedAt;
+    this.#silentSince ??= askedAt;
+    return this.#silentSince;
   }
 
-  /** The server could not be reached, or did not respond. */
+  /** Records that the server could not be reached or did not respond. If it is a former address, it is forgotten. */
   failed(server: string): void {
     if (this.#leader === server) this.#leader = undefined;
     if (!this.#isNamed(server)) this.#order = this.#order.filter((other) => other !== server);
   }
 
+  /**
+   * Whether the address was given by the user or is in the latest advertised list. Otherwise, it is a former address.
+   */
   #isNamed(server: string): boolean {
     return this.#given.includes(server) || this.#advertised.includes(server);
   }

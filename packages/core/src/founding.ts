@@ -1,23 +1,26 @@
+// Decides which node creates ("founds") a group when several nodes start and none of them finds an existing member. If
+// each node founded its own group, the cluster would be split from the start. Both Raft groups and multicast groups use
+// this rule. The callers discover the other candidates and act on the decision.
 import type { Millis } from './ports.ts';
 
-/** A running node that looks for its group. */
+/** A running node that is looking for its group. */
 export interface FoundingCandidate {
   readonly name: string;
-  /** When this node first heard of it. */
+  /** When the deciding node first heard of this candidate. */
   readonly since: Millis;
 }
 
-/** The data of a node that has found no member of its group. */
+/** What a node knows when it has found no member of its group. */
 export interface FoundingSituation {
   /** This node's name, unique among the candidates. */
   readonly self: string;
-  /** The other candidates; this node itself may be among them. */
+  /** The other candidates. An entry with this node's own name is ignored. */
   readonly candidates: readonly FoundingCandidate[];
-  /** The number of candidates that the group needs before it can be created. */
+  /** How many candidates, including this node, must be present before the group can be created. */
   readonly expect: number;
-  /** The number of seeds and stored peers without a response. They may belong to an existing group. */
+  /** How many seeds and stored peers have not responded. They may belong to an existing group. */
   readonly unanswered: number;
-  /** Since when this node looks for the group. */
+  /** When this node started looking for the group. */
   readonly searchingSince: Millis;
   readonly now: Millis;
 }
@@ -38,9 +41,10 @@ export const foundingQuietMs = 1_000;
 export const foundingPatienceMs = 5_000;
 
 /**
- * Decides which node creates a group without running members: the candidate with the lowest name, when the list has
- * been stable for some time. A node that knows no others creates it at once. The result depends only on `situation`, so
- * all candidates that know each other choose the same node.
+ * Decides which node creates a group that has no running members. The candidate with the lowest name does, once
+ * `expect` candidates are present and no new candidate has appeared for `foundingQuietMs`. A node that expects and
+ * knows no other nodes creates the group immediately. The result depends only on `situation`, so all candidates that
+ * know each other choose the same node.
  */
 export function decideFounding(situation: FoundingSituation): FoundingDecision {
   const { self, candidates, expect, unanswered, searchingSince, now } = situation;
@@ -51,7 +55,8 @@ export function decideFounding(situation: FoundingSituation): FoundingDecision {
   }
   if (others.length === 0 && unanswered === 0) return { action: 'found' };
   const newestAt = Math.max(searchingSince, ...others.map(({ since }) => since));
-  // With `expect`, the missing nodes are too few for a running group, so there is no need to wait for them.
+  // If `expect` is above 1, that many candidates are present by now. The silent nodes are then assumed to be too few to
+  // be running a group, so there is no need to wait for them.
   const waitsForSilentNodes = unanswered > 0 && expect === 1;
   const until = Math.max(
     newestAt + foundingQuietMs,

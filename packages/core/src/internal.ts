@@ -1,5 +1,5 @@
 /**
- * For the packages of grp: what its clients share. It can change in any release.
+ * Helpers that the clients of grp's own packages share. They are not a public API, and can change in any release.
  *
  * @module
  */

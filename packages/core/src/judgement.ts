@@ -1,50 +1,73 @@
-// The health check of a Raft group: from the facts of its servers to what operators are told. Commands, the console
-// and the metrics show its result, and the simulator checks it. For other packages of grp: these names can change.
+// The health check of a Raft group. It answers an operator's questions: How many more servers may fail? May this node
+// be stopped? May its disk be discarded? What is a retiring node waiting for? The CLI, the console and the metrics all
+// show the result of `judgeGroup`. It is a pure function, so the simulator can test its answers too.
+//
+// The input is one `ServerReport` for each node that has been heard from. `judgeGroup` then:
+// 1. Keeps the "fresh" reports, which are at most `reportAgeMaxMs` old. Any other node is treated as down.
+// 2. Takes the group's configuration (its voters and learners) from the best-informed server.
+// 3. Finds each server's "weakness", if any: a reason why the group cannot rely on it.
+// 4. Checks for "doubt": a reason why the reports allow no verdict, such as the lack of a leader.
+//
+// From these findings, it derives the "obstacles" to stopping a node or discarding its disk. Finding no problem is not
+// enough for a yes: if the facts are incomplete, the verdict is `unknown`. See docs/adr/0027-one-judgement.md.
+//
+// This module is for other packages of grp. Its names can change in any release.
 import { listText } from './errors.ts';
 import { currentNodeOf, type NodeName, type ServerId, type ServerOnNode } from './server-id.ts';
 
 export { builtInGroups, currentNodeOf, filesGroup, firstNodeOf, groupOfRole, roleOfGroup } from './server-id.ts';
 export type { FirstNodeName, NodeName, ServerId, ServerOnNode } from './server-id.ts';
 
-/** The servers of a group, by their ids. `outgoing` has the former voters while the voters change. */
+/**
+ * The configuration of a group. During a change of voters (joint consensus), `outgoing` holds the old set of voters.
+ */
 export interface GroupServers {
   readonly voters: readonly ServerId[];
   readonly outgoing: readonly ServerId[];
   readonly learners: readonly ServerId[];
 }
 
-/** What one node has said about its part in a group. An older release leaves out the facts that it does not know. */
+/**
+ * What one node has reported about its part in a group. Nodes of older releases omit the fields that they don't know.
+ */
 export interface ServerReport {
   readonly node: NodeName;
-  /** Null: it runs no server of the group. */
+  /** The id of the node's server, or null if the node runs no server of this group. */
   readonly id: ServerId | null;
-  /** The time since it has said this; `Infinity`: it has been silent since. */
+  /** The age of this report. It is `Infinity` if the node has stopped responding since. */
   readonly ageMs: number;
   /**
-   * `member`: it has the log. `starting`: it reads or recovers its log. `empty`: it has nothing that the group counts on.
-   * `absent`: the node runs without the role. `apart`: it serves nothing, because its directory has another group or is a
-   * copy. `foreign`: it has another group, and may serve that.
+   * The node's relation to the group:
+   * - `member`: its server has the group's log.
+   * - `starting`: its server is still reading or recovering its log.
+   * - `empty`: it has no data that the group relies on.
+   * - `absent`: it runs without the group's role.
+   * - `apart`: it serves nothing, because its data directory belongs to another group or is a copy.
+   * - `foreign`: it belongs to another group of the same name, and may be serving that group.
    */
   readonly state: 'member' | 'starting' | 'empty' | 'absent' | 'apart' | 'foreign';
-  /** The id of the leader that it follows or is. */
+  /** The id of the leader that the server follows, or its own id if it is the leader. */
   readonly leader?: ServerId | undefined;
   readonly term?: number | undefined;
-  /** The servers according to its log. */
+  /** The configuration according to the server's log. */
   readonly servers?: GroupServers | undefined;
-  /** The index of their entry, or a later one of its log. So it can differ between servers that agree. */
+  /**
+   * The log index of that configuration's entry, or any later index in the server's log. Two servers with the same
+   * configuration can therefore report different values.
+   */
   readonly serversIndex?: number | undefined;
-  /** Up to this index, its log equals that of every leader. */
+  /** Up to this index, the server's log matches that of the current leader and of every later leader. */
   readonly commitIndex?: number | undefined;
   readonly isCaughtUp?: boolean | undefined;
-  /** It stops or retires. */
+  /** The server is stopping or retiring. */
   readonly isLeaving?: boolean | undefined;
-  /** Its disk takes no more entries. */
+  /** The server's disk cannot store any more entries. */
   readonly isFull?: boolean | undefined;
-  /** Its state differs from that of the majority, so it serves no reads and does not lead. */
+  /** The server is quarantined: its state differs from the majority's, so it serves no reads and does not lead. */
   readonly isAside?: boolean | undefined;
-  /** It is a learner that gets no vote by itself. */
+  /** The server will not be promoted to a voter automatically, for example because it is pinned as a learner. */
   readonly isBarred?: boolean | undefined;
-  /** It does not let the group shrink below this number of voters. */
+  /** The minimum number of voters that this server is configured to keep in the group. */
   readonly votersMin?: number | undefined;
 }
 
@@ -52,19 +75,25 @@ export interface ServerReport {
 export interface GroupReports {
   readonly name: string;
   readonly reports: readonly ServerReport[];
-  /** The log only describes files, so these facts do not say whether a node has a needed replica. */
+  /**
+   * The group's log holds only the metadata of files, so the reports don't show whether a node has a needed replica.
+   */
   readonly hasContentElsewhere?: boolean;
-  /** The nodes that do not run, and had the role according to the membership. */
+  /** The nodes that are down and that, according to the cluster's membership, had the group's role. */
   readonly awayNodes?: readonly NodeName[];
-  /** Servers that last ran on another node than their first one, and may have no report. */
+  /** The servers that last ran on a different node from the one they were created on. They may have no report. */
   readonly moved?: readonly ServerOnNode[];
 }
 
 /** What an operator can do. No action deletes data. */
 export interface NodeAdvice {
   /**
-   * `ask`: put the question to that node. `add-role`: start it with the role again. `move-data`: take what is set aside
-   * to another disk. `refill`: let its server fetch the state of the others.
+   * The actions whose names are not self-explanatory:
+   * - `ask`: run the same check on that node, which knows more.
+   * - `add-role`: restart the node with the group's role.
+   * - `set-aside`: preserve the node's data with `grp node set-aside`.
+   * - `move-data`: move data that was set aside to another disk.
+   * - `refill`: have the node's server fetch the state from the other servers.
    */
   readonly action:
     | 'start'
@@ -77,28 +106,28 @@ export interface NodeAdvice {
     | 'refill'
     | 'ask'
     | 'wait';
-  /** The node on which to do it; null: none in particular. */
+  /** The node to act on, or null if the action concerns no particular node. */
   readonly node: string | null;
 }
 
-/** Why a node must not go yet. */
+/** A reason why a node must not be stopped yet, or why its disk must not be discarded. */
 export interface StopObstacle {
   /** The Raft group or the role that needs the node. */
   readonly of: string;
-  /** `stop`: it must keep running. `discard-disk`: it may stop, but its disk is still needed. */
+  /** With `stop`, the node must keep running. With `discard-disk`, it may stop, but its disk is still needed. */
   readonly against: 'stop' | 'discard-disk';
   readonly reason: string;
-  /** After about this time, the obstacle ends by itself; null: it needs an operator, or the time is not known. */
+  /** Roughly how long until the obstacle goes away by itself. Null if that is unknown or an operator has to act. */
   readonly waitMs: number | null;
-  /** The facts are not enough for a yes or a no. */
+  /** The reports are not sufficient to tell whether the node is needed. */
   readonly isUnknown?: boolean;
   readonly advice?: readonly NodeAdvice[];
 }
 
-/** Only `yes` allows something. */
+/** Whether a node may be stopped, or its disk discarded. Treat `unknown` as a refusal. */
 export type StopVerdict = 'yes' | 'no' | 'unknown';
 
-/** For each reason why the group cannot rely on a server: the words, and what helps. */
+/** For each cause of a weakness: the text that follows the node's name in messages, and the advised action. */
 const causes = {
   silent: ['does not run', 'start'],
   replaced: ['has a new disk', 'wait'],
@@ -122,42 +151,42 @@ export interface Weakness {
 /** The findings about one group. */
 export interface GroupJudgement {
   readonly name: string;
-  /** According to the best-informed server. Without a leader, they may be outdated. */
+  /** The configuration according to the best-informed server. If there is no leader, it may be stale. */
   readonly servers: GroupServers;
   readonly weaknesses: readonly Weakness[];
   /** The voters that cannot store an entry now. */
   readonly missing: readonly Weakness[];
-  /** How many more voters may fail; negative: the majority is lost. */
+  /** How many more voters may fail before the majority is lost. Negative if it is already lost. */
   readonly tolerance: number;
-  /** Why the facts allow no verdict; undefined: the group has a leader, and its servers are known. */
+  /** Why the reports allow no verdict. Undefined if the group has a leader and a majority, and its voters are known. */
   readonly doubt: Required<Pick<StopObstacle, 'reason' | 'advice'>> | undefined;
-  /** Why a node must keep running, or must keep its disk; undefined: this group does not need it. */
+  /** Returns why a node must keep running or must keep its disk, or undefined if this group needs neither. */
   readonly obstacleTo: (node: string) => StopObstacle | undefined;
-  /** What a voter that retires waits for, if the leader cannot take its vote without help. */
+  /** Returns what a retiring voter is waiting for, or undefined if the leader can reassign its vote without help. */
   readonly successorNeeded: (node: string) => GroupJudgement['doubt'];
 }
 
-/** A node that has said nothing for longer counts as down. Followers ask each other every 5 s. */
+/** A node whose latest report is older than this is treated as down. Followers poll each other every 5 s. */
 export const reportAgeMaxMs = 7_000;
-/** A learner takes the vote of a voter that has been missing for this time. */
+/** Once a voter has been missing for this long, the leader gives its vote to a learner. */
 export const replaceMs = 3_000;
 const noServers: GroupServers = { voters: [], outgoing: [], learners: [] };
 
 const majorityOf = (count: number): number => Math.floor(count / 2) + 1;
 const textOf = ({ node, cause }: Weakness): string => `${node} ${causes[cause][0]}`;
 const adviceOn = ({ node, cause }: Weakness): NodeAdvice => ({ action: causes[cause][1], node });
-/** A server that leaves, differs or is behind still acknowledges entries. */
+/** Whether the weakness prevents storing entries. A server that is leaving, quarantined or behind still stores them. */
 const isMissing = ({ cause }: Weakness): boolean => cause !== 'leaving' && cause !== 'differs' && cause !== 'behind';
 
-/** The parts of a health check from which its verdicts follow. */
+/** The intermediate results of `judgeGroup`, from which the answers about individual nodes are computed. */
 interface Situation extends Pick<GroupJudgement, 'name' | 'servers' | 'weaknesses' | 'tolerance' | 'doubt'> {
   readonly reports: readonly ServerReport[];
-  /** Without those of silent nodes. */
+  /** The reports that are at most `reportAgeMaxMs` old. */
   readonly fresh: readonly ServerReport[];
   readonly nodeOf: (id: ServerId) => NodeName;
 }
 
-/** Checks a Raft group. It says yes only for a reason: what it does not know counts against a stop. */
+/** Assesses the health of a Raft group from the reports of its nodes. Missing information weighs against a stop. */
 export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJudgement {
   const fresh = reports.filter(({ ageMs }) => ageMs <= reportAgeMaxMs);
   const known = [...fresh, ...reports, ...moved];
@@ -172,6 +201,7 @@ export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJu
   const missing = weaknesses.filter((one) => isMissing(one) && [...voters, ...outgoing].includes(one.id));
   const spareOf = (ids: readonly string[]): number =>
     ids.filter((id) => !missing.some((one) => one.id === id)).length - majorityOf(ids.length);
+  // During joint consensus, the group needs a majority of both the new and the old voters.
   const tolerance = Math.min(spareOf(voters), outgoing.length === 0 ? Infinity : spareOf(outgoing));
   const doubt = doubtOf(fresh, informed, { missing, tolerance });
   const situation = { name, reports, fresh, nodeOf, servers, weaknesses, tolerance, doubt };
@@ -187,7 +217,10 @@ export function judgeGroup({ name, reports, moved = [] }: GroupReports): GroupJu
   };
 }
 
-/** The verdict on one question, from the obstacles of all groups and roles. */
+/**
+ * Combines the obstacles from all groups and roles into a verdict on `action`. An obstacle to stopping a node is also
+ * an obstacle to discarding its disk.
+ */
 export function stopVerdict(obstacles: readonly StopObstacle[], action: StopObstacle['against']): StopVerdict {
   const found = obstacles.filter(({ against }) => action === 'discard-disk' || against === 'stop');
   if (found.length === 0) return 'yes';
@@ -195,8 +228,9 @@ export function stopVerdict(obstacles: readonly StopObstacle[], action: StopObst
 }
 
 /**
- * The server that knows the group best: the leader of the newest term, or else one that follows it, or else the one with
- * the newest configuration. The term alone says nothing about that, because a server also learns it from elections.
+ * Returns the report of the server whose configuration is most trustworthy. The leader of the newest term ranks first,
+ * then its followers, and then the server with the newest configuration. A high term alone does not show that a server
+ * is up to date, because servers also learn the term from elections.
  */
 export function bestInformed(fresh: readonly ServerReport[]): ServerReport | undefined {
   const members = fresh.filter(({ state, servers }) => state === 'member' && (servers?.voters.length ?? 0) > 0);
@@ -209,10 +243,12 @@ export function bestInformed(fresh: readonly ServerReport[]): ServerReport | und
     )[0];
 }
 
+/** Returns why the group cannot rely on server `id`, or undefined if it can. `home` is the node that should run it. */
 function causeOf(fresh: readonly ServerReport[], id: ServerId, home: NodeName): Weakness['cause'] | undefined {
   const own = fresh.find((report) => report.id === id);
   const { state } = own ?? fresh.find(({ node }) => node === home) ?? { state: 'silent' as const };
   if (state !== 'member' && state !== 'empty') return state;
+  // The node is running, but not with this server's id, so it must have lost the server's disk.
   if (own === undefined) return 'replaced';
   if (own.isFull === true) return 'full';
   if (own.isAside === true) return 'differs';
@@ -220,6 +256,10 @@ function causeOf(fresh: readonly ServerReport[], id: ServerId, home: NodeName): 
   return own.isCaughtUp === true ? undefined : 'behind';
 }
 
+/**
+ * Returns why the reports allow no verdict: the configuration is unknown, the group has no leader or no majority, or
+ * the leader may have a newer configuration than `informed`. Returns undefined if none of these applies.
+ */
 function doubtOf(
   fresh: readonly ServerReport[],
   informed: ServerReport | undefined,
@@ -237,6 +277,7 @@ function doubtOf(
       : ask('its voters are not known here', leading.node);
   }
   const leader = fresh.find(({ id }) => id === informed.leader);
+  // The supposed leader's own report can contradict the follower that named it.
   const isDenied = leader !== undefined && (leader.state !== 'member' || leader.leader !== leader.id);
   if (informed.leader === undefined || isDenied || tolerance < 0) {
     const what = informed.leader === undefined || isDenied ? 'it has no leader' : 'it has no majority';
@@ -250,25 +291,28 @@ function doubtOf(
   return undefined;
 }
 
+/** Implements `GroupJudgement.obstacleTo`. */
 function obstacleTo(situation: Situation, node: string): StopObstacle | undefined {
   const { name: of, reports, fresh, servers, doubt } = situation;
-  const said = fresh.find((report) => report.node === node);
+  const said = fresh.find((report) => report.node === node); // undefined if the node is down
   const unknown = { of, waitMs: null, isUnknown: true, advice: [{ action: 'ask', node }] } as const;
   if (said?.state === 'foreign') {
     return { ...unknown, against: 'stop', reason: `${node} has another group with this name; ask ${node}` };
   }
-  // Even if the node is silent now, its disk still has that data.
+  // A stale report is good enough here: even if the node is down now, its disk still has that data.
   const last = said ?? reports.find((report) => report.node === node);
   if (last?.state === 'apart' || last?.state === 'foreign') {
     const reason = `${node} has data that the others may lack; keep it with "grp node set-aside"`;
     return { of, against: 'discard-disk', reason, waitMs: null, advice: [{ action: 'set-aside', node }] };
   }
   if (doubt !== undefined) {
+    // Despite the doubt, a node is not needed if it is empty, or if it lacks the role and no running node has data.
     const isUnused = fresh.every(({ state }) => state === 'empty' || state === 'absent');
     if (said?.state === 'empty' || (said?.state === 'absent' && isUnused)) return undefined;
     return { ...unknown, against: said?.state === 'absent' ? 'discard-disk' : 'stop', ...doubt };
   }
-  // An old server may be left from a disk that the node has lost.
+  // The configuration can have several servers for this node, because the server of a lost disk may still be listed. If
+  // the node reports running one of them, check only that server.
   const own = [...servers.voters, ...servers.outgoing, ...servers.learners].filter(
     (id) => id === said?.id || situation.nodeOf(id) === node,
   );
@@ -279,12 +323,13 @@ function obstacleTo(situation: Situation, node: string): StopObstacle | undefine
   return (meant === undefined ? own : [meant]).flatMap((id) => obstacleToServer(situation, id) ?? [])[0];
 }
 
+/** Returns why the group needs server `id`, or undefined if it doesn't. Call it only if there is no doubt. */
 function obstacleToServer(situation: Situation, id: string): StopObstacle | undefined {
   const { name: of, servers, weaknesses, fresh } = situation;
   const { voters, outgoing } = servers;
   if (!voters.includes(id) && !outgoing.includes(id)) return undefined;
   const weaknessOf = (one: string): Weakness | undefined => weaknesses.find((weakness) => weakness.id === one);
-  // A server that does not run is stopped already, but the group may need it back.
+  // A server that is down has already stopped, but the group may need it to come back with its disk.
   const against = fresh.some((report) => report.id === id) ? 'stop' : 'discard-disk';
   if (outgoing.length > 0) {
     return { of, against, reason: 'the voters are changing', waitMs: 1_000, advice: [{ action: 'wait', node: null }] };
@@ -294,7 +339,9 @@ function obstacleToServer(situation: Situation, id: string): StopObstacle | unde
   if (fitCount >= neededCount) return undefined;
   const spares = sparesOf(situation);
   const hasSpare = spares.some((one) => weaknessOf(one) === undefined);
-  // It hands its vote over when it stops. The group has a majority, so it is needed for this change, and works.
+  // The other voters are all healthy but too few, so the group has only one or two voters. With a healthy learner, the
+  // server may still stop, because it hands its vote over first. The handover needs the server itself, and the server
+  // must be working, since the group has a majority.
   if (hasSpare && fitCount === voters.length - 1) return undefined;
   const weak = weaknesses.filter((one) => one.id !== id && (voters.includes(one.id) || spares.includes(one.id)));
   const count = `writes need ${neededCount} of ${voters.length} voters, and ${fitCount} would be left`;
@@ -307,18 +354,22 @@ function obstacleToServer(situation: Situation, id: string): StopObstacle | unde
   };
 }
 
-/** Whether a running learner gets a vote when it has caught up. The leader moves the votes by this rule. */
+/** Whether a running learner may become a voter once it has caught up. The leader uses the same rule for promotions. */
 export function mayGetVote(learner: Pick<ServerReport, 'isBarred' | 'isLeaving' | 'isFull' | 'isAside'>): boolean {
   return ![learner.isBarred, learner.isLeaving, learner.isFull, learner.isAside].includes(true);
 }
 
-/** The learners that can take a vote, now or when they have caught up. */
+/** Returns the "spares": the learners that can become voters, now or once they have caught up. */
 function sparesOf({ servers, fresh }: Situation): readonly string[] {
   const isSpare = (report: ServerReport | undefined): boolean =>
     (report?.state === 'member' || report?.state === 'empty') && mayGetVote(report);
   return servers.learners.filter((id) => isSpare(fresh.find((report) => report.id === id)));
 }
 
+/**
+ * Implements `GroupJudgement.successorNeeded`. The node can give up its vote if the other usable voters and the spares
+ * together reach `keptCount`, the number of voters that the group must keep.
+ */
 function successorNeeded(situation: Situation, node: string): ReturnType<GroupJudgement['successorNeeded']> {
   const { servers, weaknesses, fresh, doubt } = situation;
   if (doubt !== undefined) return doubt;

@@ -1,3 +1,6 @@
+// A set of symmetric keys with which nodes encrypt and authenticate their traffic. It holds several keys so that a
+// cluster can rotate its key without downtime. The cipher is passed in as an `Aead`, so this file does not depend on
+// Node.js (see docs/adr/0005-encryption-is-passed-in.md).
 import { checkOptions, checkValue, is, required, secret, type OptionChecks } from './edge/checks.ts';
 import { keyBytes, keyCheck } from './edge/keys.ts';
 import { defineErrors } from './errors.ts';
@@ -32,18 +35,18 @@ const keysMax = 16;
 export interface KeyringOptions {
   readonly aead: Aead;
   /**
-   * The source of nonces. On a real host, it must be a cryptographic one (`systemRandom`), because two equal nonces
-   * with one key break the encryption.
+   * The source of nonces. Outside a simulation, it must be cryptographically secure (`systemRandom`), because reusing a
+   * nonce with the same key breaks the encryption.
    */
   readonly random: Random;
-  /** The first is the primary. */
+  /** The initial keys, each of 16, 24 or 32 bytes. The first is the primary key, which is used for encryption. */
   readonly keys: readonly Uint8Array[];
 }
 
 /**
- * Encrypts with the primary key and decrypts with any of its keys. So keys can be changed without interruption: install
- * the new key on all nodes, then use it on all, then remove the old one from all.
- * @throws GrpError KEY_SIZE, KEY_LIMIT, also from the constructor
+ * Encrypts with the primary key, and decrypts with any of its keys. To rotate a key without interruption, `install` the
+ * new key on all nodes, then `use` it on all nodes, and finally `remove` the old key from all nodes.
+ * @throws GrpError KEY_SIZE, KEY_LIMIT, from the constructor and from `install`
  */
 export class Keyring {
   readonly #aead: Aead;
@@ -58,7 +61,10 @@ export class Keyring {
     if (keys.length === 0) throw keyError('KEY_SIZE', { context: { size: 0 } });
   }
 
-  /** Encrypts bytes. Returns a 12-byte nonce, the ciphertext and a 16-byte tag. */
+  /**
+   * Encrypts `plaintext`, and returns a 12-byte nonce followed by the ciphertext and a 16-byte tag. `additional` is
+   * authenticated but not included in the result, so `open` needs the same bytes.
+   */
   seal(plaintext: Uint8Array, additional: Uint8Array): Uint8Array {
     const nonce = new Uint8Array(nonceBytes);
     const view = new DataView(nonce.buffer);
@@ -66,7 +72,7 @@ export class Keyring {
     return joined([nonce, this.#aead.seal(this.#keys[0] as Uint8Array, nonce, plaintext, additional)]);
   }
 
-  /** Decrypts the output of `seal` with any key; undefined if none fits or the bytes were changed. */
+  /** Decrypts the output of `seal`, trying each key. Returns undefined if no key fits or the bytes were changed. */
   open(sealed: Uint8Array, additional: Uint8Array): Uint8Array | undefined {
     if (sealed.length < nonceBytes + 16) return undefined;
     const nonce = sealed.subarray(0, nonceBytes);
@@ -111,7 +117,7 @@ export class Keyring {
   }
 }
 
-/** A copy, which `slice` of a Buffer is not. */
+/** Checks the type of a key and returns a copy of its bytes. `key.slice()` would not copy a Buffer. */
 function checkedKey(call: string, key: Uint8Array): Uint8Array {
   checkValue(call, 'the key', key, keyCheck);
   return keyBytes(key);

@@ -6,7 +6,10 @@ export type LevelLogger = Readonly<Record<LogLevel, (fields: LogFields, message:
 /** What the option `logger` of the `open…` functions takes: a `Logger`, a logger of pino, or `console`. */
 export type AnyLogger = Logger | LevelLogger;
 
-/** Adapts the logger that a program has. `console` gets no lines of the level `debug`, because it cannot hide them. */
+/**
+ * Converts a program's logger to a `Logger`. For `console`, debug lines are dropped, because it has no way to filter by
+ * level.
+ */
 export function loggerOf(given: AnyLogger | undefined): Logger {
   if (given === undefined) return silentLogger;
   if (isConsole(given)) {
@@ -22,7 +25,7 @@ export function loggerOf(given: AnyLogger | undefined): Logger {
 
 type ConsoleLike = Logger & Readonly<Record<LogLevel, (...parts: readonly unknown[]) => void>>;
 
-/** `console` has a method `log`, too, but that one knows no levels. */
+/** Recognizes `console`. It would otherwise pass for a `Logger`, although its method `log` takes no level. */
 function isConsole(logger: AnyLogger): logger is ConsoleLike {
   return 'groupCollapsed' in logger && 'warn' in logger;
 }

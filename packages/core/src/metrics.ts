@@ -1,5 +1,9 @@
 /**
- * Metrics in the text format of Prometheus. For other packages of grp: these names can change in any release.
+ * A small Prometheus exporter. The parts of a node add their metrics to a `Registry`, whose method `metrics` renders
+ * them in the text format. The registry stores no values: it calls back to read them at each scrape. A metric that
+ * fails or times out is reported and has no values in that scrape, so that it cannot break the others.
+ *
+ * This module is for other packages of grp. Its names can change in any release.
  *
  * @module
  */
@@ -11,27 +15,30 @@ import type { Clock } from './ports.ts';
 /** One value with its labels. */
 export type Sample = readonly [labels: Readonly<Record<string, string>>, value: number];
 
-/** A value, or one for each set of labels. An empty list: there is no value now. */
+/** A single value, or one value for each set of labels. An empty list means that the metric has no value at present. */
 type Values = number | readonly Sample[];
 
-/** Metrics by name, each with its help text and the function that takes its value from the facts of a scrape. */
+/**
+ * Metrics by name, each with its help text and a function that extracts its value from `Facts`. The facts are an
+ * object, such as a server's status, that is fetched once for each scrape and shared by several metrics.
+ */
 type Metrics<Facts> = Readonly<
   Record<string, readonly [help: string, read: (facts: Facts) => Values | Promise<Values>]>
 >;
 
-/** One value for each name, which is the value of this label. */
+/** Converts a record to samples, using each key as the value of `label`. */
 export function byLabel(label: string, values: Readonly<Record<string, number>>): readonly Sample[] {
   return Object.entries(values).map(([name, value]) => [{ [label]: name }, value]);
 }
 
-/** The upper bounds of the buckets of all histograms, in seconds. One more bucket has the rest. */
+/** The upper bounds of the buckets of all histograms, in seconds. An extra bucket counts all longer durations. */
 export const bucketBounds: readonly number[] = [
   0.0005, 0.001, 0.0025, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5,
 ];
 
-/** Counts durations by their length. */
+/** A histogram of durations, with the buckets of `bucketBounds`. */
 export class Histogram {
-  /** For each bucket, without those of the buckets below it. */
+  /** The count for each bucket. Unlike in the output for Prometheus, these counts are not cumulative. */
   readonly counts: number[] = Array.from({ length: bucketBounds.length + 1 }, () => 0);
   sum = 0;
 
@@ -45,10 +52,10 @@ export class Histogram {
 
 type Histograms = () => readonly (readonly [labels: Sample[0], histogram: Histogram])[];
 
-/** The facts that one scrape has asked for, by the call of `add`. */
+/** The facts fetched during one scrape. Each call of `Registry.add` has its own symbol as the key. */
 type Scrape = Map<symbol, Promise<unknown>>;
 
-/** A scrape waits this long for one metric. Prometheus waits 10 s for all. */
+/** How long a scrape waits for a metric's facts or value. By default, Prometheus waits 10 s for the whole scrape. */
 const readMs = 5_000;
 
 const isMetrics = is.recordOf(
@@ -58,7 +65,10 @@ const isMetrics = is.recordOf(
   ),
 );
 
-/** Prometheus refuses all metrics of a node if one line is invalid. */
+/**
+ * Converts a metric's values to samples, and throws if one is invalid. A single invalid line would make Prometheus
+ * reject the whole scrape.
+ */
 function checkSamples(values: unknown): readonly Sample[] {
   if (values === undefined) return [];
   const samples = (Array.isArray(values) ? values : [[{}, values]]) as readonly (readonly [Sample[0], unknown])[];
@@ -73,7 +83,7 @@ function checkSamples(values: unknown): readonly Sample[] {
   });
 }
 
-/** The metrics of a node or a server in the text format of Prometheus 0.0.4. Their values are kept elsewhere and read at each scrape. */
+/** The metrics of a node or a server, which it renders in version 0.0.4 of the text format of Prometheus. */
 export class Registry {
   readonly contentType = 'text/plain; version=0.0.4; charset=utf-8';
   readonly #metrics = new Map<
@@ -84,15 +94,19 @@ export class Registry {
   readonly #clock: Clock | undefined;
   readonly #report: Report;
 
-  /** `report` gets the error of a metric, which is then left out. With a clock, so is one that takes too long. */
+  /**
+   * @param options `report` is called with the error of a metric that fails, whose values are then omitted. If `clock`
+   * is given, a metric that takes too long fails too.
+   */
   constructor({ clock, report = warn }: { readonly clock?: Clock; readonly report?: Report } = {}) {
     this.#clock = clock;
     this.#report = report;
   }
 
   /**
-   * Names of counters end with `_total`; the others are gauges.
-   * @param facts called once at each scrape, for all these metrics. Undefined: there are no values now
+   * Adds metrics that are read from the same facts. Names that end with `_total` are counters, and all others are
+   * gauges.
+   * @param facts called once for each scrape. If it returns undefined, these metrics have no values in that scrape.
    */
   add<Facts>(facts: () => Facts | undefined | Promise<Facts | undefined>, metrics: Metrics<Facts>): void {
     checkValue('registry.add', 'facts', facts, is.function);
@@ -137,6 +151,7 @@ export class Registry {
     this.#histograms.set(name, { help, read: guarded });
   }
 
+  /** Applies the timeout `readMs` if the value is a promise and the registry has a clock. */
   #inTime<Value>(value: Value | Promise<Value>): Value | Promise<Value> {
     const clock = this.#clock;
     if (clock === undefined || !isThenable(value)) return value;
@@ -144,13 +159,13 @@ export class Registry {
     return within({ timeoutMs: readMs }, { clock, timedOut }, async () => value);
   }
 
-  /** Prometheus refuses all metrics of a node if one name is invalid. */
+  /** Throws if the name is taken or invalid. An invalid name would make Prometheus reject the whole scrape. */
   #requireNew(name: string): void {
     if (!/^[a-zA-Z_:][\w:]*$/.test(name)) throw new TypeError(`${JSON.stringify(name)} is no valid name of a metric`);
     if (this.#metrics.has(name) || this.#histograms.has(name)) throw new TypeError(`the metric ${name} exists already`);
   }
 
-  /** The counts of a histogram for all labels together, up to the last bucket that is not empty. */
+  /** Returns a histogram's bucket counts, summed over all labels and without the empty buckets at the end. */
   counts(name: string): readonly number[] {
     const total: number[] = [];
     for (const [, { counts }] of this.#histograms.get(name)?.read() ?? []) {
@@ -159,11 +174,12 @@ export class Registry {
     return total.slice(0, total.findLastIndex((count) => count > 0) + 1);
   }
 
-  /** The values of one metric; empty if the node does not have it. */
+  /** Returns the current values of one counter or gauge, or an empty list if there is no such metric. */
   async read(name: string): Promise<readonly Sample[]> {
     return (await this.#metrics.get(name)?.read(new Map())) ?? [];
   }
 
+  /** Reads all metrics, and returns the body of the response to a scrape. */
   async metrics(): Promise<string> {
     const scrape: Scrape = new Map();
     const texts = [...this.#metrics].map(async ([name, { help, read }]) => {

@@ -1,11 +1,13 @@
+// Hints about the two usual reasons why a client cannot connect: it uses the wrong port, or the node listens only on
+// loopback. Each function returns either '' or a sentence with a leading space, to be appended to an error's hint.
 import { isLoopback, tryParseAddress } from './address.ts';
 
-/** The default base port of a node, with which other nodes join it. */
+/** The default base port of a node, which other nodes use to join it. Each service listens at an offset from it. */
 const basePort = 7_946;
 
 /**
- * For a client that no server has answered: each service of a node has its own port, but users often give the address
- * with which nodes join. Returns a sentence with a space in front, or nothing if the client has the service's usual port.
+ * Suggests the right port to a client that no server has answered. Each service of a node has its own port, but users
+ * often give the address at which nodes join. Returns '' if the first server already has the service's default port.
  * @param offset the distance of the service's port from the base port
  */
 export function portHint(servers: readonly string[], offset: number): string {
@@ -16,8 +18,8 @@ export function portHint(servers: readonly string[], offset: number): string {
 }
 
 /**
- * For servers that a client could not reach: a node that runs on another host may be listening only on loopback, which is
- * the default. Returns a sentence with a space in front, or nothing if all these servers are on loopback themselves.
+ * Suggests `--bind` for unreachable servers, because a node on another host listens only on loopback by default.
+ * Returns '' if all the addresses are loopback addresses themselves.
  */
 export function bindHint(servers: readonly string[]): string {
   const hosts = servers.flatMap((server) => tryParseAddress(server, basePort)?.host ?? []);
@@ -26,7 +28,10 @@ export function bindHint(servers: readonly string[]): string {
   return ` If a node runs on that host, it may listen only on loopback: start it with --bind ${everywhere}.`;
 }
 
-/** Like `bindHint`, for the silent seeds in a node's status, such as `10.0.0.1:7946 (connection refused)`. */
+/**
+ * Like `bindHint`, for the unresponsive seeds in a node's status, such as `10.0.0.1:7946 (connection refused)`. Only
+ * seeds that refused the connection are considered.
+ */
 export function seedBindHint(silentSeeds: readonly string[]): string {
   return bindHint(silentSeeds.flatMap((seed) => /^(\S+) \(connection refused\)$/.exec(seed)?.[1] ?? []));
 }

@@ -1,50 +1,65 @@
-// Progress-based timeouts, which tell a slow link from a silent peer: a peer is not silent while bytes of the awaited message,
-// or of one before it, keep arriving.
+// Helpers for telling a slow link from a dead peer.
+//
+// With a fixed timeout, a large message on a slow link looks like a failure, and retransmitting it makes the congestion
+// worse. So a peer is not treated as silent while bytes of the awaited message, or of a message ahead of it, keep
+// arriving. See docs/adr/0038-progress-is-not-silence.md.
+//
+// - `Arrival` watches the bytes of one message, and decides when they amount to progress that is worth reporting.
+// - `GrpcReads` obtains the byte counts for `Arrival` from a grpc-js client.
+// - `Advances` stores a client's recent progress reports, for the code that decides whether a request has stalled.
 import type { Cancel, Clock, Millis } from './ports.ts';
 
-/** The shortest time between two reports about one message. */
+/** The default minimum interval between two progress reports about one message. */
 const reportEveryMs: Millis = 40;
 const graceMsMax: Millis = 1_500;
-/** Older records concern only requests that many later ones have overtaken. */
+/** How many reports `Advances` keeps. Older reports matter only to requests that many later requests have overtaken. */
 const recordsMax = 64;
 
 /**
- * The grace period that is added to a timeout when a message has been under way for this long. On a saturated link, TCP loses
- * packets, and delivers nothing until it has repeated them. On a fast link this is nearly 0, so a crash is noticed as early.
+ * Returns the grace period to add to a timeout for a message that has been in transit for `underWayMs`. On a saturated
+ * link, TCP loses packets and delivers nothing until it has retransmitted them. On a fast link, the grace period is
+ * nearly 0, so it does not delay the detection of a crash.
  */
 export function graceAfter(underWayMs: Millis): Millis {
   return Math.min(underWayMs, graceMsMax);
 }
 
-/** Why a request has timed out on a link that is too slow for it. */
+/** Returns the explanation for a request that has timed out because the link is too slow for it. */
 export function stillMoving(server: string): string {
   return `the time was over while data was still moving to or from ${server}`;
 }
 
-/** What counts as progress since the last report. Less is a trickle, which counts as silence. */
+/** How much data must arrive between two reports to qualify as progress. A slower trickle is treated as silence. */
 export interface ProgressRule {
   readonly bytesMin: number;
   readonly bytesPerMsMin: number;
-  /** The time between two reports grows from the first of these to the second, while the message arrives. */
+  /** The bounds of the interval between reports. Within them, it is a quarter of the message's `flowingMs`. */
   readonly reportMsMin: Millis;
   readonly reportMsMax: Millis;
 }
 
-/** 32 kbit/s. On an encrypted stream, bytes count twice. */
+/**
+ * Requires 32 kbit/s. On an encrypted stream, bytes are counted twice: as a partial record, and again once decrypted.
+ */
 const usualRule: ProgressRule = {
   bytesMin: 0,
   bytesPerMsMin: 4,
   reportMsMin: reportEveryMs,
   reportMsMax: reportEveryMs,
 };
-/** A longer gap between bytes is a pause or an outage, and says nothing about the link. */
+/**
+ * A gap between bytes adds at most this much to `flowingMs`. A longer gap is a pause or an outage, and says nothing
+ * about the speed of the link.
+ */
 const gapMsMax: Millis = 250;
 
-/** The meter of progress for all protocols. It watches the bytes of one long message at a time. */
+/** Measures the arrival of one long message at a time, and decides when to report progress. */
 export class Arrival {
   readonly #rule: ProgressRule;
+  /** When progress was last reported or measuring began. Undefined between messages. */
   #reportedAt: Millis | undefined;
   #heardAt: Millis = 0;
+  /** The number of bytes that have arrived since `#reportedAt`. */
   #bytesSince = 0;
   #flowingMs: Millis = 0;
 
@@ -52,12 +67,14 @@ export class Arrival {
     this.#rule = rule;
   }
 
-  /** For how long the bytes of this message have kept coming. */
+  /** How long the bytes of this message have been arriving. Long gaps are counted only in part. */
   get flowingMs(): Millis {
     return this.#flowingMs;
   }
 
-  /** Measures from now on. Without this call, the first bytes begin a message, and count as progress. */
+  /**
+   * Starts measuring a message. Without this call, the first bytes start the measurement and are reported as progress.
+   */
   begin(now: Millis): void {
     this.#reportedAt = now;
     this.#heardAt = now;
@@ -65,7 +82,7 @@ export class Arrival {
     this.#flowingMs = 0;
   }
 
-  /** More bytes have arrived. True: there is progress to report. */
+  /** Records that more bytes have arrived. Returns true if the caller should report progress now. */
   advances(byteCount: number, now: Millis): boolean {
     if (this.#reportedAt === undefined) {
       this.begin(now);
@@ -86,27 +103,39 @@ export class Arrival {
     return true;
   }
 
-  /** The message is complete. */
+  /** Call this when the message is complete. */
   end(): void {
     this.#reportedAt = undefined;
   }
 }
 
-/** Counts the bytes that a client of grpc-js receives. That library itself shows only whole messages. */
+/**
+ * Detects progress in the responses to a grpc-js client. That library exposes only complete messages, so this class
+ * gets hold of the client's socket and polls its `bytesRead`.
+ */
 export class GrpcReads {
   #socket: CountingSocket | undefined;
 
-  /** The same credentials, through which the client's socket becomes known. */
+  /**
+   * Wraps the credentials for a client, so that each connection made with them reveals its socket to this object. This
+   * hooks into an internal method of grpc-js.
+   */
   through<Credentials extends GrpcCredentials>(credentials: Credentials): Credentials {
     const createConnector = (...args: never[]) => {
       const connector = credentials[connectorFactory](...args);
-      const connect = (socket: CountingSocket): unknown => connector.connect((this.#socket = socket) as never);
+      const connect = (socket: CountingSocket): unknown => {
+        this.#socket = socket;
+        return connector.connect(socket as never);
+      };
       return Object.assign(Object.create(connector) as object, { connect });
     };
     return Object.assign(Object.create(credentials) as Credentials, { [connectorFactory]: createConnector });
   }
 
-  /** Reports the progress of a response from its headers on. Before those, the bytes are of other responses. */
+  /**
+   * Calls `onProgress` while the response to `call` is arriving. It starts at the response's headers, because any
+   * earlier bytes on the socket belong to other responses.
+   */
   watch(call: GrpcCall, clock: Clock, onProgress: () => void): void {
     let cancel: Cancel | undefined;
     let isOver = false;
@@ -144,7 +173,7 @@ interface CountingSocket {
   readonly bytesRead: number;
 }
 
-/** A request, or its response, has advanced. */
+/** A report that a request or its response has made progress at the time `at`. */
 export interface Advance {
   readonly server: string;
   /** When the request was sent. */
@@ -153,8 +182,9 @@ export interface Advance {
 }
 
 /**
- * The latest progress of a client's requests. A request waits behind earlier ones, so their progress is also its own.
- * That of later ones is not: a server can hold one request for ever, and respond to all others.
+ * The recent progress of a client's requests. A request queues behind earlier requests to the same server, so their
+ * progress is treated as its own. The progress of later requests is not, because a server can be stuck on one request
+ * forever while it responds to all others.
  */
 export class Advances {
   readonly #records: Advance[] = [];
@@ -163,7 +193,7 @@ export class Advances {
     if (this.#records.push(advance) > recordsMax) this.#records.shift();
   }
 
-  /** The last progress that counts for a request of this time. */
+  /** Returns the latest progress of any request that was sent to `server` at or before `askedAt`. */
   latest(server: string, askedAt: Millis): Advance | undefined {
     return this.#records.findLast((one) => one.server === server && one.askedAt <= askedAt);
   }

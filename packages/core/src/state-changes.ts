@@ -1,5 +1,14 @@
-// Finds the parts of a state that JSON writes without an error, but returns in another shape. In a command, they do no
-// harm: all servers get the same copy. In a state, a server that has restored a snapshot differs from the others.
+// Warns about parts of a state machine's state that JSON writes without an error, but that come back in a different
+// shape. This file calls such a difference a "change". There are three kinds:
+// - `shared`: an object that is referenced from two places comes back as two separate objects.
+// - `hole`: a hole or `undefined` in an array comes back as `null`.
+// - `prototype`: an instance of a class comes back as plain data.
+//
+// In a command, such changes are harmless, because all servers decode the same bytes. In a snapshot, they make a server
+// that has restored it differ from the servers that still have the original objects.
+//
+// `checkedLevel` in values.ts walks the state, and calls the `in…` methods of `StateChanges`. When one of them finds a
+// change, the walk stops, passes the location to `noteStop`, and starts again. Each kind is reported only once.
 import { tagOf } from './edge/checks.ts';
 import { edgeError } from './edge/errors.ts';
 import { isFirstWarning, warn, warned } from './edge/guard.ts';
@@ -13,41 +22,50 @@ const advice = {
 type Kind = keyof typeof advice;
 const changeKinds = Object.keys(advice) as readonly Kind[];
 
-/** The search for an object in two places remembers at most so many objects. */
+/** The search for shared objects remembers at most this many objects, to limit its memory. */
 export const rememberedMax = 32_768;
 
-/** The search in one state. Each `in…` method describes a change, unless one of its kind is known already. */
+/**
+ * Collects the changes in one state. Each `in…` method returns the description of a change, or undefined if there is
+ * none or its kind has already been found.
+ */
 export class StateChanges {
+  /** The kinds still to look for: those that have neither been found in this state nor been warned about before. */
   readonly #wanted = new Set(changeKinds.filter((kind) => !warned.has(advice[kind])));
   readonly #found: { readonly kind: Kind; readonly value: string }[] = [];
+  /** The kind of change that has stopped the current walk. */
   #stoppedFor: Kind | undefined;
   #remembered = new Set<object>();
   #stride = 1;
   #count = 0;
 
-  /** For an object whose content is written. */
+  /** Checks an object whose fields or items are about to be walked. */
   inObject(value: object): string | undefined {
-    if (this.#wanted.has('shared') && this.#isRepeated(value)) {
+    if (this.#wanted.has('shared') && this.#visitAndDetectRepeat(value)) {
       return this.#stop('shared', 'an object that is also in another place');
     }
     if (!this.#wanted.has('prototype') || keepsPrototype(value)) return undefined;
     return this.#stop('prototype', describe(value));
   }
 
-  /** For an object with `toJSON`. If the program has written that method, it has chosen the other shape. */
+  /**
+   * Checks an object that has `toJSON`. Only built-in classes such as `Date` and `Buffer` are reported. A program that
+   * defines its own `toJSON` has chosen the different shape deliberately.
+   */
   inConverted(value: object): string | undefined {
     if (!this.#wanted.has('prototype')) return undefined;
     const isBuiltIn = ArrayBuffer.isView(value) || ['Date', 'URL'].includes(tagOf(value));
     return isBuiltIn ? this.#stop('prototype', describe(value)) : undefined;
   }
 
+  /** Called for a hole or `undefined` in an array. */
   inMissingItem(): string | undefined {
     return this.#wanted.has('hole') ? this.#stop('hole', 'a hole or undefined in an array') : undefined;
   }
 
   /**
-   * Call it when the walk has stopped, before it begins again. Returns whether this search has stopped it.
-   * @param value the place and the description
+   * Call this when the walk has stopped, before restarting it. Returns whether one of the `in…` methods stopped it.
+   * @param value the path and the description of the value at which it stopped
    */
   noteStop(value: string): boolean {
     const kind = this.#stoppedFor;
@@ -59,7 +77,10 @@ export class StateChanges {
     return kind !== undefined;
   }
 
-  /** Call it only for an accepted state: a cycle also looks like an object in two places. */
+  /**
+   * Emits the warnings. Call this only if the state has passed the check, because a cycle, which is an error, also
+   * looks like a shared object.
+   */
   warn(): void {
     for (const { kind, value } of this.#found) {
       if (isFirstWarning(advice[kind])) warn(edgeError('VALUE_CHANGED', { context: { value } }), advice[kind]);
@@ -73,10 +94,13 @@ export class StateChanges {
   }
 
   /**
-   * Invariant: of the objects so far, one in `#stride` is remembered. So in a state with a million objects, the search finds
-   * an index over 100 neighbouring records wherever they are, but it can miss a single shared object.
+   * Records a visit to the object, and returns whether it was seen before. Frozen objects may be shared.
+   *
+   * Only every `#stride`-th object is remembered, and the stride doubles whenever the set is full. In a state with a
+   * million objects, the search can therefore miss a single shared object. But it still finds an index that refers to
+   * 100 consecutive records, wherever they are.
    */
-  #isRepeated(value: object): boolean {
+  #visitAndDetectRepeat(value: object): boolean {
     if (this.#remembered.has(value)) return !Object.isFrozen(value);
     if (this.#remembered.size === rememberedMax) {
       this.#remembered = new Set([...this.#remembered].filter((_, at) => at % 2 === 0));
@@ -88,15 +112,17 @@ export class StateChanges {
   }
 }
 
+/** Whether the object will have the same prototype after a restore, or for another reason needs no warning here. */
 function keepsPrototype(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null;
   if (prototype === Object.prototype || prototype === Array.prototype) return true;
   if (prototype === null) return false;
 
   const tag = tagOf(value);
-  if (tag === 'Object' && Object.keys(value).length === 0) return true; // VALUE_EMPTY warns of an empty instance
+  // An instance without fields gets the warning VALUE_EMPTY from values.ts instead.
+  if (tag === 'Object' && Object.keys(value).length === 0) return true;
   const isRestored = ['Object', 'Array', 'Map', 'Set'].includes(tag) || ArrayBuffer.isView(value);
-  // By name, because under Jest, the built-in classes can be those of another realm.
+  // Compare names instead of prototypes, because under Jest the built-in classes can come from another realm.
   return isRestored && classNameOf(prototype) === tag;
 }
 

@@ -1,47 +1,58 @@
-// Which servers belong to the store of a client. The clients of kv, dfs, raft and chat share this rule.
+// Decides which servers belong to a client's "store", the Raft group that holds its data. The clients of kv, dfs, raft
+// and chat share these rules, through `ClientStore` (client-store.ts).
 //
-// Invariant: a request has no effect at a learnt address whose server has another store id than a given address has
-// named last. For example, a node behind an SSH tunnel calls itself 127.0.0.1:7953, and a local node has that port.
-// The one exception is a group that was recovered from the client's own, once no known address serves that any more.
+// A client has "given" addresses, which the program passed to it, and "learnt" addresses, which servers advertised. A
+// learnt address can lead to the wrong store. For example, a node behind an SSH tunnel advertises 127.0.0.1:7953, but
+// on the client's machine an unrelated node listens on that port, and would acknowledge the client's writes.
+//
+// So the given addresses define the store. The client remembers the store id that a given address named last, and its
+// requests have no effect at a learnt address with a different id. There is one exception: once no known address serves
+// the client's store any more, the client follows a group that was recovered from that store.
+//
+// See docs/adr/0037-a-client-knows-its-store.md.
 
 /**
- * What a server says about its store: the id of its Raft group, with the lineage. It begins with `?` while it can still
- * change, or while the server must not serve. Empty: the server has no group yet.
+ * What a server reports as its store. A store id has the form `GROUP_ID+LINEAGE`, where the lineage distinguishes a
+ * restored, recovered or forked group from its origin. The name is one of:
+ * - The id itself. Such a name is "final".
+ * - `?` followed by the id. Such a name is "provisional": the id can still change, or the server must not serve.
+ * - The empty string, if the server has no group yet.
  */
 export type StoreName = string;
 
 const provisionalMark = '?';
-/** Names go into headers and logs. */
+/** Names are restricted to safe characters, because they are put into headers and logs. */
 const namePattern = /^\??[\w+.-]{1,128}$/;
 
-/** The name of a server with this store id. */
+/** Returns the name that a server with this store id reports. */
 export function storeName(id: string | undefined, isFinal: boolean): StoreName {
   if (id === undefined) return '';
   return isFinal ? id : `${provisionalMark}${id}`;
 }
 
-/** Whether a text is a valid name of a server with a group. */
+/** Whether the text is a well-formed, non-empty store name. */
 export function isStoreName(text: string): boolean {
   return namePattern.test(text);
 }
 
-/** Whether a client can demand this name of other servers. */
+/** Whether the name is final, so that a client can require other servers to have it too. */
 export function isFinalName(name: StoreName): boolean {
   return name !== '' && !name.startsWith(provisionalMark);
 }
 
 /**
- * Whether a server may get the requests of a client.
- * @param name undefined: the server cannot name its store, as those up to 0.4.0
- * @param expected the store id of the client; undefined: it has none
+ * Whether a server that reports `name` may receive a client's requests.
+ * @param name undefined if the server cannot name its store, which applies to releases up to 0.4.0
+ * @param expected the client's store id, or undefined if it has none yet
  */
 export function isExpectedStore(name: StoreName | undefined, expected: string | undefined): boolean {
   return name === undefined || expected === undefined || name === expected || name === `${provisionalMark}${expected}`;
 }
 
 /**
- * How the id of a group ends that was recovered from this store. So the store `a+1` is followed by `b.a-1+2`, and that by
- * `c.b-2+3`. A restored group and a fork have no such ending.
+ * Returns the suffix for the id of a group that is recovered from `formerStore`, by which clients recognize the
+ * successor. For example, recovering the store `a+1` gives `b.a-1+2`, and recovering that gives `c.b-2+3`. Restored and
+ * forked groups have no such suffix.
  */
 export function successorMark(formerStore: string): string {
   return `.${formerStore.replace(/(?:\.[^+]*)?\+/, '-')}`;
@@ -51,23 +62,30 @@ function isSuccessor(id: string, formerStore: string): boolean {
   return id.includes(`${successorMark(formerStore)}+`);
 }
 
-/** An id that no server has. The clients of a fenced node expect it. */
+/**
+ * An id that no server has. When a node is fenced (excluded because it is a clone or its group was replaced), its own
+ * clients expect this id, so that their requests have no effect anywhere.
+ */
 export const noStore = 'fenced';
 
 /**
- * The store of a node's own server.
+ * The store of a node's own server, which also determines the store of the clients inside that node.
  *
- * Invariant: a request of the node's own clients has no effect in another store. They learn all their addresses, so none of
- * these can define the store. For example, a server of staging gets the address of a lost server of production.
+ * These clients learn all their addresses, so they have no given address that could define the store. They require the
+ * id of the node's server everywhere instead. This protects them if, for example, a staging server takes over the
+ * address of a lost production server.
  */
 export interface OwnStore {
-  /** Unlike the name for clients, it stays final while the server must not serve. Empty: the server has no log. */
+  /**
+   * Returns the server's store name, or '' if it has no log. Unlike the name that is sent to clients, it stays final
+   * while the server must not serve.
+   */
   readonly name: () => StoreName;
-  /** The id that the node's own clients demand of every server. Undefined: it is not final yet. */
+  /** Returns the id that the node's own clients require of every server, or undefined if it is not final yet. */
   readonly expected: () => string | undefined;
 }
 
-/** What a probe has found at an address. */
+/** The result of asking one address for its store name, during a probe by `ClientStore`. */
 interface Found {
   readonly server: string;
   readonly name: StoreName;
@@ -75,18 +93,18 @@ interface Found {
 
 const isServing = ({ name }: Found): boolean => isStoreName(name) && isFinalName(name);
 
-/** The state of a `StoreIdentity`, for another thread. */
+/** The state of a `StoreIdentity` as plain data, which can be passed to another thread. */
 export interface KnownStore {
   /** The addresses that the program gave. They define the store, so they are never refused. */
   readonly given: readonly string[];
   readonly id?: string | undefined;
 }
 
-/** The store of one client. */
+/** Tracks the store id of one client, based on the names that servers report. */
 export class StoreIdentity {
   readonly given: readonly string[];
   #id: string | undefined;
-  /** The name from a given address that was not final yet. */
+  /** The provisional name that a given address has reported, while the client is waiting for it to become final. */
   #provisional: StoreName | undefined;
   #generation = 0;
 
@@ -95,43 +113,52 @@ export class StoreIdentity {
     this.#id = id;
   }
 
-  /** Undefined: no given address has named one, so the client accepts every server. */
+  /** The store id. It is undefined while no final id is known, and the client then accepts every server. */
   get id(): string | undefined {
     return this.#id;
   }
 
-  /** How often the store was replaced, as by a restore. Sessions and revisions of an earlier generation are invalid. */
+  /**
+   * How many times the store has been replaced, for example by a restore. Sessions and revisions from an earlier
+   * generation are invalid.
+   */
   get generation(): number {
     return this.#generation;
   }
 
-  /** The id that a server must have. Undefined: any. */
+  /** Returns the id that the server at this address must have, or undefined if any id is acceptable. */
   expectedAt(server: string): string | undefined {
     return this.#id === undefined || this.given.includes(server) ? undefined : this.#id;
   }
 
   /**
-   * Records what a server has named. Only a given address changes the id, but any server can confirm that it is final.
-   * One that names no group leaves the id as it is, because it may be starting, or have an earlier release.
+   * Records the name that a server has reported. Only a given address can introduce a new id, but any server can
+   * confirm that the provisional id has become final. A server that names no store changes nothing, because it may be
+   * starting or run an older release.
    */
   record(server: string, name: StoreName | undefined, isGiven: boolean = this.given.includes(server)): void {
     if (typeof name !== 'string' || !isStoreName(name)) return;
     if (!isGiven && storeName(name, false) !== this.#provisional) return;
     if (this.#id !== undefined && isExpectedStore(name, this.#id)) return;
 
-    // A server of the former group has returned after a recovery, and is fenced.
+    // Don't switch back if a server of the group from before a recovery has returned. It is fenced, which is why its
+    // name is provisional.
     if (this.#id !== undefined && !isFinalName(name) && isSuccessor(this.#id, name.slice(1))) return;
 
     if (this.#id !== undefined) this.#generation++;
-    // The servers of a new group may still have different ids, so none of them can be demanded.
+    // The servers of a new group may still disagree about its id, so a provisional id cannot be required of them.
     [this.#id, this.#provisional] = isFinalName(name) ? [name, undefined] : [undefined, name];
   }
 
   /**
-   * The store that the client takes after a probe; undefined: it keeps its own.
+   * Given the results of a probe, returns the store to switch to, or undefined to keep the current store.
    *
-   * Invariant: a probe never moves a client away from a store that still serves. For example, a load balancer leads to an
-   * empty store by mistake, while the real one responds at a learnt address.
+   * A client without an id takes the final form of its provisional id, or else a store that a given address serves.
+   *
+   * A client with an id never leaves a store that is still serving. For example, a load balancer may lead to an empty
+   * store by mistake, while the real store responds at a learnt address. If the client's store is gone, it takes a
+   * store at a learnt address, provided that a given address also serves that store or that it was recovered from the
+   * client's.
    */
   nextStore(found: readonly Found[]): Found | undefined {
     const id = this.#id;
@@ -147,13 +174,13 @@ export class StoreIdentity {
     return atLearnt.find(isAtGiven) ?? atLearnt.find(({ name }) => isSuccessor(name, id));
   }
 
-  /** A given address that leads to another store than the client's. */
+  /** Returns a given address that serves a different store from the client's, if the probe has found one. */
   otherGiven(found: readonly Found[]): Found | undefined {
     return found.find((one) => this.given.includes(one.server) && isServing(one) && one.name !== this.#id);
   }
 }
 
-/** The problem of an attempt that a server has refused by this rule. */
+/** Returns the explanation for a request that was refused because the server belongs to a different store. */
 export function otherStoreProblem(server: string): string {
   return `${server} does not belong to the store at the given addresses`;
 }

@@ -1,5 +1,7 @@
-// The only file of core that uses the real clock and random numbers. It uses only functions that Node.js and browsers
-// have.
+// The real implementations of `Clock` and `Random`. They work in both Node.js and browsers.
+//
+// About half of this file deals with the fake timers of test frameworks, which replace the global `setTimeout` and
+// later restore it. See `startTimer`.
 import { checkOptions, checkValue, is } from './edge/checks.ts';
 import { detached, firstTimers } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';
@@ -11,8 +13,8 @@ const timeoutMsMax = 2_147_483_647;
 const noTime = { call: 'clock.wakeAt', name: 'the time', wanted: 'a number of milliseconds', given: 'no number' };
 
 /**
- * The host's monotonic clock and timers. A timer has no async context.
- * @param options `keepsAlive`: false lets Node.js end although a timer is set (default true)
+ * Returns the host's monotonic clock and timers. Timer callbacks run outside any async context (`AsyncLocalStorage`).
+ * @param options set `keepsAlive` to false to let Node.js exit while a timer is pending (default true)
  */
 export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Clock {
   const { keepsAlive = true } = checkOptions('systemClock', options, { keepsAlive: is.flag });
@@ -22,10 +24,11 @@ export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Cl
     wallMs: () => Date.now(),
     wakeAt(at, callback) {
       if (typeof callback !== 'function') checkValue('clock.wakeAt', 'the callback', callback, is.function);
+      // The comparison is false for NaN and for values such as undefined.
       if (!(at >= -Infinity)) warn(edgeError('ARGUMENT_INVALID', { context: noTime }), 'The timer ends at once.');
       let cancel: Cancel;
       const arm = (): void => {
-        // Timers can fire up to a millisecond early, which `Clock` does not allow.
+        // Timers can fire up to a millisecond early, which `Clock` does not allow, so check the time and rearm.
         const waitMs = Math.min(Math.max(0, Math.ceil(at - now())), timeoutMsMax);
         cancel = startTimer(() => (now() < at ? arm() : callback()), waitMs, keepsAlive);
       };
@@ -35,14 +38,15 @@ export function systemClock(options: { readonly keepsAlive?: boolean } = {}): Cl
   };
 }
 
-/** The running timers of a `setTimeout` that has replaced the first one, as fake timers do. */
+/** The pending timers that were started with a replaced `setTimeout`, such as that of fake timers. */
 const replacedTimers = new Set<{ readonly setter: unknown; readonly fire: () => void }>();
 const replacedPollMs = 50;
 let isPolling = false;
 
 /**
- * Invariant: a timer fires or is cancelled, even if a test removes the fake timers under which it has started. Otherwise
- * a client that the tests share would wait for it forever. So `onTime` also runs, early, when `setTimeout` has changed.
+ * Like `setTimeout`, but the timer is not lost if a test removes the fake timers under which it was started. A client
+ * that several tests share would otherwise wait for it forever. When `setTimeout` has changed, `onTime` is called
+ * early, and the caller must check the time and start a new timer.
  */
 function startTimer(onTime: () => void, waitMs: number, keepsAlive: boolean): Cancel {
   const [setter, clear] = [setTimeout, clearTimeout];
@@ -68,6 +72,7 @@ function startTimer(onTime: () => void, waitMs: number, keepsAlive: boolean): Ca
   };
 }
 
+/** Polls with the original `setTimeout`, and fires each timer whose `setTimeout` is no longer the global one. */
 function pollReplacedTimers(): void {
   if (isPolling || replacedTimers.size === 0) return;
   isPolling = true;
@@ -79,7 +84,7 @@ function pollReplacedTimers(): void {
   firstTimers.setTimeout?.(poll, replacedPollMs).unref();
 }
 
-/** Cryptographic random numbers of the host. All forks are independent. */
+/** Returns a cryptographically secure `Random`. It has no seed, so `fork` simply returns the same source. */
 export function systemRandom(): Random {
   const buffer = new Uint32Array(256);
   let index = buffer.length;

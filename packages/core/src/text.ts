@@ -1,7 +1,12 @@
+// Handles text that comes from outside the program. The file has three independent parts:
+// - `decodeText` and `TextLines` decode files and standard input. They detect UTF-8 and UTF-16, with or without a
+//   byte-order mark, and reject other encodings with an error that says what is wrong.
+// - `sanitizeText` makes untrusted text safe to print on a terminal.
+// - `foreignNotation` explains syntax errors that come from pasting JSON or YAML from a chat or a web page.
 import { joined } from './wire/bytes.ts';
 import { defineErrors, type GrpError } from './errors.ts';
 
-/** The errors of texts from users. */
+/** Creates the errors for text input that cannot be read. */
 export const textError: (code: TextErrorCode, details?: Parameters<ReturnType<typeof defineErrors>>[1]) => GrpError =
   defineErrors({
     TEXT_ENCODING: {
@@ -28,21 +33,22 @@ const carriageReturn = 13;
  * return, escape.
  */
 const usualControls: readonly number[] = [7, 8, 9, 10, 11, 12, 13, 27];
-/** The number of bytes that are checked to find the byte order of UTF-16. */
+/** How many bytes are examined to guess the encoding of a text without a byte-order mark. */
 const sampleBytes = 4_096;
 
 /**
- * Decodes the text of a user: UTF-8 or UTF-16 with any byte order, with or without a byte-order mark. The result has no
- * mark, and every line end in it is `\n`. Text in another encoding is refused, because the bytes do not say which code
- * page it is.
- * @param source its name in errors: the name of the file, or `standard input`
+ * Decodes a user's text, which may be UTF-8 or UTF-16 in either byte order, with or without a byte-order mark. The mark
+ * is removed, and all line endings become `\n`. Other encodings are rejected, because the bytes don't reveal which code
+ * page they use.
+ * @param source what to call the text in errors, such as the file's name or `standard input`
  * @throws GrpError TEXT_ENCODING, which names the source, the line and the cause
  */
 export function decodeText(bytes: Uint8Array, source: string): string {
-  const { encoding, markBytes } = detect(bytes, source);
+  const { encoding, markBytes } = detectEncoding(bytes, source);
   const body = bytes.subarray(markBytes);
   let text = tryDecode(body, encoding);
   if (text === undefined || text.includes('\0')) {
+    // Decode the text again line by line, to get an error with the line number.
     const reader = new TextLines({ source });
     reader.push(bytes);
     reader.end();
@@ -54,7 +60,7 @@ export function decodeText(bytes: Uint8Array, source: string): string {
 /** One line, without its end. */
 export interface TextLine {
   readonly text: string;
-  /** From 1. */
+  /** The line number, starting at 1. */
   readonly number: number;
 }
 
@@ -71,8 +77,12 @@ export class TextLines {
   readonly #source: string;
   readonly #lineBytesMax: number;
   #encoding: Encoding | undefined;
+  /** The bytes of the line that is still incomplete. */
   #rest: Uint8Array = new Uint8Array(0);
   #number = 0;
+  /**
+   * Whether the last character was `\r`. A `\n` that follows it, even in the next chunk, is part of the same line end.
+   */
   #isAfterReturn = false;
 
   constructor({ source, lineBytesMax = Infinity }: TextLinesOptions) {
@@ -80,7 +90,10 @@ export class TextLines {
     this.#lineBytesMax = lineBytesMax;
   }
 
-  /** @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG */
+  /**
+   * Adds a chunk, and returns the lines that it completes.
+   * @throws GrpError TEXT_ENCODING, TEXT_LINE_TOO_LONG
+   */
   push(chunk: Uint8Array): readonly TextLine[] {
     const bytes = this.#rest.length === 0 ? chunk : joined([this.#rest, chunk]);
     if (this.#encoding !== undefined) return this.#split(bytes, this.#rest.length);
@@ -101,14 +114,18 @@ export class TextLines {
   }
 
   #begin(bytes: Uint8Array): readonly TextLine[] {
-    const { encoding, markBytes } = detect(bytes, this.#source);
+    const { encoding, markBytes } = detectEncoding(bytes, this.#source);
     this.#encoding = encoding;
     return this.#split(bytes.subarray(markBytes), 0);
   }
 
-  /** @param known where to start, because no line ends before it */
+  /**
+   * Returns the complete lines in `bytes`, and keeps the remainder in `#rest`.
+   * @param known how many bytes at the start are already known to contain no line end
+   */
   #split(bytes: Uint8Array, known: number): readonly TextLine[] {
     const unitBytes = this.#encoding === 'utf-8' ? 1 : 2;
+    // The position of the high byte within a UTF-16 code unit. A line end has a high byte of 0.
     const high = this.#encoding === 'utf-16le' ? 1 : 0;
     const lines: TextLine[] = [];
     let from = 0;
@@ -121,7 +138,7 @@ export class TextLines {
       from = at + unitBytes;
     }
     this.#rest = bytes.slice(from);
-    // Twice the limit: a line in UTF-16 may have more bytes than in UTF-8.
+    // Limit the memory for an incomplete line. The limit is in bytes of UTF-8, and UTF-16 can need twice as many.
     if (this.#rest.length > 2 * this.#lineBytesMax) throw this.#tooLong(this.#number + 1);
     return lines;
   }
@@ -130,9 +147,10 @@ export class TextLines {
     const number = ++this.#number;
     const text = tryDecode(bytes, this.#encoding ?? 'utf-8');
     if (text === undefined || text.includes('\0')) {
-      const problem = `line ${number} ${text === undefined ? problemOf(bytes, this.#encoding) : 'has a NUL character'}`;
+      const problem = `line ${number} ${text === undefined ? whyInvalid(bytes, this.#encoding) : 'has a NUL character'}`;
       throw textError('TEXT_ENCODING', { context: { source: this.#source, line: number, problem } });
     }
+    // A UTF-16 code unit needs at most 3 bytes in UTF-8, so short lines need not be encoded to check their length.
     if (text.length * 3 > this.#lineBytesMax && new TextEncoder().encode(text).length > this.#lineBytesMax) {
       throw this.#tooLong(number);
     }
@@ -144,31 +162,39 @@ export class TextLines {
   }
 }
 
-function problemOf(bytes: Uint8Array, encoding: Encoding | undefined): string {
+/** Says why a line cannot be decoded. For UTF-8, it finds the offending byte by a binary search over the prefixes. */
+function whyInvalid(bytes: Uint8Array, encoding: Encoding | undefined): string {
   if (encoding !== 'utf-8') return 'is corrupt UTF-16';
   let good = 0; // the number of valid bytes
   for (let bad = bytes.length + 1; bad - good > 1;) {
     const middle = Math.floor((good + bad) / 2);
-    if (tryDecode(bytes.subarray(0, middle), 'utf-8', true) === undefined) bad = middle;
+    if (tryDecode(bytes.subarray(0, middle), 'utf-8', { isPrefix: true }) === undefined) bad = middle;
     else good = middle;
   }
-  // An incomplete character is noticed only at the next byte.
+  // The decoder notices a truncated character only at the byte after it. In that case, report the preceding byte.
   const isBegun =
     good > 0 && (bytes[good - 1] ?? 0) >= 0x80 && tryDecode(bytes.subarray(0, good), 'utf-8') === undefined;
   const byte = (bytes[isBegun ? good - 1 : good] ?? 0).toString(16).toUpperCase().padStart(2, '0');
   return `is not UTF-8 (byte 0x${byte}), but probably of an older code page, such as Windows-1252`;
 }
 
-/** `detect` removes the mark, so another one is part of the text. */
-function tryDecode(bytes: Uint8Array, encoding: Encoding, isPart = false): string | undefined {
+/**
+ * Decodes the bytes, or returns undefined if they are invalid. With `isPrefix`, they may end in the middle of a
+ * character. The callers have already skipped the byte-order mark, so any further mark is kept as part of the text.
+ */
+function tryDecode(bytes: Uint8Array, encoding: Encoding, { isPrefix = false } = {}): string | undefined {
   try {
-    return new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isPart });
+    return new TextDecoder(encoding, { fatal: true, ignoreBOM: true }).decode(bytes, { stream: isPrefix });
   } catch {
     return undefined;
   }
 }
 
-function detect(bytes: Uint8Array, source: string): { readonly encoding: Encoding; readonly markBytes: number } {
+/** Returns the encoding, and the length of the byte-order mark (0 if there is none). Throws for UTF-32. */
+function detectEncoding(
+  bytes: Uint8Array,
+  source: string,
+): { readonly encoding: Encoding; readonly markBytes: number } {
   const [first, second, third, fourth] = bytes;
   if (first === 0xef && second === 0xbb && third === 0xbf) return { encoding: 'utf-8', markBytes: 3 };
   const isWide =
@@ -177,23 +203,27 @@ function detect(bytes: Uint8Array, source: string): { readonly encoding: Encodin
   if (isWide) throw textError('TEXT_ENCODING', { context: { source, problem: 'it is UTF-32' } });
   if (first === 0xff && second === 0xfe) return { encoding: 'utf-16le', markBytes: 2 };
   if (first === 0xfe && second === 0xff) return { encoding: 'utf-16be', markBytes: 2 };
-  return { encoding: unmarked(bytes, source), markBytes: 0 };
+  return { encoding: guessEncoding(bytes, source), markBytes: 0 };
 }
 
 /**
- * Finds the encoding of a text without a mark. If UTF-16 is read as UTF-8, every second byte is a control character, or
- * the text is invalid.
+ * Guesses the encoding of a text without a byte-order mark. It relies on the fact that UTF-16, when read as UTF-8, is
+ * usually either invalid or has a control character in every second byte. If no encoding fits, it returns UTF-8, so
+ * that decoding fails with an error that names the line.
  */
-function unmarked(bytes: Uint8Array, source: string): Encoding {
+function guessEncoding(bytes: Uint8Array, source: string): Encoding {
   const sample = bytes.subarray(0, sampleBytes);
   const hasNul = sample.includes(0);
   const controls = sample.filter((byte) => byte < 32 && (hasNul || !usualControls.includes(byte))).length;
-  const isUtf8 = tryDecode(sample, 'utf-8', true) !== undefined;
-  if (isUtf8 ? controls * 4 < sample.length || controls === 0 : !hasNul) return 'utf-8';
+  const isUtf8 = tryDecode(sample, 'utf-8', { isPrefix: true }) !== undefined;
+  const hasFewControls = controls * 4 < sample.length || controls === 0;
+  // Invalid UTF-8 without NUL bytes is more likely to be a legacy code page than UTF-16.
+  if (isUtf8 ? hasFewControls : !hasNul) return 'utf-8';
   const orders = (['utf-16le', 'utf-16be'] as const).filter((encoding) => isPlausible(sample, encoding));
   const [only, other] = orders;
   if (other === undefined) return only ?? 'utf-8';
-  // Characters of one script have the same high byte. So the high bytes have fewer different values than the low ones.
+  // Both byte orders are plausible. The characters of one script mostly share their high byte, so the position with
+  // clearly fewer distinct values holds the high bytes.
   const odd = distinctBytes(sample, 1);
   const even = distinctBytes(sample, 0);
   if (odd * 2 <= even) return 'utf-16le';
@@ -202,8 +232,9 @@ function unmarked(bytes: Uint8Array, source: string): Encoding {
   throw textError('TEXT_ENCODING', { context: { source, problem } });
 }
 
+/** Whether the sample decodes without unassigned, private-use or unusual control characters. */
 function isPlausible(sample: Uint8Array, encoding: Encoding): boolean {
-  const text = tryDecode(sample, encoding, sample.length === sampleBytes);
+  const text = tryDecode(sample, encoding, { isPrefix: sample.length === sampleBytes });
   return text !== undefined && !/[^\P{C}\t\n\f\r\p{Cf}]/u.test(text);
 }
 
@@ -211,6 +242,7 @@ function distinctBytes(sample: Uint8Array, parity: 0 | 1): number {
   return new Set(sample.filter((_, index) => index % 2 === parity)).size;
 }
 
+/** Whether the bytes may be the start of a byte-order mark, so that more are needed to detect the encoding. */
 function isPartOfMark(bytes: Uint8Array): boolean {
   const [first, second] = bytes;
   if (bytes.length === 0) return true;
@@ -218,33 +250,36 @@ function isPartOfMark(bytes: Uint8Array): boolean {
   return bytes.length === 2 && first === 0xef && second === 0xbb;
 }
 
-// String sequences that terminals swallow whole: CSI, then OSC/DCS/SOS/PM/APC up to their terminator, then two-byte
-// escapes. An unterminated string sequence is cut at the end of the text.
+// Matches terminal escape sequences, in this order: control sequences (CSI), string sequences (OSC, DCS, SOS, PM and
+// APC) including their terminator, and other escapes. A string sequence without a terminator extends to the next escape
+// character or the end of the text.
 const sequences =
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
   /(?:\u001B\[|\u009B)[\u0030-\u003F]*[\u0020-\u002F]*[\u0040-\u007E]?|(?:\u001B[\]PX^_]|[\u009D\u0090\u0098\u009E\u009F])[^\u0007\u001B\u009C]*(?:\u0007|\u001B\\|\u009C)?|\u001B[\u0020-\u002F]*[\u0030-\u007E]?/g;
-// C0 (but tab and newline), DEL, C1, line separators, lone surrogates; bidirectional controls and all that is invisible
-// (zero-width, tags, variation selectors that smuggle text), but not U+FE0F, which gives an emoji its colour.
+// Matches control characters (except tab and newline), line separators, lone surrogates, bidirectional controls, and
+// invisible characters that can hide text, such as zero-width spaces, tags and variation selectors. It does not match
+// U+FE0F, which gives an emoji its colour, or the two joiners, which are handled below.
 const invisible =
   // oxlint-disable-next-line no-control-regex -- control characters are what it looks for
   /[\u0000-\u0008\u000B-\u001F\u007F-\u009F\u2028\u2029\uFFF9-\uFFFB]|\p{Surrogate}|\p{Bidi_Control}|(?![\uFE0F\u200C\u200D])\p{Default_Ignorable_Code_Point}/gu;
 
-// Joiners belong to the spelling of these scripts, and hold an emoji of several together. Elsewhere they are only invisible.
+// The zero-width joiner and non-joiner (U+200D and U+200C) are part of the spelling in these scripts, and the joiner
+// also combines several emoji into one. Anywhere else, they are "stray" and are removed.
 const scripts = 'Arab Syrc Mong Deva Beng Guru Gujr Orya Taml Telu Knda Mlym Sinh Khmr Mymr'.split(' ');
 const letter = `[[\\p{L}\\p{M}]&&[${scripts.map((script) => `\\p{scx=${script}}`).join('')}]]`;
 const pictograph = String.raw`\p{Extended_Pictographic}`;
 const strayJoinerSource = String.raw`[\u200C\u200D](?<!${letter}.(?=${letter}))(?<!(?:${pictograph}\uFE0F?|\p{Emoji_Modifier})\u200D(?=${pictograph}))`;
-/** Built at its first use, because that takes milliseconds. */
+/** Compiled on first use, because compiling it takes milliseconds. */
 let strayJoiner: RegExp | undefined;
 
-// Printable ASCII: nothing above can be in it.
+// Matches text that is all printable ASCII, in which none of the patterns above can occur.
 const plain = /^[\u0020-\u007E]*$/;
 
 /** The options of `sanitizeText`. */
 export interface SanitizeOptions {
   /** Keeps line breaks and tabs (default false). Otherwise, each becomes one space. */
   readonly lines?: boolean;
-  /** Cut to this many UTF-16 units, with `…` (default 4,096). */
+  /** The maximum length in UTF-16 code units (default 4,096). A longer text is truncated and ends with `…`. */
   readonly lengthMax?: number;
 }
 
@@ -271,7 +306,7 @@ export function sanitizeText(text: string, options: SanitizeOptions = {}): strin
   return `${cut}…`;
 }
 
-/** Characters in settings files that come from chats, web pages and word processors, and what to do about them. */
+/** Patterns that get into settings files by pasting from chats, web pages and word processors, each with its advice. */
 const habits: readonly (readonly [pattern: RegExp, problem: string])[] = [
   [/^\s*```/, 'has the ``` of a chat or web page: remove it'],
   [/^\s*(?:\/\/|\/\*)/, 'is a comment after // or /*: remove it'],
@@ -280,8 +315,9 @@ const habits: readonly (readonly [pattern: RegExp, problem: string])[] = [
 ];
 
 /**
- * Returns why a JSON or YAML parser may have refused a text: the first line with an element that neither format has.
- * Undefined: there is none. Call it only after the parser has refused the text.
+ * Suggests why a JSON or YAML parser has rejected a text, by describing the first line with a Markdown code fence, a
+ * JavaScript comment or typographic quotes. Returns undefined if there is no such line. Call it only after parsing has
+ * failed, because these can also occur in valid strings.
  */
 export function foreignNotation(text: string): string | undefined {
   for (const [index, line] of text.split('\n').entries()) {

@@ -1,3 +1,18 @@
+// Converts a program's values to JSON without silently losing data. The file starts with a few unrelated helpers for
+// plain objects and operating system errors.
+//
+// `JSON.stringify` drops data without an error: a `Map`, for example, becomes `{}`. So `checkedLevel` walks a value
+// before it is sent or stored, and looks for three things:
+// - A "loss" is data that would disappear, such as the content of a `Map` in plain JSON. The check throws.
+// - A "change" is a visible conversion that existing programs rely on, such as `NaN` becoming `null`. The check warns
+//   once for each kind of change. For snapshots, `StateChanges` (state-changes.ts) looks for further kinds.
+// - An "extension" is a value that needs the extended JSON format of snapshots (wire/state-json.ts). The "format level"
+//   says which extensions are available: 1 is plain JSON, 4 adds `Map`, `Set`, `bigint`, `NaN` and `Infinity`, and 6
+//   adds typed arrays. The check returns the level that the value needs. See docs/adr/0020-format-levels.md.
+//
+// The walk consists of the `lossIn…` functions. Each returns undefined to continue, or a description of the value at
+// which the walk must stop. The path to that value is collected as the recursion unwinds. A change stops the walk in
+// the same way as a loss, to obtain the path for the warning, and `checkedLevel` then starts again from the top.
 import { checkValue, is, tagOf } from './edge/checks.ts';
 import { edgeError } from './edge/errors.ts';
 import { callNow, isFirstWarning, isThenable, warn, warned } from './edge/guard.ts';
@@ -11,8 +26,7 @@ export function isRecord(value: unknown): value is Record<string, unknown> {
 }
 
 /**
- * The object in a JSON text, or in the UTF-8 bytes of one. Undefined: the text is invalid, or it has another kind of
- * value.
+ * Parses a JSON object from a string or from UTF-8 bytes. Returns undefined if the JSON is invalid or is not an object.
  */
 export function parseRecord(json: string | Uint8Array): Record<string, unknown> | undefined {
   try {
@@ -29,7 +43,7 @@ export function systemErrorCode(cause: unknown): string | undefined {
   return typeof code === 'string' ? code : undefined;
 }
 
-/** A format: nodes of all releases recognize the refusal of a peer by this text. */
+/** Do not reword this text. Nodes of all releases match it to recognize that a peer's disk is full. */
 export const diskFullText = 'the disk is full';
 
 const problems: Readonly<Record<string, string>> = {
@@ -47,13 +61,15 @@ const problems: Readonly<Record<string, string>> = {
   ENOTFOUND: 'the name is unknown',
 };
 
-/** The reason why a call of the operating system has failed, in a few words for people. */
+/** Describes in a few words why a system call has failed, such as "permission denied". */
 export function problemOf(cause: unknown): string {
   const code = systemErrorCode(cause);
   return problems[code ?? ''] ?? code ?? (isRecord(cause) ? causeText(cause) : 'unknown');
 }
 
-/** For `catch` after a read: the file or directory does not exist. Other errors are thrown again. */
+/**
+ * A `catch` handler for reads: returns undefined if the file or directory does not exist, and rethrows other errors.
+ */
 export function unlessMissing(cause: unknown): undefined {
   if (systemErrorCode(cause) !== 'ENOENT') throw cause;
   return undefined;
@@ -78,9 +94,10 @@ const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { fatal: true });
 
 /**
- * Converts values to JSON. `undefined` becomes no bytes, a value with `toJSON` (a `Date`, a `Buffer`) what that returns,
- * and an instance of a class a plain object. A `NaN` field becomes `null` and a method is left out, with one warning. It refuses
- * data that JSON would lose, such as a `Map` or a `bigint`: use another codec for these.
+ * The codec for JSON. `undefined` is encoded as zero bytes, a value with `toJSON` (such as a `Date` or a `Buffer`) as
+ * the result of that method, and an instance of a class as a plain object. A field that holds `NaN` becomes `null`, and
+ * a field that holds a function is omitted, each with a one-time warning. `encode` throws VALUE_NOT_JSON for data that
+ * JSON would lose, such as a `Map` or a `bigint`. Use another codec for such data.
  */
 export const jsonCodec: Codec = {
   encode(value) {
@@ -97,15 +114,15 @@ export const jsonCodec: Codec = {
 const decodable = is.such(is.bytes.wanted, (value) => ArrayBuffer.isView(value) || tagOf(value) === 'ArrayBuffer');
 
 /**
- * Calls a program's codec with a copy of the bytes. A codec may return views of its input, as that of `node:v8` does.
- * Through them, the program would change a message that grp still has to send.
+ * Decodes a copy of the bytes with a program's codec. Some codecs, such as that of `node:v8`, return views of their
+ * input. Without the copy, the program could use them to modify a message that grp still has to send.
  */
 export function decodeCopy(bytes: Uint8Array, codec: Codec): unknown {
   const own = codec === jsonCodec ? bytes : Uint8Array.prototype.slice.call(bytes); // a Buffer stays a Buffer
   return callNow('codec.decode', () => codec.decode(own));
 }
 
-/** As `JSON.stringify`. @throws GrpError VALUE_NOT_JSON */
+/** Like `JSON.stringify`, but always returns a string or throws. @throws GrpError VALUE_NOT_JSON */
 export function jsonText(value: unknown, replacer?: (key: string, value: unknown) => unknown): string {
   let text: string | undefined;
   try {
@@ -118,9 +135,9 @@ export function jsonText(value: unknown, replacer?: (key: string, value: unknown
 }
 
 /**
- * Looks for the parts of a value that JSON would lose without an error. It warns of those that JSON only changes.
- * @param isExtended the caller can write a `Map`, a `Set`, a `bigint`, `NaN` and `Infinity`
- * @returns whether the value has one of these
+ * Throws if JSON would silently lose a part of the value, and warns about parts that it would only change.
+ * @param isExtended whether the caller's format supports `Map`, `Set`, `bigint`, `NaN` and `Infinity`
+ * @returns whether the value needs that extended format
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkJson(value: unknown, isExtended = false): boolean {
@@ -132,17 +149,17 @@ export const extendedLevel = 4;
 /** The format level of snapshots with a typed array. */
 export const typedArrayLevel = 6;
 
-/** What the caller of a check can write. */
+/** The options of `checkedLevel`, which describe how the value will be written. */
 interface Format {
-  /** The newest format level; 1 is plain JSON. */
+  /** The highest format level that the caller can write. Level 1 is plain JSON. */
   readonly level: number;
-  /** Nobody restores the result, so a change needs no warning. */
+  /** Suppresses the warnings about the kinds in `Change`, for example because the result will never be restored. */
   readonly isQuiet?: boolean;
-  /** Only for a state. */
+  /** The additional checks for a state machine's state. Other values don't need them. */
   readonly changes?: StateChanges | undefined;
 }
 
-/** As `checkJson`, but returns the format level that the value needs. @throws GrpError VALUE_NOT_JSON */
+/** Like `checkJson`, but returns the format level that the value needs. @throws GrpError VALUE_NOT_JSON */
 export function checkedLevel(value: unknown, format: Format): number {
   const walk = newWalk(format, format.level + 1);
   let loss: string | undefined;
@@ -155,25 +172,31 @@ export function checkedLevel(value: unknown, format: Format): number {
     format.changes?.warn();
     return walk.needed;
   }
+  // If the walk has stopped at a mere change, the rest of the value is still unchecked, so start again. The next walk
+  // ignores that kind of change.
   if (format.changes?.noteStop(lossText(loss, walk)) === true) return checkedLevel(value, format);
 
   const error = notJson(value, new TypeError(lossText(loss, walk)));
   if (walk.change === undefined) throw error;
-  // Once for each kind of change, because the paths may contain ids.
+  // Warn once for each kind of change rather than for each path, because paths may contain any number of ids.
   if (isFirstWarning(changes[walk.change])) warn(error, changes[walk.change]);
   return checkedLevel(value, format);
 }
 
 /**
- * For the snapshot of a group without format levels. It refuses private fields, which `jsonCodec` would leave out, so that
- * Raft keeps its log.
+ * Checks the state of a group without format levels, before `jsonCodec` encodes it as a snapshot. Unlike `jsonCodec`,
+ * it also rejects instances that declare private fields and have no public ones. The snapshot then fails, and Raft
+ * keeps the log entries instead of replacing them with incomplete data.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkPlainState(state: unknown): void {
   checkedLevel(state, { level: typedArrayLevel, isQuiet: true, changes: new StateChanges() });
 }
 
-/** Names the first part of a checked state that needs this format level. It warns once for each level. */
+/**
+ * Warns that a state needs this format level, which prevents a downgrade, and names the first value that needs it. The
+ * state must have passed `checkedLevel`. The warning is given once for each level.
+ */
 export function warnOfLevel(state: unknown, level: number): void {
   if (!isFirstWarning(`VALUE_RAISES_LEVEL ${level}`)) return;
   const walk = newWalk({ level }, level);
@@ -193,7 +216,9 @@ function lossText(loss: string | undefined, walk: Walk): string {
   return `${path === '' ? 'it' : path} is ${loss}`;
 }
 
-/** What JSON does visibly, and released programs rely on. */
+/**
+ * The advice for each kind of change. These conversions only cause a warning, because existing programs rely on them.
+ */
 const changes = {
   null: 'JSON writes null for such values.',
   function: 'JSON leaves functions out.',
@@ -202,23 +227,29 @@ const changes = {
 } as const;
 type Change = keyof typeof changes;
 
+/** The state of one traversal of a value. */
 interface Walk extends Required<Format> {
   /** The walk ends at the first part that needs this level or a higher one. */
   readonly stopsAt: number;
-  /** The level that the parts so far need. */
+  /** The highest format level that any part visited so far needs. */
   needed: number;
-  /** Where the loss is, the innermost key first. */
+  /** The path to the value at which the walk has stopped, with the innermost key first. */
   readonly path: (string | number)[];
-  /** The objects around the current one, from `cycleDepth` on. */
+  /** The ancestors of the current value that are at `cycleDepth` or deeper, for detecting cycles. */
   deep: Set<object> | undefined;
-  /** The walk has stopped for a warning, not for a loss. */
+  /** Set if the walk has stopped at a change rather than at a loss. */
   change: Change | undefined;
 }
 
-/** Most values are less deep, and need no search for cycles. */
+/**
+ * Cycle detection starts at this depth. Most values are shallower and avoid its cost, but every cycle gets this deep.
+ */
 const cycleDepth = 32;
 
-/** Describes the first part that would be lost. Each further call in this recursion would lower the depth that it accepts. */
+/**
+ * Describes the first part of the value that would be lost or changed, or returns undefined if there is none. Avoid
+ * adding function calls to this recursion: each extra stack frame reduces the nesting depth that can be checked.
+ */
 function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   let value = given;
   if ((typeof value === 'object' && value !== null) || typeof value === 'bigint') {
@@ -227,7 +258,7 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
       const change = walk.changes?.inConverted(value as object);
       if (change !== undefined || ArrayBuffer.isView(value)) return change;
       value = toJSON.call(value, '');
-      if (value === null && tagOf(given) === 'Date') return changed('an invalid Date', 'null', walk);
+      if (value === null && tagOf(given) === 'Date') return stopForChange('an invalid Date', 'null', walk);
     }
   }
   if (typeof value !== 'object') return lossInPrimitive(value, walk, depth);
@@ -241,16 +272,18 @@ function lossIn(given: unknown, walk: Walk, depth: number): string | undefined {
   return loss;
 }
 
-/** At depth 0, a change is a loss, because nothing of the value would arrive. */
+/**
+ * Checks a value that is not an object. At depth 0, a change is treated as a loss, because nothing else would remain.
+ */
 function lossInPrimitive(value: unknown, walk: Walk, depth: number): string | undefined {
   if (typeof value === 'number') {
     if (Number.isFinite(value)) return undefined;
-    if (walk.level >= extendedLevel) return extension(String(value), walk);
-    return depth === 0 ? String(value) : changed(String(value), 'null', walk);
+    if (walk.level >= extendedLevel) return requireLevel(String(value), walk);
+    return depth === 0 ? String(value) : stopForChange(String(value), 'null', walk);
   }
-  if (typeof value === 'function') return depth === 0 ? 'a function' : changed('a function', 'function', walk);
+  if (typeof value === 'function') return depth === 0 ? 'a function' : stopForChange('a function', 'function', walk);
   if (typeof value === 'symbol') return 'a symbol';
-  return typeof value === 'bigint' ? extension('a BigInt', walk) : undefined;
+  return typeof value === 'bigint' ? requireLevel('a BigInt', walk) : undefined;
 }
 
 function lossInObject(value: object, walk: Walk, depth: number): string | undefined {
@@ -279,13 +312,17 @@ function lossInObject(value: object, walk: Walk, depth: number): string | undefi
   return undefined;
 }
 
+/** Whether the object is an instance of a class, as opposed to a plain object. */
 function isInstance(value: object): boolean {
   const prototype: unknown = Object.getPrototypeOf(value);
   // Under Jest, a plain object can have the `Object.prototype` of another realm.
   return prototype !== Object.prototype && prototype !== null && Object.getPrototypeOf(prototype) !== null;
 }
 
-/** Describes an instance whose content is not in its fields. It warns of one that only may have such content. */
+/**
+ * Describes an instance that keeps its content where JSON cannot see it, such as an `Error`, a promise, or an object
+ * with only private fields. If an instance has no fields but no sign of hidden content either, this only warns.
+ */
 function hiddenContent(value: object, keys: readonly string[], walk: Walk): string | undefined {
   const tag = tagOf(value);
   const name = (tag === 'Object' && value.constructor?.name) || tag;
@@ -304,8 +341,8 @@ function hiddenContent(value: object, keys: readonly string[], walk: Walk): stri
 
 function lossInTypedArray(array: TypedArray, walk: Walk, depth: number): string | undefined {
   const what = `a ${typeNameOf(array)}`;
-  if (walk.level < typedArrayLevel) return changed(what, 'array', walk);
-  return extension(what, walk, typedArrayLevel) ?? lossIn(fieldsOfArray(array), walk, depth);
+  if (walk.level < typedArrayLevel) return stopForChange(what, 'array', walk);
+  return requireLevel(what, walk, typedArrayLevel) ?? lossIn(fieldsOfArray(array), walk, depth);
 }
 
 function lossInCollection(
@@ -316,18 +353,18 @@ function lossInCollection(
 ): string | undefined {
   const what = `a ${tagOf(items)}`;
   return (
-    extension(what, walk) ??
-    (field === undefined ? undefined : changed(`${what} with the field ${field}`, 'fields', walk)) ??
+    requireLevel(what, walk) ??
+    (field === undefined ? undefined : stopForChange(`${what} with the field ${field}`, 'fields', walk)) ??
     lossInEntries(items, tagOf(items) === 'Map', walk, depth)
   );
 }
 
-/** Unlike in an array, `undefined` survives here. */
+/** Checks the entries of a `Map` or a `Set`. Unlike in an array, the extended format preserves `undefined` here. */
 function lossInEntries(entries: Iterable<unknown>, arePairs: boolean, walk: Walk, depth: number): string | undefined {
   let index = 0;
   for (const entry of entries) {
     const isPair = arePairs && Array.isArray(entry);
-    const loss = isPair ? lossInEntries(entry, false, walk, depth + 1) : lossIn(entry, walk, depth);
+    const loss = isPair ? lossInEntries(entry, /* arePairs */ false, walk, depth + 1) : lossIn(entry, walk, depth);
     if (loss !== undefined) {
       walk.path.push(index);
       return loss;
@@ -337,12 +374,14 @@ function lossInEntries(entries: Iterable<unknown>, arePairs: boolean, walk: Walk
   return undefined;
 }
 
+/** Matches the declaration of a non-static private field in the source of a class. */
 const declaredField = /(?<=[{};\s])(?<!\bstatic\s+)#[\w$]+(?=\s*[=;}\n])/g;
 const declaresFields = new WeakMap<object, boolean>();
 
 /**
- * Also finds private fields that are not read through `this`, unlike `isHiding`. Only a snapshot is refused for them,
- * because Raft then keeps the data in its log.
+ * Whether the class or one of its ancestors declares and uses a private field. Unlike `isHiding`, this also finds
+ * fields that are not accessed through `this`. This stricter test applies only to snapshots, where a rejection loses
+ * nothing, because Raft then keeps the data in its log.
  */
 function declaresPrivateFields(prototype: object): boolean {
   const parent = Object.getPrototypeOf(prototype) as object | null;
@@ -355,12 +394,13 @@ function declaresPrivateFields(prototype: object): boolean {
   return declaresFields.get(prototype) === true || declaresPrivateFields(parent);
 }
 
+/** Returns the source code of the prototype's class. Private fields are invisible to reflection, but appear there. */
 function sourceOf(prototype: object): string {
   const made: unknown = Object.getOwnPropertyDescriptor(prototype, 'constructor')?.value;
   return typeof made === 'function' ? Function.prototype.toString.call(made) : '';
 }
 
-/** A private field in the source of a class, also as TypeScript, esbuild, Babel and SWC write it for older runtimes. */
+/** Matches the use of a private field, including the forms that TypeScript, esbuild, Babel and SWC compile it to. */
 const privateField = /\bthis\.#[\w$]+(?![\w$(])|__privateGet|classPrivateField|class_private_field/;
 const hidesContent = new WeakMap<object, boolean>();
 
@@ -392,7 +432,8 @@ function isIterable(value: object): boolean {
 
 function lossInItems(items: readonly unknown[], walk: Walk, depth: number): string | undefined {
   for (let index = 0; index < items.length; index++) {
-    // With `items[index]`, V8 may box the floats of an array, which triples the memory of a state for as long as it lives.
+    // With `items[index]`, V8 may convert an array of floats to boxed numbers, which triples the memory of a state for
+    // as long as it lives. `Reflect.get` avoids that.
     const item: unknown = walk.level === 1 ? items[index] : Reflect.get(items, index);
     const loss = item === undefined ? walk.changes?.inMissingItem() : lossIn(item, walk, depth);
     if (loss === undefined) continue;
@@ -402,13 +443,15 @@ function lossInItems(items: readonly unknown[], walk: Walk, depth: number): stri
   return undefined;
 }
 
-function changed(what: string, change: Change, walk: Walk): string | undefined {
+/** Returns `what` to stop the walk for a warning, or undefined if this kind of change needs no further warning. */
+function stopForChange(what: string, change: Change, walk: Walk): string | undefined {
   if (walk.isQuiet || warned.has(changes[change])) return undefined;
   walk.change = change;
   return what;
 }
 
-function extension(what: string, walk: Walk, level = extendedLevel): string | undefined {
+/** Records that the value needs `level`. Returns `what` to stop the walk if that level is too high. */
+function requireLevel(what: string, walk: Walk, level = extendedLevel): string | undefined {
   walk.needed = Math.max(walk.needed, level);
   return level >= walk.stopsAt ? what : undefined;
 }
