@@ -64,8 +64,8 @@ export function parseTokens(text: string, invalid: (problem: string) => Error): 
 
 /**
  * Whether a line has only attributes and no token, which is what `echo "$TOKEN name=ci"` writes if the variable is
- * empty. Otherwise, a guessable word such as `name=deploy-pipeline` would become the secret. A real token may start
- * with `name=` too, so in `name=a name=b`, where the key repeats, the first word is taken as the token.
+ * empty. Without this check, a guessable word such as `name=deploy-pipeline` would become the secret. A real token may
+ * start with `name=` too, so in `name=a name=b`, where the key repeats, the first word is taken as the token.
  */
 function areAttributes(words: readonly string[]): boolean {
   const keys = words.map((word) => /^(name|right)=/.exec(word)?.[1]);

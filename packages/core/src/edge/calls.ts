@@ -117,7 +117,7 @@ function redacted(cause: unknown): Error {
 // run. To prevent this, only a limited number of calls may both start and settle within one turn of the event loop.
 // Further calls settle in the next turn.
 
-/** `scheduler.yield` is used because fake timers replace `setImmediate`. The scheduler is undefined in browsers. */
+/** Unlike `setImmediate`, `scheduler.yield` is not replaced by fake timers. The scheduler is undefined in browsers. */
 const scheduler = nodeProcess?.getBuiltinModule?.('node:timers/promises').scheduler;
 
 /** Limits how many calls settle in one turn of the event loop. To "watch" a turn is to find out when it ends. */
@@ -153,7 +153,7 @@ function turnToAwait(limit: TurnLimit, call: number, lastCall: number): Promise<
   return undefined;
 }
 
-/** For each error that has been thrown, the number of a call that threw it, and its stack without the callers. */
+/** For each error that has been thrown, the number of a call that threw it, and the error's original stack. */
 const thrown = new WeakMap<GrpError, { readonly call: number; readonly ownStack: string }>();
 
 /**

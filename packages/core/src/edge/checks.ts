@@ -9,8 +9,8 @@
 // mistakes cause a one-time warning. For example:
 // - `timeoutMs: '500'` is converted to a number, with a warning.
 // - An unknown option is ignored, with a warning that suggests the nearest known name.
-// - An unknown option that looks like a missing key, token or TLS option is an error, because ignoring it would leave
-//   the application unprotected.
+// - An unknown option is an error if it seems to be meant as a key, token or TLS option and the real one is not set,
+//   because ignoring it would leave the application unprotected.
 //
 // Throughout this file, `call` is the name of the public function and `name` is the path of the value, such as
 // `tls.cert`. Both appear in error messages.
@@ -42,8 +42,8 @@ export type OptionChecks<Options> = { readonly [Name in keyof Options]-?: Check 
 export interface OptionRules {
   /**
    * What to do with an unknown option. The default, `warn`, emits a process warning, and `refuse` throws.
-   * `refuse-misspelt` throws only if the name looks like a misspelling of an option that is not set. A name that looks
-   * like a missing key, token or TLS option is refused in every mode.
+   * `refuse-misspelt` throws only if the name looks like a misspelling of an option that is not set. Every mode throws
+   * if ignoring the option would leave the application without the key, token or TLS that it asked for.
    */
   readonly unknown?: 'warn' | 'refuse-misspelt' | 'refuse';
   /** Maps names that people often try to the real option, where the spelling is too different to guess. */

@@ -1,9 +1,10 @@
 // The life cycle that all of grp's handles share, and helpers for waiting with a timeout or an abort signal.
 //
 // A "handle" is an object that holds resources until it is closed, such as a client, a server or a group member. An
-// "opener" is the function that creates one, such as `connectKv`. docs/conventions.md describes them for users.
+// "opener" is the function that creates one, such as `openLog`. docs/conventions.md describes them for users.
 //
-// - An opener validates its options with `openChecks`, and runs inside `opening`, which honours the abort signal.
+// - An opener validates its options with `openChecks`. If it is asynchronous, it can use `opening` to honour the abort
+//   signal.
 // - A call that waits takes `WaitOptions`, which `within` implements.
 // - A handle implements `Closable`, and `Ending` makes sure that it releases its resources only once.
 import { withResolvers, type Resolvers } from '../compat.ts';
@@ -78,7 +79,7 @@ export class Ending {
   #released: Promise<void> | undefined;
   #isBegun = false;
 
-  /** Whether `end` has been called. The resources may still be in the process of being released. */
+  /** Whether `end` has been called. The release may still be running. */
   get isBegun(): boolean {
     return this.#isBegun;
   }

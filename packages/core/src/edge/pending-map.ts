@@ -1,4 +1,4 @@
-/** The map is replaced after this many calls of `set` plus one per entry, which amortizes the cost of the copy. */
+/** The map is copied once every `renewalCount + size` calls of `set`. Adding the size amortizes the cost of copying. */
 const renewalCount = 256;
 
 /**

@@ -26,7 +26,7 @@ export interface BudgetStatus {
 
 /** The memory that is left for one command. */
 export interface Allowance extends BudgetStatus {
-  /** A clause for the error message, in case the command is refused. */
+  /** Explains why memory is short, as a clause for the error message if the command is refused. */
   readonly problem: string;
   /**
    * Reserves memory for one part of the command, and returns false if it does not fit. Zero bytes or fewer always fit.

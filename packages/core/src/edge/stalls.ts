@@ -23,7 +23,10 @@ export interface Stall {
   readonly hint?: string | undefined;
 }
 
-/** Called after `stallMs` without progress. Returns undefined if the wait is still normal, and is asked again later. */
+/**
+ * Describes a wait after `stallMs` without progress. It may return undefined if the wait is still normal, in which case
+ * it is called again later.
+ */
 type DescribeStall = () => Stall | undefined;
 
 const stallError = defineErrors({

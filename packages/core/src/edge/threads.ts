@@ -15,9 +15,9 @@ const threadFlags = [
 const preloadFlags = /^(?:--require|-r|--import)$/;
 
 /**
- * Returns the options for a `Worker` that runs only grp's code. Of the command line, the worker inherits only
- * `moduleFlags`. Other flags, such as `--inspect`, are meant for the application. So are preloaded modules, which might
- * open a port or trace every socket.
+ * Returns the options for a `Worker` that runs only grp's code. The worker inherits only the command-line flags
+ * that match `moduleFlags`. Other flags, such as `--inspect`, are meant for the application. So are preloaded modules,
+ * which might open a port or trace every socket.
  *
  * Preloaded modules can also come from `NODE_OPTIONS`, but removing just those is not possible. Node.js refuses a
  * process-wide flag, such as `--use-openssl-ca`, unless the thread's `NODE_OPTIONS` is identical to its parent's. So
@@ -48,7 +48,7 @@ function selectFlags(words: readonly string[], names: readonly RegExp[]): string
 /**
  * Exits the process even if a thread is stuck in a system call. Call it from a listener for the `exit` event. A normal
  * exit would wait for the thread, so this uses `execve` to replace the process with a program that just exits with the
- * right code. That is not possible before Node.js 22.15, on Windows, or under the permission model.
+ * right code. That is not possible before Node.js 22.15 or on Windows, and is not attempted under the permission model.
  * @param listener the `exit` listener that makes this call. The listeners after it are run here first, because Node.js
  *   will not get to them.
  * @param otherwise what to do if the process cannot be replaced: `return` to the caller, or `kill` the process with

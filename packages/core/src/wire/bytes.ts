@@ -1,8 +1,8 @@
 // Basic operations on byte arrays: joining, comparing and freeing them, checksums and hashes (CRC-32, FNV-1a), and
 // conversion to and from UTF-8, hex and base64url.
 //
-// They avoid Node's `Buffer` and `zlib`, so they also work in browsers. Many of them run for every message, which is
-// why they have fast paths for short inputs.
+// These functions avoid Node's `Buffer` and `zlib`, so they also work in browsers. Many of them run for every message,
+// which is why they have fast paths for short inputs.
 
 /** Concatenates the parts. A single part is returned as it is, not as a copy. */
 export function joined(parts: readonly Uint8Array[]): Uint8Array {

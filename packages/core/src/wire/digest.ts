@@ -17,7 +17,7 @@ export const stateDigest: unique symbol = Symbol.for('grp.stateDigest');
  * It also stops the recursion if the value has a cycle.
  */
 const depthMax = 200;
-/** A starting value for each type, so that `[]` and `{}`, for example, differ. `truth` is false, and 13 is true. */
+/** A starting value for each type, so that `[]` and `{}`, for example, differ. Booleans use both 12 and 13. */
 const seeds = { nothing: 11, truth: 12, number: 14, big: 15, list: 16, record: 17, map: 18, set: 19 } as const;
 const float = new DataView(new ArrayBuffer(8));
 

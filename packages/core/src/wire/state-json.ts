@@ -56,8 +56,9 @@ export function encodeState(
 }
 
 /**
- * Encodes a state exactly as release 0.3.0 does, for peers that cannot read level 6. A typed array becomes a plain
- * object, with a warning unless `isQuiet` is set.
+ * Encodes a state exactly as release 0.3.0 does, for cases where that release must be able to read or reproduce the
+ * result. A typed array becomes a plain object, with a warning unless `isQuiet` is set. Like 0.3.0, this accepts some
+ * values that `encodeState` rejects.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function encodeOlderState(
