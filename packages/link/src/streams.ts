@@ -16,8 +16,7 @@
 // Lengths and acks are 32-bit big-endian numbers.
 //
 // If an open stream breaks, messages may have been lost. Both sides then report a `reset` to the application and go
-// back to datagrams. The sender also gives up a stream itself if it gets no acks for too long (see `#watch` and
-// `#ping`).
+// back to datagrams. The sender also aborts a stream that gets no acks for too long (see `#watch` and `#ping`).
 import type { Address, ByteStream, Cancel, Clock, Millis, Random, StreamHandlers, Streams } from '@grp/core';
 import { ByteReader, ByteWriter, FrameReader, equalBytes, freeBytes, joined } from '@grp/core/wire';
 import type { LinkSettings } from './config.ts';
@@ -82,7 +81,10 @@ const sendersMax = 64;
 const ticketsMax = 256;
 /** How long a receiver waits for its ticket, which may be held up in the sender's full datagram queue. */
 const ticketMs = 60_000;
-/** How long a receiver delays an ack. It is well below `silentMs` (200 ms by default), when the sender checks. */
+/**
+ * How long a receiver delays an ack. This is well below `silentMs` (200 ms by default), after which the
+ * sender treats the stream as silent.
+ */
 const ackDelayMs = 20;
 /**
  * A sender aborts its stream after this long without an ack. Because of TCP's exponential backoff, a stream can stay
@@ -91,13 +93,13 @@ const ackDelayMs = 20;
 const silentMsMax = 1_500;
 /** A silent stream is "overtaken", and aborted early, once the peer has responded to this many pings. */
 const pongsMax = 4;
-/** A transfer earns this fraction of the time in which it makes progress as a grace period (see `#watch`). */
+/** The milliseconds of grace period that a transfer earns for each millisecond of progress (see `#watch`). */
 const graceShare = 1 / 2;
 /** The longest grace period. It is enough for TCP to retransmit a segment that is lost twice. */
 const graceMsMax = 600;
 /**
- * After an overtaken stream, back off as if at least this many streams had failed (80 s), because a new stream would
- * suffer the same packet loss.
+ * The minimum exponent of the backoff after an overtaken stream, which gives a wait of 80 s. A new stream would suffer
+ * the same packet loss.
  */
 const overtakenFailures = 4;
 const blockBytes = 65_536;
@@ -181,7 +183,7 @@ export class PeerStreams {
    * caller must not deliver to the application.
    */
   noteReceived(from: Address, message: Uint8Array): boolean {
-    // A peer sends no messages in datagrams while its stream is open, so it must have given up that stream.
+    // A peer sends no messages in datagrams while its stream is open, so it must have abandoned that stream.
     const current = this.#receivers.get(from);
     if (current !== undefined) this.#resetReceiver(from, current);
     if (message.length !== ticketBytes) return false;
@@ -258,8 +260,8 @@ export class PeerStreams {
 }
 
 /**
- * Sends messages to one peer over a byte stream. `send` copies them into blocks and `flush` writes what has collected,
- * so that one system call sends many messages.
+ * Sends messages to one peer over a byte stream. `send` copies them into blocks and `flush` writes them in batches, so
+ * that one system call sends many messages.
  */
 class Sender {
   readonly #options: PeerStreamsOptions;
@@ -337,7 +339,7 @@ class Sender {
     return this.#blockedBytes + this.#waitingBytes >= this.#options.settings.queueBytesMax;
   }
 
-  /** Returns the ticket to the peer in a datagram, if it has arrived and has not been returned yet. */
+  /** Sends the ticket back to the peer in a datagram, if the ticket has arrived and has not been sent yet. */
   sendTicket(): void {
     if (this.#ticket !== undefined && !this.isOpen) this.isOpen = this.#options.sendTicket(this.#peer, this.#ticket);
   }
@@ -461,8 +463,8 @@ class Sender {
     }
     const usable = this.#ticket === undefined ? 0 : rest.length - (rest.length % ackBytes);
     if (usable > 0) {
-      // Acks are cumulative, so only the last one matters. It is a count modulo 2³², from which the full count follows
-      // because less than 4 GiB is outstanding.
+      // Acks are cumulative, so only the last one matters. It holds the count modulo 2³², which is enough to recover
+      // the full count, because less than 4 GiB is outstanding.
       const acked = new ByteReader(rest, usable - ackBytes).u32();
       this.releasedBytes = this.#sentBytes - ((this.#sentBytes - acked) >>> 0);
       this.#isRead = true;

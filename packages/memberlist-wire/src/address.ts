@@ -41,7 +41,7 @@ function parseIpv4(host: string): Uint8Array | undefined {
   return octets && Uint8Array.from(octets, Number);
 }
 
-/** Parses the three forms of RFC 4291 §2.2: full, shortened with `::`, and ending in IPv4. Otherwise undefined. */
+/** Accepts the three forms of RFC 4291 §2.2: full, shortened with `::`, and ending in an IPv4 address. */
 function parseIpv6(host: string): Uint8Array | undefined {
   if (!host.includes(':')) return undefined;
   const halves = host.split('::');

@@ -136,9 +136,9 @@ export function openDatagram(bytes: Uint8Array, given: Wrapping): readonly Part[
 }
 
 /**
- * Opens a datagram on a node without a keyring, and tries to report an encrypted datagram as `sealed`. Its first byte
- * is the same as that of an indirect ping, but a ping continues with a map, and an encrypted datagram with a random
- * nonce. About 7% of nonces look like a map, and those datagrams are rejected for some other reason.
+ * Opens a datagram on a node without a keyring, and tries to report an encrypted datagram as `sealed`. An encrypted
+ * datagram starts with the same byte as an indirect ping, but continues with a random nonce instead of a map. About 7%
+ * of nonces look like the start of a map, and those datagrams are rejected with a different reason.
  */
 function openPlain(bytes: Uint8Array, start: number): readonly Part[] | Malformed {
   const next = bytes[start + 1] ?? 0;

@@ -55,7 +55,7 @@ export type Message =
       readonly incarnation: number;
       readonly node: string;
       readonly from: string;
-      /** When the dead node had started, in Unix milliseconds, to tell its restarts apart. Only grp sends this. */
+      /** The node's start time in Unix milliseconds, which identifies the run that has ended. Only grp sends this. */
       readonly startedAt?: number | undefined;
     }
   /** The application's own message. The body may share memory with the datagram, so copy it if you keep it. */

@@ -322,7 +322,7 @@ export const bool: Codec<boolean> = {
   read: (reader) => reader.bool(),
 };
 
-/** Bytes, which are copied when read, unless the input is a Buffer, whose `slice` does not copy. */
+/** Bytes that are copied when read. If the input is a Buffer, they are not, because its `slice` returns a view. */
 export const bytes: Codec<Uint8Array> = {
   empty: nothing,
   write: (writer, value) => writer.bytes(value),
@@ -337,7 +337,7 @@ export function uint(max: number): Codec<number> {
   return { empty: 0, write: (writer, value) => writer.uint(value, max), read: (reader) => reader.uint(max) };
 }
 
-/** A list. Reading fails above `max` items, because an item of one byte can take far more memory once decoded. */
+/** A list. Reading rejects more than `max` items, because a one-byte item can take far more memory once decoded. */
 export function list<Item>(item: Codec<Item>, max: number): Codec<readonly Item[]> {
   return {
     empty: [],

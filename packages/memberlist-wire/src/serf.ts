@@ -38,7 +38,7 @@ export interface SerfEvents {
 }
 
 /**
- * A message of Serf. All times except `timeoutMs` are Lamport times, from 0 to 2⁵³−1. Unless noted otherwise, decoded
+ * A Serf message. All times except `timeoutMs` are Lamport times, from 0 to 2⁵³−1. Unless noted otherwise, decoded
  * payloads are copies, provided that the input is a plain Uint8Array rather than a Buffer.
  */
 export type SerfMessage =
@@ -75,7 +75,7 @@ export type SerfMessage =
       readonly filters: readonly Uint8Array[];
       /** A bit set. 1 asks receivers for an acknowledgement, and 2 tells them not to gossip the query further. */
       readonly flags: number;
-      /** Through how many other nodes each response should also be relayed, from 0 to 255. */
+      /** How many other nodes should relay a copy of each response, from 0 to 255. */
       readonly relayCount: number;
       /** How long the sender waits for responses. It is encoded in whole nanoseconds, at most 2⁵³−1. */
       readonly timeoutMs: number;

@@ -37,8 +37,8 @@ const nothing = new Uint8Array(0);
 export class StreamReader {
   readonly #bytesMax: number;
   /**
-   * To avoid a copy, the buffer starts out as the caller's first chunk. That chunk is never written to, because it is
-   * full, so appending to it allocates a larger buffer.
+   * To avoid a copy, the buffer starts out as the caller's first chunk. We never write to that chunk: it has no spare
+   * room, so the next append moves the bytes to a larger buffer.
    */
   readonly #received: Received = { bytes: nothing, length: 0 };
   /** The suspended parser, or undefined once it has produced a result. */
@@ -64,12 +64,14 @@ export class StreamReader {
    * Adds received bytes. Returns the message once it is complete, `Malformed` if the stream is invalid, or undefined if
    * more bytes are needed. After the message, further calls ignore their bytes and return undefined. After `Malformed`,
    * they return the same `Malformed` again.
+   *
+   * The reader keeps the first chunk without copying it, so do not modify that chunk while the message is incomplete.
    */
   push(bytes: Uint8Array): StreamMessage | Malformed | undefined {
     checkBytes('StreamReader.push', 'the argument', bytes);
     if (this.#reading === undefined) return this.#refusal;
-    const hasFitted = this.#append(bytes);
-    const result = this.#reading.next().value ?? (hasFitted ? undefined : malformed('too-long'));
+    const didFit = this.#append(bytes);
+    const result = this.#reading.next().value ?? (didFit ? undefined : malformed('too-long'));
     if (result === undefined) return undefined;
     if (isMalformed(result)) this.#refusal = result;
     this.#received.bytes = nothing;
@@ -105,7 +107,10 @@ interface Received {
 /** A parser that yields when it needs more bytes, and finally returns a value or `Malformed`. */
 type Reading<Value> = Generator<undefined, Value | Malformed>;
 
-/** The size limit for one MessagePack map. memberlist's largest, a node with 512 bytes of metadata, is far smaller. */
+/**
+ * The size limit for one MessagePack map. memberlist's largest map, a node with 512 bytes of metadata, is far smaller.
+ * The map of a compress message has a higher limit, because it contains a whole message.
+ */
 const itemBytesMax = 65_536;
 
 function longestOf({ stateBytesMax, userMessageBytesMax }: StreamLimits): number {
