@@ -78,8 +78,8 @@ export const sharedPort: Binders = {
     const lock = await lockPort(port);
     try {
       const claim = chosen ?? (await bindUdp(endpoint));
-      // Node.js frees the port synchronously, so no other bind in this process can take it before ours. Deno has freed
-      // it only when it emits 'close'.
+      // Node.js frees the port synchronously, so no other bind in this process can take it before ours. On Deno, the
+      // port is free only after the 'close' event.
       claim.close();
       if (isDeno) await once(claim, 'close');
       return await bindUdp({ ...endpoint, port }, { isShared: true });
@@ -137,9 +137,7 @@ async function bindUdp(
   }
 }
 
-/**
- * Creates an unbound UDP socket that accepts only IP addresses. `isShared` lets it share its port with other sockets.
- */
+/** Creates an unbound UDP socket that does not look up host names. `isShared` lets other sockets bind its port too. */
 export function makeUdp(family: Family, { isShared }: { readonly isShared: boolean }): Socket {
   return createSocket({
     type: family === 4 ? 'udp4' : 'udp6',

@@ -63,8 +63,8 @@ interface Traffic {
 }
 
 // A send reports its error only through a callback, which costs time. On a connected socket, we therefore pass a
-// callback with only one send in this many. The system reports a closed port on the send after the one that hit it. If
-// a program sends in pairs, only the second send of each pair may fail, and an even interval could miss all of those.
+// callback with only one send in this many. The number is odd because the system reports a closed port on the send
+// after the one that hit it. When every second send fails, an even interval could miss all of the failures.
 const checkedEvery = 7;
 /**
  * The window in which sends are counted towards `connectedSends`. A connected socket also needs an average of one
@@ -113,7 +113,7 @@ export class UdpTransport implements RefusingTransport {
 
   send(to: Address, payload: Uint8Array): void {
     const { meter, settings } = this.#options;
-    // This is the hot path, so call the full check only when it is going to throw.
+    // This is the hot path, so run the full check only if the cheap type test fails.
     if (typeof to !== 'string' || !(payload instanceof Uint8Array)) checkSend(to, payload);
     if (this.#closing !== undefined) return meter.drop('send.closed');
     if (payload.length > this.maxPayloadBytes) return meter.drop('send.too-long');

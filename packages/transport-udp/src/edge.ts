@@ -137,8 +137,8 @@ export function writtenBytes(given: Uint8Array): Uint8Array {
 }
 
 /**
- * The error reporter of each `Streams` object that this package has created. `injectFaults` looks it up, so that errors
- * in its streams reach the `onError` of the network that it wraps.
+ * Maps the `Streams` of a TCP network or of `sealStreams` to its error reporter. `injectFaults` looks the reporter up,
+ * so that errors in its own streams reach the `onError` of the network that it wraps.
  */
 export const streamReports: WeakMap<Streams, Report> = new WeakMap();
 

@@ -68,8 +68,8 @@ export interface Faults {
    * as in a partition: new streams end with `timeout`, and open streams deliver nothing until `unblock` is called or
    * `stallTimeoutMs` expires.
    *
-   * An incoming stream comes from a random port, so it is matched only by its host. That cannot tell nodes on the same
-   * host apart, so their incoming streams are not blocked. Call `block` on both of these nodes.
+   * An incoming stream comes from a random port, so it is matched only by its host. Streams that come from this node's
+   * own host are never matched. To separate two nodes on one host, call `block` on both of them.
    *
    * A host name blocks all its addresses as soon as it has been looked up. If the lookup fails, `onError` gets the
    * error.
@@ -113,7 +113,7 @@ const ownChecks = {
 };
 
 /**
- * Wraps a network so that it simulates faults, which the `faults` of the result can change at any time. Works with any
+ * Wraps a network so that it simulates faults. Use the result's `faults` to change them at any time. Works with any
  * `Transport` and `Streams`. Streams stay reliable: a lost segment is delayed as if it were retransmitted after 200 ms,
  * and that wait doubles with each further loss.
  * @throws GrpError CONFIG_INVALID
@@ -330,7 +330,8 @@ function faultStreams(inner: Streams, state: FaultState, random: Random): Stream
       isClosed = true;
       accept = undefined;
       await inner.close();
-      // A stalled stream holds back its inner stream's close event, and a delayed dial has no inner stream yet.
+      // Some streams would not notice the close: a stalled stream holds back its inner stream's events, and a delayed
+      // dial has no inner stream yet.
       for (const stream of open) stream.finish('aborted');
     },
   };
@@ -529,7 +530,7 @@ class FaultStream implements ByteStream {
   }
 
   /**
-   * Calls one of the owner's handlers, and reports its error and aborts the stream if it fails. This is needed when the
+   * Calls one of the owner's handlers. If it fails, reports the error and aborts the stream. This is needed when the
    * call does not come from an event of the inner stream, whose own guard would catch the error.
    */
   #guard(call: () => unknown): void {
@@ -565,7 +566,6 @@ class FaultStream implements ByteStream {
       return false;
     }
     const at = this.#arrivalOf(bytes.length);
-    // `#inner` may be missing even with an empty queue: a stream that is dialled after `close` never gets one.
     const isDue = this.#inner !== undefined && !this.#isStalled && at <= this.#parts.state.clock.now();
     if (isDue && this.#queue.length === 0 && !this.#isFull) {
       this.#forward(bytes, onFree);

@@ -55,8 +55,8 @@ export function systemInterfaces(read = networkInterfaces): ReturnType<HostFacts
 
 const systemFacts: HostFacts = { interfaces: systemInterfaces, sourceTo, defaultLink };
 /**
- * The maximum number of peers whose route is checked. A name that resolves to more addresses has them in the same few
- * networks.
+ * The maximum number of peers whose route is checked. Further peers are likely to be in the same few networks, so their
+ * routes would add nothing.
  */
 const routesMax = 8;
 
@@ -64,7 +64,8 @@ const routesMax = 8;
  * Chooses the address to advertise for a socket that listens on all addresses. The first rule that applies wins:
  * 1. The host's only usable address in this family.
  * 2. The address that it has advertised before (`kept`), if it still has that address.
- * 3. The source address of the route to a peer. Peers in one of this host's own networks are tried first.
+ * 3. The source address of the route to a peer, unless rule 4 gives another address of the same interface. Peers in one
+ *    of this host's own networks are tried first.
  * 4. An address of this host that appears among the peers, unless it belongs to a bridge (see `bridge`).
  * 5. The address of the interface that has the default route.
  * 6. The first address, preferably one that does not belong to a bridge.

@@ -65,7 +65,8 @@ function listedIn(hostsFile: string, name: string): readonly Found[] {
 }
 
 /**
- * Returns all addresses of a name, in the system's order. The whole process shares it, as it shares the thread pool.
+ * Returns all addresses of a name, in the system's order. There is one instance for the whole process, because all
+ * lookups compete for the same thread pool.
  */
 export const lookUp: NameSources['system'] = sharedLookup({
   system: (name) => lookup(name, { all: true, verbatim: true }),

@@ -18,8 +18,8 @@ export const pathBytes = 1_200;
 export const networkConfig = defineConfig({
   /**
    * The size of the longest datagram. The default fits into an Ethernet frame of 1,500 bytes together with the headers,
-   * and is also the limit of HashiCorp's memberlist. Unless you set this or bind to loopback, links and swim send at
-   * most 1,200 bytes, so that their datagrams also pass through tunnels.
+   * and is also the limit of HashiCorp's memberlist. Unless you set this or bind to loopback, the link and swim
+   * packages send at most 1,200 bytes, so that their datagrams also pass through tunnels.
    */
   datagramBytesMax: setting(1_400, 'bytes', [64, 65_507]),
   /**

@@ -1,8 +1,8 @@
 import type { Address, Cancel } from '@grp/core';
 
 /**
- * How many encrypted streams, incoming and outgoing, have used each handshake. The "old" handshake is the one that
- * releases without TLS use.
+ * How many encrypted streams, incoming and outgoing, have used each handshake. The "old" handshake is used with
+ * older releases that do not support TLS.
  */
 export interface HandshakeReport {
   /** Streams that were opened with TLS. */

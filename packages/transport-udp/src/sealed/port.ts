@@ -5,9 +5,11 @@
 // stream.ts runs a single stream, and tls.ts and old-handshake.ts implement the two handshakes.
 //
 // The side that connects (the dialer) first sends a five-byte "mark" that names its handshake. It always tries TLS
-// first, and falls back to the old handshake if the peer closes the connection without responding. An incoming stream
-// is "unproven" until its handshake shows that the dialer has a key, and only then does the application see it. Anybody
-// can open unproven streams, so their number and their lifetime are limited.
+// first. If the peer closes the connection without responding, the dialer falls back to the old handshake, unless
+// `oldHandshake` is `refuse`.
+//
+// An incoming stream is "unproven" until its handshake shows that the dialer has a key, and only then does the
+// application see it. Anybody can open unproven streams, so their number and their lifetime are limited.
 import type { SecureContext } from 'node:tls';
 import {
   systemClock,
@@ -94,7 +96,7 @@ export interface SealedStreams extends Streams {
 
 type Accept = (stream: ByteStream) => StreamHandlers | undefined;
 
-/** How many incoming streams may be in their handshake at the same time. One more closes the oldest. */
+/** How many incoming streams may be in their handshake at the same time. If another arrives, we abort the oldest. */
 const unprovenMax = 256;
 /** An incoming stream is aborted if its handshake takes longer than this. */
 const handshakeMs = 3_000;

@@ -1,5 +1,6 @@
 // The interface between an encrypted stream (stream.ts) and its encryption, which is either TLS (tls.ts) or the old
 // handshake (old-handshake.ts). The "dialer" is the side that connects, and the "acceptor" is the other side.
+
 /**
  * Why this side refuses a stream:
  * - `no-key`: the peer has none of our keys.

@@ -51,6 +51,7 @@ export interface Dialling {
 export interface Accepting {
   /** The time limit for the handshake. */
   readonly timeoutMs: Millis;
+  /** The length of the mark. It is 0 for the tracker, which has only one kind of handshake. */
   readonly markBytes: number;
   /** Starts the session that the mark asks for. Returns undefined if the mark is unknown. */
   readonly start: (connection: ByteStream, events: SessionEvents, mark: Uint8Array) => Session | undefined;

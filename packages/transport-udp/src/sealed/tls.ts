@@ -193,8 +193,8 @@ export class TlsSession implements Session {
 
   /**
    * The peer has ended the connection. We don't pass this on to `node:tls`, which would report a normal end even
-   * without the peer's `close_notify`, so that an attacker could truncate the stream unnoticed. Instead, we give TLS
-   * one turn of the event loop to process what it has received, and fail unless that included `close_notify`.
+   * without the peer's `close_notify`. An attacker could then truncate the stream unnoticed. Instead, we give TLS one
+   * turn of the event loop to process what it has received, and fail unless that included `close_notify`.
    */
   onEnd(): void {
     setImmediate(() => this.#socket?.readableEnded === true || this.fail(undefined));
