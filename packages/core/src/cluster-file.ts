@@ -36,7 +36,7 @@ const idPattern = /^[A-Za-z0-9.-]{1,63}$/;
  * Parses the content of a cluster file, such as `{"servers": {"server1": "localhost:8001", …}}`.
  *
  * A server's entry is either its address for clients, or an object `{"client": …, "peer": …}` that also gives its
- * address for the other servers. Without `peer`, that port is 1,000 higher than the client port. A host without a port
+ * address for the other servers. Without `peer`, the peer port is the client port plus 1,000. A host without a port
  * gets the default ports: 7951 for clients and 7950 for peers.
  * @param text the file's content, as decoded by `decodeText` of `@grp/core`
  * @throws GrpError CHAT_CLUSTER_FILE, which lists the problems of all servers together

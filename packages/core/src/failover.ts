@@ -396,9 +396,9 @@ export interface FailoverCallOptions extends Omit<FailoverOptions, 'deadline'> {
   /** Makes the error for a call that has given up. */
   readonly errorOf: (givenUp: GivenUp) => Error;
   /**
-   * Enables switching away from slow servers. Pass it only if any server can execute the request. If the request makes
-   * progress but is too slow, later requests may start at another server, and this function is then called with the
-   * slow server. The request itself is not moved.
+   * Enables switching away from slow servers. Pass it only if every server can execute the request. If the request
+   * makes progress but is too slow, later requests may start at another server, and this function is then called with
+   * the slow server. The request itself is not moved.
    */
   readonly onSlow?: ((server: string, waitedMs: Millis) => void) | undefined;
 }
@@ -515,7 +515,8 @@ class CallProgress {
   }
 
   /**
-   * Called when an attempt makes progress. `isAlone` says that it is the only attempt of a call that is still running.
+   * Called when an attempt makes progress. `isAlone` is true if the call has not ended and no other attempt is in
+   * flight.
    */
   advanced(asked: Asked, { isAlone }: { readonly isAlone: boolean }): void {
     const { servers, clock, hedgeMs } = this.#options;
@@ -527,7 +528,7 @@ class CallProgress {
     if (at - askedAt >= hedgeMs) leaveSlow(asked, this.#options);
   }
 
-  /** Called when the call gives up. If an attempt had made progress, its server is treated as slow. */
+  /** Called when the call gives up. If the only attempt in flight had made progress, its server is treated as slow. */
   timedOut(): void {
     if (this.#moving !== undefined) leaveSlow(this.#moving, this.#options);
   }
@@ -703,9 +704,7 @@ export class FailoverServers {
     if (!this.#isNamed(server)) this.#order = this.#order.filter((other) => other !== server);
   }
 
-  /**
-   * Whether the address was given by the user or is in the latest advertised list. Otherwise, it is a former address.
-   */
+  /** Whether the user gave the address or it is in the latest advertised list. Otherwise, it is a former address. */
   #isNamed(server: string): boolean {
     return this.#given.includes(server) || this.#advertised.includes(server);
   }

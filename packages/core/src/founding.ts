@@ -1,6 +1,7 @@
 // Decides which node creates ("founds") a group when several nodes start and none of them finds an existing member. If
-// each node founded its own group, the cluster would be split from the start. Both Raft groups and multicast groups use
-// this rule. The callers discover the other candidates and act on the decision.
+// each node founded its own group, the cluster would be split from the start. Raft groups follow this rule. Multicast
+// groups (gms) use it only to decide when to found, and choose the founder themselves. The callers discover the other
+// candidates and act on the decision.
 import type { Millis } from './ports.ts';
 
 /** A running node that is looking for its group. */
@@ -42,9 +43,9 @@ export const foundingPatienceMs = 5_000;
 
 /**
  * Decides which node creates a group that has no running members. The candidate with the lowest name does, once
- * `expect` candidates are present and no new candidate has appeared for `foundingQuietMs`. A node that expects and
- * knows no other nodes creates the group immediately. The result depends only on `situation`, so all candidates that
- * know each other choose the same node.
+ * `expect` candidates are present and no new candidate has appeared for `foundingQuietMs`. If `expect` is 1, a node
+ * also waits up to `foundingPatienceMs` for silent seeds and peers, but creates the group immediately if it knows of no
+ * other node. The result depends only on `situation`, so all candidates that know each other choose the same node.
  */
 export function decideFounding(situation: FoundingSituation): FoundingDecision {
   const { self, candidates, expect, unanswered, searchingSince, now } = situation;

@@ -156,19 +156,19 @@ export interface GroupJudgement {
   readonly weaknesses: readonly Weakness[];
   /** The voters that cannot store an entry now. */
   readonly missing: readonly Weakness[];
-  /** How many more voters may fail before the majority is lost. Negative if it is already lost. */
+  /** How many more voters may fail without losing the majority. Negative if the majority is already lost. */
   readonly tolerance: number;
   /** Why the reports allow no verdict. Undefined if the group has a leader and a majority, and its voters are known. */
   readonly doubt: Required<Pick<StopObstacle, 'reason' | 'advice'>> | undefined;
   /** Returns why a node must keep running or must keep its disk, or undefined if this group needs neither. */
   readonly obstacleTo: (node: string) => StopObstacle | undefined;
-  /** Returns what a retiring voter is waiting for, or undefined if the leader can reassign its vote without help. */
+  /** Returns what a retiring voter is waiting for, or undefined if its vote can be reassigned without an operator. */
   readonly successorNeeded: (node: string) => GroupJudgement['doubt'];
 }
 
 /** A node whose latest report is older than this is treated as down. Followers poll each other every 5 s. */
 export const reportAgeMaxMs = 7_000;
-/** Once a voter has been missing for this long, the leader gives its vote to a learner. */
+/** Once a voter has been missing for this long, the leader replaces it with a learner, if one is available. */
 export const replaceMs = 3_000;
 const noServers: GroupServers = { voters: [], outgoing: [], learners: [] };
 
@@ -248,7 +248,7 @@ function causeOf(fresh: readonly ServerReport[], id: ServerId, home: NodeName): 
   const own = fresh.find((report) => report.id === id);
   const { state } = own ?? fresh.find(({ node }) => node === home) ?? { state: 'silent' as const };
   if (state !== 'member' && state !== 'empty') return state;
-  // The node is running, but not with this server's id, so it must have lost the server's disk.
+  // The node is running, but not with this server's id, so assume that it has lost the server's disk.
   if (own === undefined) return 'replaced';
   if (own.isFull === true) return 'full';
   if (own.isAside === true) return 'differs';
@@ -291,7 +291,6 @@ function doubtOf(
   return undefined;
 }
 
-/** Implements `GroupJudgement.obstacleTo`. */
 function obstacleTo(situation: Situation, node: string): StopObstacle | undefined {
   const { name: of, reports, fresh, servers, doubt } = situation;
   const said = fresh.find((report) => report.node === node); // undefined if the node is down
@@ -339,9 +338,9 @@ function obstacleToServer(situation: Situation, id: string): StopObstacle | unde
   if (fitCount >= neededCount) return undefined;
   const spares = sparesOf(situation);
   const hasSpare = spares.some((one) => weaknessOf(one) === undefined);
-  // The other voters are all healthy but too few, so the group has only one or two voters. With a healthy learner, the
-  // server may still stop, because it hands its vote over first. The handover needs the server itself, and the server
-  // must be working, since the group has a majority.
+  // If all other voters are healthy and still too few, the group has only one or two voters. The server may then stop
+  // as long as there is a healthy spare, because it hands its vote over first. It is able to do that: the group has a
+  // majority, which in such a small group includes this server.
   if (hasSpare && fitCount === voters.length - 1) return undefined;
   const weak = weaknesses.filter((one) => one.id !== id && (voters.includes(one.id) || spares.includes(one.id)));
   const count = `writes need ${neededCount} of ${voters.length} voters, and ${fitCount} would be left`;
@@ -367,8 +366,8 @@ function sparesOf({ servers, fresh }: Situation): readonly string[] {
 }
 
 /**
- * Implements `GroupJudgement.successorNeeded`. The node can give up its vote if the other usable voters and the spares
- * together reach `keptCount`, the number of voters that the group must keep.
+ * A retiring node can give up its vote if the other usable voters and the spares together reach `keptCount`, the number
+ * of voters that the group must keep. Otherwise, this returns what the node is waiting for.
  */
 function successorNeeded(situation: Situation, node: string): ReturnType<GroupJudgement['successorNeeded']> {
   const { servers, weaknesses, fresh, doubt } = situation;

@@ -3,6 +3,7 @@
 //
 // Protocol code is given these objects instead of importing Node.js modules. Production passes real implementations,
 // and the simulator passes deterministic ones that inject faults. The comments here are the contract for both.
+
 /** The address of a node as `host:port` (`10.0.0.1:7946`, `[::1]:7946`). It does not identify a node: see `NodeId`. */
 export type Address = string & { readonly brand: 'Address' };
 /** Identifies one start of a node. After a restart, it has a new `NodeId`. */

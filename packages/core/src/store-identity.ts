@@ -63,8 +63,8 @@ function isSuccessor(id: string, formerStore: string): boolean {
 }
 
 /**
- * An id that no server has. When a node is fenced (excluded because it is a clone or its group was replaced), its own
- * clients expect this id, so that their requests have no effect anywhere.
+ * An id that no server has. While a node is fenced (it must not serve, for example because it is a clone or its group
+ * was replaced), its own clients expect this id, so that their requests have no effect anywhere.
  */
 export const noStore = 'fenced';
 
@@ -155,10 +155,10 @@ export class StoreIdentity {
    *
    * A client without an id takes the final form of its provisional id, or else a store that a given address serves.
    *
-   * A client with an id never leaves a store that is still serving. For example, a load balancer may lead to an empty
-   * store by mistake, while the real store responds at a learnt address. If the client's store is gone, it takes a
-   * store at a learnt address, provided that a given address also serves that store or that it was recovered from the
-   * client's.
+   * A probe never moves a client away from a store that is still serving. For example, a load balancer may lead to an
+   * empty store by mistake, while the real store responds at a learnt address. If the client's store is gone, the
+   * client takes a store found at a learnt address, provided that a given address also serves that store, or that it
+   * was recovered from the client's store.
    */
   nextStore(found: readonly Found[]): Found | undefined {
     const id = this.#id;

@@ -1,7 +1,8 @@
-// The real implementations of `Clock` and `Random`. They work in both Node.js and browsers.
+// The real implementations of `Clock` and `Random`. They work in both Node.js and browsers. No other file of core may
+// read the real clock or generate real random numbers.
 //
-// About half of this file deals with the fake timers of test frameworks, which replace the global `setTimeout` and
-// later restore it. See `startTimer`.
+// Much of this file deals with the fake timers of test frameworks, which replace the global `setTimeout` and later
+// restore it. See `startTimer`.
 import { checkOptions, checkValue, is } from './edge/checks.ts';
 import { detached, firstTimers } from './edge/context.ts';
 import { edgeError } from './edge/errors.ts';

@@ -208,8 +208,8 @@ function detectEncoding(
 
 /**
  * Guesses the encoding of a text without a byte-order mark. It relies on the fact that UTF-16, when read as UTF-8, is
- * usually either invalid or has a control character in every second byte. If no encoding fits, it returns UTF-8, so
- * that decoding fails with an error that names the line.
+ * usually either invalid or has a control character in every second byte. If no encoding fits, it returns UTF-8, and
+ * leaves it to the decoder to report any invalid line. Throws if the text is UTF-16 but its byte order is unclear.
  */
 function guessEncoding(bytes: Uint8Array, source: string): Encoding {
   const sample = bytes.subarray(0, sampleBytes);

@@ -184,9 +184,9 @@ export function checkedLevel(value: unknown, format: Format): number {
 }
 
 /**
- * Checks the state of a group without format levels, before `jsonCodec` encodes it as a snapshot. Unlike `jsonCodec`,
- * it also rejects instances that declare private fields and have no public ones. The snapshot then fails, and Raft
- * keeps the log entries instead of replacing them with incomplete data.
+ * Checks the state of a group without format levels, before `jsonCodec` encodes it as a snapshot. It also rejects the
+ * instances with only private fields that `jsonCodec` fails to recognize (see `declaresPrivateFields`). The snapshot
+ * then fails, and Raft keeps the log entries instead of replacing them with incomplete data.
  * @throws GrpError VALUE_NOT_JSON
  */
 export function checkPlainState(state: unknown): void {
