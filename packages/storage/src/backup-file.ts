@@ -1,19 +1,26 @@
-// Encodes a backup as one stream of bytes: facts as JSON, content, and an end with the amounts. Each part has a
-// checksum.
+// Encodes and decodes backup files as streams, so that a backup never has to fit into memory. This file does no I/O.
+//
+//   preamble | part | part | ... | end part
+//
+// The preamble is the line "grp backup" and a version byte. Each part has a 12-byte head (kind, length and checksum)
+// and a body of at most 1 MiB. There are three kinds:
+// - `facts`: a JSON object that describes the backup or the content that follows.
+// - `bytes`: a piece of content.
+// - `end`: the number of earlier parts and the total size of their content. A file without this part is incomplete.
 import { checkJson, checkValue, is, jsonText } from '@grp/core/edge';
 import { crc32, joined } from '@grp/core/wire';
 import { objectCheck } from './checks.ts';
 import { storageError } from './errors.ts';
 import { getUint53, setUint53, viewOf } from './frame.ts';
 
-/** One part of a backup: facts, or the next bytes of the content that belongs to them. */
+/** One part of a backup: either facts, which are JSON metadata, or the next bytes of the content that they describe. */
 export type BackupPart =
   | { readonly type: 'facts'; readonly facts: unknown }
   | { readonly type: 'bytes'; readonly bytes: Uint8Array };
 
-/** Most bytes of one part. */
+/** The maximum size of the facts or the content in one part. */
 export const backupPartBytesMax = 1_048_576;
-/** Version of the format of backup files. */
+/** The version of the backup file format. */
 export const backupVersion = 1;
 
 const magic = 'grp backup\n';
@@ -21,16 +28,20 @@ const preambleBytes = magic.length + 1;
 const kinds = { facts: 1, bytes: 2, end: 3 } as const;
 const headBytes = 12;
 const endBytes = 16;
-/** For the reader of corrupt backups. */
+/** Exported for nodejs/salvage.ts, which extracts what it can from corrupt backups. */
 export const backupLayout = { preambleBytes, kinds, headBytes, endBytes };
 
-/** A subclass can use the faster CRC-32 of its platform. */
+/** CRC-32 in plain JavaScript. A subclass can override the static `crc` with a faster native implementation. */
 const portableCrc = (bytes: Uint8Array, seed: number): number => crc32(bytes, 0, bytes.length, seed);
 
-/** Encodes the parts of a backup. */
+/**
+ * Encodes a backup. Call `begin`, then `facts` and `headOf` as needed, and finally `end`. Write the results in the
+ * order of the calls.
+ */
 export class BackupEncoder {
   protected static readonly crc = portableCrc;
   readonly #crc = (this.constructor as typeof BackupEncoder).crc;
+  /** The number of parts encoded so far. */
   #count = 0;
   #contentBytes = 0;
 
@@ -39,7 +50,7 @@ export class BackupEncoder {
     return joined([new TextEncoder().encode(magic), Uint8Array.of(backupVersion)]);
   }
 
-  /** @throws GrpError STORAGE_TOO_LONG */
+  /** Returns a part that contains `facts` as JSON. @throws GrpError STORAGE_TOO_LONG */
   facts(facts: object): Uint8Array {
     checkValue('backup.facts', 'facts', facts, objectCheck);
     checkJson(facts);
@@ -48,7 +59,8 @@ export class BackupEncoder {
   }
 
   /**
-   * Returns the head of a content part. Write the bytes after it; they are not copied.
+   * Returns the head of a content part. Write `bytes` directly after it. They are left out of the result to avoid a
+   * copy.
    * @throws GrpError STORAGE_TOO_LONG
    */
   headOf(bytes: Uint8Array): Uint8Array {
@@ -80,53 +92,62 @@ export class BackupEncoder {
   }
 }
 
-/** Reads and checks a backup from pieces of any size. */
+/** Decodes and verifies a backup. Pass its bytes to `push` in pieces of any size, and then call `finish`. */
 export class BackupDecoder {
   protected static readonly crc = portableCrc;
-  /** A subclass can check the content without returning it, which saves a copy and its garbage. */
+  /** A subclass can set this to verify the content without returning it, which avoids allocating a copy. */
   protected static readonly skipsContent: boolean = false;
   readonly #crc = (this.constructor as typeof BackupDecoder).crc;
   readonly #skipsContent = (this.constructor as typeof BackupDecoder).skipsContent;
   readonly #file: string;
-  readonly #reading = this.#read();
-  /** The caller's bytes that are not read yet. Empty between calls, because the caller may fill them again. */
+  readonly #parser = this.#read();
+  /**
+   * The unread rest of the bytes passed to `push`. It is empty between calls, because the caller may reuse its buffer.
+   */
   #input: Uint8Array = new Uint8Array(0);
-  /** What has arrived of the next head or body. */
-  #begun: Uint8Array = new Uint8Array(0);
-  /** The offset of the current part. */
+  /** The bytes received so far of a preamble, head or body that is split across calls to `push`. */
+  #partial: Uint8Array = new Uint8Array(0);
+  /** The offset of the current part in the file, or 0 until the preamble has been read. */
   #offset = 0;
   #isEnded = false;
 
-  /** @param file the name of the backup in errors */
+  /** @param file the name of the backup, for error messages */
   constructor(file: string) {
     this.#file = file;
   }
 
-  /** Returns the complete parts so far. @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_DAMAGED */
+  /**
+   * Consumes the next bytes of the backup, and returns the parts that they complete.
+   * @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_DAMAGED
+   */
   push(bytes: Uint8Array): readonly BackupPart[] {
     checkValue('backup.push', 'bytes', bytes, is.bytes);
     this.#input = bytes;
     const parts: BackupPart[] = [];
     for (;;) {
-      const { value } = this.#reading.next();
+      const { value } = this.#parser.next();
       if (value === undefined) return parts;
       parts.push(value);
     }
   }
 
-  /** Call this after the last byte. @throws GrpError STORAGE_NO_BACKUP, STORAGE_BACKUP_INCOMPLETE */
+  /**
+   * Checks that the backup was complete. Call it after the last byte.
+   * @throws GrpError STORAGE_NO_BACKUP, STORAGE_BACKUP_INCOMPLETE
+   */
   finish(): void {
-    if (this.#offset === 0) this.#checkPreamble(this.#begun);
+    if (this.#offset === 0) this.#checkPreamble(this.#partial);
     if (this.#isEnded) return;
-    const context = { file: this.#file, bytes: this.#offset + this.#begun.length };
+    const context = { file: this.#file, bytes: this.#offset + this.#partial.length };
     throw storageError('STORAGE_BACKUP_INCOMPLETE', { context });
   }
 
   /**
-   * Yields each part, or undefined when it needs more bytes.
+   * Parses the whole file. Yields each part, or undefined when it needs more input.
    *
-   * Invariant: a part is yielded only with a right checksum, and a backup ends only with a part that counts all others. So
-   * a file that is cut between two parts is incomplete, although all its checksums are right.
+   * Invariant: a part is yielded only if its checksum matches, and a backup is complete only after an end part that
+   * accounts for all other parts. So a file that was truncated between two parts is reported as incomplete, even though
+   * all of its checksums match.
    */
   *#read(): Generator<BackupPart | undefined, undefined> {
     this.#checkPreamble(yield* this.#take(preambleBytes));
@@ -153,11 +174,12 @@ export class BackupDecoder {
       this.#offset += headBytes + length;
     }
 
+    // This returns only if another byte arrives after the end part.
     yield* this.#take(1);
     throw this.#damaged('something follows its end');
   }
 
-  /** Reads the part with this number. The body of skipped content is empty. */
+  /** Reads and verifies the next part. `number` counts the parts from 0. Skipped content gets an empty body. */
   *#checkedPart(number: number): Generator<undefined, { kind: number; length: number; body: Uint8Array }> {
     const head = yield* this.#take(headBytes);
     const view = viewOf(head);
@@ -179,8 +201,9 @@ export class BackupDecoder {
     if (!isAllRead) throw this.#damaged('parts are missing');
   }
 
-  /** Each byte is copied once, and each result has memory of its own. */
+  /** Returns a copy of the next `count` bytes, yielding until they have all arrived. Each byte is copied only once. */
   *#take(count: number): Generator<undefined, Uint8Array> {
+    // The input may be a Node.js `Buffer`, whose own `slice` does not copy.
     if (this.#input.length >= count) return Uint8Array.prototype.slice.call(this.#next(count));
 
     const all = new Uint8Array(count);
@@ -188,12 +211,12 @@ export class BackupDecoder {
       const piece = this.#next(count - size);
       all.set(piece, size);
       size += piece.length;
-      this.#begun = all.subarray(0, size);
+      this.#partial = all.subarray(0, size);
       if (size === count) return all;
     }
   }
 
-  /** Continues a checksum over the next bytes. */
+  /** Consumes the next `count` bytes without keeping them, and returns their checksum, continued from `seed`. */
   *#skip(count: number, seed: number): Generator<undefined, number> {
     for (let [left, checksum] = [count, seed]; ; yield) {
       const piece = this.#next(left);
@@ -219,11 +242,11 @@ export class BackupDecoder {
 
   #checkPreamble(all: Uint8Array): void {
     const file = this.#file;
-    const said = new TextDecoder().decode(all.subarray(0, magic.length));
-    if (all.length < preambleBytes && magic.startsWith(said)) {
+    const text = new TextDecoder().decode(all.subarray(0, magic.length));
+    if (all.length < preambleBytes && magic.startsWith(text)) {
       throw storageError('STORAGE_BACKUP_INCOMPLETE', { context: { file, bytes: all.length } });
     }
-    if (said !== magic) throw storageError('STORAGE_NO_BACKUP', { context: { file } });
+    if (text !== magic) throw storageError('STORAGE_NO_BACKUP', { context: { file } });
     const version = all[magic.length] as number;
     if (version > backupVersion) {
       throw storageError('STORAGE_NEWER', { context: { file, version, known: backupVersion } });
@@ -236,7 +259,8 @@ export class BackupDecoder {
 }
 
 /**
- * The checksum covers kind, length and body. It starts with the number of the part, to detect parts in the wrong order.
+ * Computes the checksum of a part's kind, length and body. It is seeded with the part's number, so that parts in the
+ * wrong order are detected.
  */
 function checksumOf(head: Uint8Array, body: Uint8Array, number: number, crc: typeof portableCrc): number {
   const seed = crc32(head, 0, 8, number);

@@ -1,3 +1,5 @@
+// A deprecated store for named blobs. Each blob is one checksummed file in the format that snapshots use
+// (container.ts).
 import type { Disk } from '@grp/core';
 import { checkOptions, checkValue, is } from '@grp/core/edge';
 import { diskCheck, folderCheck } from './checks.ts';
@@ -7,17 +9,17 @@ import { storageError } from './errors.ts';
 /** The options of `openBlobs`. */
 export interface OpenBlobsOptions {
   readonly disk: Disk;
-  /** The directory below the disk's root (default `blobs`). */
+  /** The store's directory, relative to the disk's root (default `blobs`). */
   readonly folder?: string;
-  /** Locks the disk (default true). Use false if the caller has the lock, as an open log does. */
+  /** Whether to lock the disk (default true). Pass false if you already hold the lock, for example via an open log. */
   readonly exclusive?: boolean;
 }
 
-/** A blob that is being written. Make one call after the other. */
+/** Writes a blob in pieces of any size. Await each call before making the next. */
 export interface BlobWriter {
   readonly sizeBytes: number;
   write(bytes: Uint8Array): Promise<void>;
-  /** Resolves when the blob is synced. It replaces an earlier one with this name. */
+  /** Resolves when the blob is synced. It replaces any earlier blob with the same name. */
   commit(): Promise<void>;
   abort(): Promise<void>;
 }
@@ -26,9 +28,13 @@ export interface BlobWriter {
 export interface BlobReader {
   readonly sizeBytes: number;
   readonly metadata: Uint8Array;
-  /** From `offset` on: at least one byte before the end, at most `bytesMax`. @throws GrpError STORAGE_DAMAGED */
+  /**
+   * Returns up to `bytesMax` bytes from `offset` on. It may return fewer, but returns at least one byte unless the end
+   * has been reached.
+   * @throws GrpError STORAGE_DAMAGED
+   */
   read(offset: number, bytesMax: number): Promise<Uint8Array>;
-  /** Reads all of it. @throws GrpError STORAGE_DAMAGED */
+  /** Reads the whole blob and checks its checksums. @throws GrpError STORAGE_DAMAGED */
   verify(): Promise<void>;
 }
 
@@ -38,9 +44,9 @@ export interface Blobs {
   create(name: string, metadata?: Uint8Array): BlobWriter;
   /** @throws GrpError STORAGE_NOT_FOUND, STORAGE_DAMAGED, STORAGE_NAME_INVALID */
   open(name: string): Promise<BlobReader>;
-  /** Resolves when the removal is synced. A missing blob is no error. @throws GrpError STORAGE_NAME_INVALID */
+  /** Resolves when the removal is synced. A missing blob is not an error. @throws GrpError STORAGE_NAME_INVALID */
   remove(name: string): Promise<void>;
-  /** Names, sorted by code unit. */
+  /** Returns the names that start with `prefix`, sorted by code unit. */
   list(prefix?: string): Promise<readonly string[]>;
   close(): Promise<void>;
 }

@@ -1,4 +1,5 @@
-// Checks of what a program passes. Numbers that are not whole would be stored as other numbers, and a text as zeros.
+// Validates the arguments of the public calls. Without these checks, bad input would be stored silently as something
+// else: a fraction as a different number, and a string payload as zeros.
 import { checkValue, is, required, type Check } from '@grp/core/edge';
 import type { Entry, LogPoint } from './types.ts';
 
@@ -7,13 +8,18 @@ export const wholeCheck: Check = is.whole();
 export const limitCheck: Check = is.number({ min: 0, max: Infinity });
 export const objectCheck: Check = is.such('an object', (value) => typeof value === 'object' && value !== null);
 export const diskCheck: Check = required(is.objectWith('read', 'list'));
+/** Rejects the empty string, absolute paths, NUL characters and `..` components. */
 export const folderCheck: Check = is.such(
   "the name of a directory below the disk's root",
   (value) => typeof value === 'string' && !/^$|^\/|\0|(?:^|\/)\.\.(?:\/|$)/.test(value),
 );
 const listCheck = is.such('an array', Array.isArray);
 
-/** Checks what depends on the state of the log. @throws GrpError ARGUMENT_INVALID */
+/**
+ * Throws unless `holds` is true. Use it for conditions that depend on the state of the log. `wanted` describes the
+ * valid values in the error message.
+ * @throws GrpError ARGUMENT_INVALID
+ */
 export function checkThat(call: string, name: string, value: number, holds: boolean, wanted: string): void {
   if (!holds) {
     checkValue(
@@ -41,7 +47,7 @@ export function checkEntries(call: string, entries: readonly Entry[]): void {
   }
 }
 
-/** An entry that shares nothing with the given one. */
+/** Returns a deep copy, which is unaffected if the original's payload is modified later. */
 export function copyOfEntry({ index, term, payload }: Entry): Entry {
   return { index, term, payload: new Uint8Array(payload) };
 }

@@ -1,5 +1,13 @@
-// Files that are complete or absent. They have chunks with checksums, and are written under another name, synced and
-// renamed.
+// A "container" is the file format of snapshots and blobs: a large, immutable file that is either complete or absent.
+//
+//   header | metadata | chunk, checksum | chunk, checksum | ... | footer
+//
+// Each chunk has its own checksum, so a reader can verify a part of the content without reading all of it. The writer
+// builds the file under a temporary name (the "draft"), syncs it and then renames it, so a crash never leaves a partial
+// file under the final name. PROTOCOL.md has the byte layout.
+//
+// This file also defines the "level mark", a file that looks like a container and keeps older releases from opening a
+// log whose entries they cannot read.
 import type { Disk } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { crc32 } from '@grp/core/wire';
@@ -10,11 +18,11 @@ import { formatVersion } from './segment.ts';
 import type { LogPoint } from './types.ts';
 
 export const containerMetadataBytesMax = 65_536;
-/** Size of a chunk, which is read and checked as a whole. */
+/** The size of a chunk, which is the unit of reading and verifying. */
 const chunkBytes = 262_144;
 /**
- * The file is synced each time this much was written, so that the last sync is short and does not delay those of the
- * log.
+ * The draft is synced each time this many bytes have been written. This keeps the final sync short, so that it doesn't
+ * delay the syncs of the log.
  */
 const syncBytes = 1_048_576;
 const magic = 0x4e4f_4347; // "GCON"
@@ -22,26 +30,33 @@ const footerMagic = 0x444e_4547; // "GEND"
 const headerBytes = 48;
 const footerBytes = 24;
 
+/** What a container says about its content. For a blob, `index` and `term` are 0. */
 export interface ContainerLabel extends LogPoint {
   readonly metadata: Uint8Array;
 }
 
-/** Writes one file. Make one call after the other. After an error, call `abort`. */
+/** Writes one container. Await each call before making the next, and call `abort` after an error. */
 export class ContainerWriter {
   readonly #disk: Disk;
   readonly #file: string;
   readonly #draft: string;
   readonly #label: ContainerLabel;
+  /** The chunk being filled, with four more bytes for its checksum. */
   readonly #chunk = new Uint8Array(chunkBytes + 4);
+  /** The number of content bytes in `#chunk`. */
   #filled = 0;
   #chunkCount = 0;
   /** The size of the content so far. */
   sizeBytes = 0;
+  /** The combined checksum of all chunks so far, for the footer. */
   #checksum = 0;
   #unsyncedBytes = 0;
   #isBegun = false;
   #isDone = false;
-  /** Why the draft lacks bytes. Such a draft never gets the file's name, because it would replace good data. */
+  /**
+   * Set once a write has failed or the writer was aborted. The draft may then lack bytes, so it must never be renamed
+   * to the final name, where it could replace good data.
+   */
   #spoiled: { readonly cause: unknown } | undefined;
   #committing: Promise<void> | undefined;
 
@@ -70,10 +85,11 @@ export class ContainerWriter {
   }
 
   async #write(given: Uint8Array): Promise<void> {
-    // The caller may fill its bytes again while the disk works.
-    const isAtOnce = this.#isBegun && this.#filled + given.length <= chunkBytes;
-    const bytes = isAtOnce ? given : new Uint8Array(given);
-    if (!isAtOnce) await this.#begin();
+    // The caller may reuse its buffer while we wait for the disk. So copy the bytes, unless they all go into the
+    // current chunk before the first `await`.
+    const fitsInChunk = this.#isBegun && this.#filled + given.length <= chunkBytes;
+    const bytes = fitsInChunk ? given : new Uint8Array(given);
+    if (!fitsInChunk) await this.#begin();
     this.sizeBytes += bytes.length;
     for (let from = 0; from < bytes.length;) {
       const to = Math.min(bytes.length, from + chunkBytes - this.#filled);
@@ -84,7 +100,7 @@ export class ContainerWriter {
     }
   }
 
-  /** Resolves when the file is synced and has its name. Further calls have the result of the first one. */
+  /** Resolves when the file is synced under its final name. Further calls return the result of the first. */
   commit(): Promise<void> {
     this.#committing ??= this.#commit();
     return this.#committing;
@@ -112,7 +128,7 @@ export class ContainerWriter {
     await this.#disk.syncDirectory(this.#file.slice(0, this.#file.lastIndexOf('/')));
   }
 
-  /** Removes the unfinished file. Does nothing after `commit`, or if it was called before. */
+  /** Removes the draft. Does nothing after a successful `commit` or an earlier `abort`. */
   async abort(): Promise<void> {
     if (this.#isDone) return;
     this.#isDone = true;
@@ -141,9 +157,10 @@ export class ContainerWriter {
 
   async #flush(): Promise<void> {
     const end = this.#filled;
+    // Seed the checksum with the chunk's number, so that a chunk in the wrong place is detected.
     const crc = crc32(this.#chunk, 0, end, this.#chunkCount);
     viewOf(this.#chunk).setUint32(end, crc, true);
-    this.#checksum = chain(this.#checksum, crc);
+    this.#checksum = foldChecksum(this.#checksum, crc);
     this.#chunkCount++;
     this.#filled = 0;
     await this.#disk.append(this.#draft, this.#chunk.subarray(0, end + 4));
@@ -154,7 +171,7 @@ export class ContainerWriter {
   }
 }
 
-/** Reads one file at any offset, and checks each chunk that it reads. */
+/** Reads a container at any offset, and verifies each chunk that it reads. */
 export interface ContainerReader extends ContainerLabel {
   readonly sizeBytes: number;
   /**
@@ -162,11 +179,14 @@ export interface ContainerReader extends ContainerLabel {
    * @throws GrpError STORAGE_DAMAGED
    */
   read(offset: number, bytesMax: number): Promise<Uint8Array>;
-  /** Reads all of it. @throws GrpError STORAGE_DAMAGED */
+  /** Reads the whole content and checks all of its checksums. @throws GrpError STORAGE_DAMAGED */
   verify(): Promise<void>;
 }
 
-/** @throws GrpError STORAGE_DAMAGED, STORAGE_NEWER, DISK_NOT_FOUND */
+/**
+ * Opens a container and verifies its header, metadata and footer, but not its chunks.
+ * @throws GrpError STORAGE_DAMAGED, STORAGE_NEWER, DISK_NOT_FOUND
+ */
 export async function openContainer(disk: Disk, file: string): Promise<ContainerReader> {
   const size = await disk.size(file);
   const header = await disk.read(file, 0, headerBytes + containerMetadataBytesMax);
@@ -196,7 +216,7 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
     async verify() {
       let checksum = 0;
       for (let number = 0; number * chunkSize < sizeBytes; number++) {
-        checksum = chain(checksum, (await readChunk(number)).crc);
+        checksum = foldChecksum(checksum, (await readChunk(number)).crc);
       }
       if (checksum !== wanted) throw damaged('The order of its chunks', file);
     },
@@ -207,8 +227,9 @@ export async function openContainer(disk: Disk, file: string): Promise<Container
 export const newestLevel: number = 6;
 
 /**
- * The mark of a log's format level is an empty container with the level as its version. It has the name of the newest
- * possible snapshot, because all releases read this file first, and refuse it before they change anything.
+ * The name of the level mark, which records the format level of a log's entries. The mark has a container header with
+ * the level in place of the version, and is named like the newest possible snapshot. Every release therefore reads it
+ * first, even one that predates level marks, and refuses a level that is too new before it changes anything.
  */
 export const levelMarkName = '9999999999999999-0.snapshot';
 
@@ -221,7 +242,7 @@ export function encodeLevelMark(level: number): Uint8Array {
   return bytes;
 }
 
-/** A corrupt mark counts as one of the newest level. @throws GrpError STORAGE_NEWER */
+/** Returns the level in a level mark. A corrupt mark is treated as `newestLevel`. @throws GrpError STORAGE_NEWER */
 export function decodeLevelMark(file: string, bytes: Uint8Array): number {
   if (bytes.length < headerBytes || viewOf(bytes).getUint32(44, true) !== crc32(bytes, 0, 44)) return newestLevel;
   const version = viewOf(bytes).getUint32(4, true);
@@ -229,6 +250,8 @@ export function decodeLevelMark(file: string, bytes: Uint8Array): number {
   return version;
 }
 
+// Decodes the header, metadata and footer. Returns undefined if any of them is corrupt, or if they don't match the
+// file's size. `start` is the offset of the first chunk.
 function decodeLayout(file: string, size: number, header: Uint8Array, footer: Uint8Array) {
   if (size < headerBytes + footerBytes) return undefined;
   const head = viewOf(header);
@@ -249,7 +272,7 @@ function decodeLayout(file: string, size: number, header: Uint8Array, footer: Ui
   return { label, start, chunkBytes: head.getUint32(8, true), sizeBytes, checksum: foot.getUint32(16, true) };
 }
 
-function chain(checksum: number, crc: number): number {
+function foldChecksum(checksum: number, crc: number): number {
   return (Math.imul(checksum, 31) + crc) >>> 0;
 }
 

@@ -1,8 +1,14 @@
+// Maps each index of the log to the entry's term and its position on disk. The log keeps this table in memory for all
+// of its entries, so it is stored in four parallel typed arrays, at 20 bytes per entry.
+//
+// A "hole" is an entry that is known to exist but is corrupt. It has no position, which is expressed as segment 0, and
+// its term is 0 if that is unknown too. The index also counts the entries in each segment, so that the log can tell
+// when a segment is no longer needed.
 import { invariant } from '@grp/core';
 
 /** The location of an entry's frame. */
 export interface Position {
-  /** The segment's id; 0 if the entry is corrupt. */
+  /** The segment's id, or 0 if the entry is corrupt. */
   readonly segment: number;
   readonly offset: number;
   /** The size of the whole frame. */
@@ -11,17 +17,17 @@ export interface Position {
 
 const growBy = 1_024;
 
-/** The location and term of each entry of the log. Each needs 20 bytes in typed arrays. Corrupt entries have no location. */
 export class EntryIndex {
+  /** The log index of the first entry. */
   first = 1;
-  /** The index of the first entry in the arrays. */
+  /** The array slot that holds the entry `first`. The slots before it belong to compacted entries. */
   #start = 0;
   #count = 0;
   #segments = new Uint32Array(growBy);
   #offsets = new Uint32Array(growBy);
   #bytes = new Uint32Array(growBy);
-  /** 0: unknown. */
   #terms = new Float64Array(growBy);
+  /** The number of entries in each segment, by segment id. */
   readonly #live = new Map<number, number>();
   holeCount = 0;
 
@@ -30,7 +36,7 @@ export class EntryIndex {
     return this.first + this.#count - 1;
   }
 
-  /** The number of log entries in this segment. */
+  /** Returns how many of the log's current entries are stored in this segment. */
   liveCount(segment: number): number {
     return this.#live.get(segment) ?? 0;
   }
@@ -49,7 +55,7 @@ export class EntryIndex {
     };
   }
 
-  /** 0 if it is unknown, which happens only for corrupt entries. */
+  /** Returns the entry's term, or 0 for a hole whose term is unknown. */
   term(index: number): number {
     invariant(this.has(index), 'the entry is in the log');
     return this.#terms[this.#start + index - this.first] as number;
@@ -65,7 +71,7 @@ export class EntryIndex {
     this.push(term, 0, 0, 0);
   }
 
-  /** Sets a new location for an existing entry, corrupt or not. */
+  /** Changes the term and position of an existing entry. This can fill a hole or create one. */
   replace(index: number, term: number, position: Position): void {
     this.#countLive(this.position(index).segment, -1);
     this.#set(index, term, position);
@@ -79,12 +85,13 @@ export class EntryIndex {
     this.#count = Math.max(0, Math.min(this.#count, from - this.first));
   }
 
-  /** Removes the entries up to `to`. The log then starts after it, even if it had ended before. */
+  /** Removes the entries up to and including `to`. The log then starts at `to + 1`, even if it ended before `to`. */
   dropTo(to: number): void {
     if (to < this.first) return;
     if (to >= this.last) return this.reset(to);
     const dropped = to + 1 - this.first;
     const [segments, end] = [this.#segments, this.#start + dropped];
+    // Update the counts once for each run of entries in the same segment, instead of once for each entry.
     for (let from = this.#start, at = from + 1; from < end; at++) {
       if (at < end && segments[at] === segments[from]) continue;
       this.#countLive(segments[from] as number, from - at);
@@ -95,7 +102,7 @@ export class EntryIndex {
     this.first = to + 1;
   }
 
-  /** Removes all entries. The next one is the one after `last`. */
+  /** Removes all entries. The next entry to be pushed gets the index `last + 1`. */
   reset(last: number): void {
     this.first = last + 1;
     this.#start = 0;
@@ -104,7 +111,7 @@ export class EntryIndex {
     this.holeCount = 0;
   }
 
-  /** Runs of corrupt entries, ascending. */
+  /** Returns the ranges of corrupt entries, in ascending order. */
   holes(): readonly { readonly from: number; readonly to: number }[] {
     const found: { from: number; to: number }[] = [];
     if (this.holeCount === 0) return found;
@@ -134,8 +141,8 @@ export class EntryIndex {
   #makeRoom(): void {
     const end = this.#start + this.#count;
     if (end < this.#segments.length) return;
-    // If at least half of the array is unused at the front, the entries are moved there. Otherwise, the arrays grow by
-    // half.
+    // If compacted entries take up at least half of the slots, moving the rest to the front frees enough space.
+    // Otherwise, grow the arrays by half.
     const capacity = this.#start >= this.#count ? this.#segments.length : Math.ceil(end * 1.5) + growBy;
     const moved = <Numbers extends Uint32Array | Float64Array>(next: Numbers, numbers: Numbers): Numbers => {
       next.set(numbers.subarray(this.#start, end));

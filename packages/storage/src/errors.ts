@@ -1,6 +1,6 @@
 import { defineErrors, GrpError } from '@grp/core';
 
-/** The errors of `@grp/storage`. Codes are stable; the kind gives exit code and HTTP status. */
+/** The errors of `@grp/storage`. The codes are stable, and the kind determines the exit code and HTTP status. */
 export const storageError = defineErrors({
   STORAGE_FULL: {
     kind: 'failure',
@@ -52,13 +52,13 @@ export const storageError = defineErrors({
   },
 });
 
-/** Whether a call of the disk has failed for lack of a file descriptor. Then it has done nothing. */
+/** Whether a disk call failed because no file descriptor was available. Such a call has had no effect. */
 export function lacksDescriptor(cause: unknown): boolean {
   const problem = cause instanceof GrpError && cause.code === 'DISK_IO' ? cause.context['problem'] : undefined;
   return problem === 'EMFILE' || problem === 'ENFILE';
 }
 
-/** Whether the error of a read means that the stored bytes are corrupt or gone. */
+/** Whether an error from a read means that the stored bytes are corrupt or gone. */
 export function isUnreadable(cause: unknown): cause is GrpError {
   const codes = ['STORAGE_DAMAGED', 'DISK_NOT_FOUND', 'DISK_IO'];
   return cause instanceof GrpError && codes.includes(cause.code) && !lacksDescriptor(cause);

@@ -1,53 +1,68 @@
+// Encodes and decodes frames, the records that make up a segment file of the log. Every change to the log, such as a
+// new entry or a truncation, is appended as one frame. PROTOCOL.md has the byte layout.
+//
+// A frame is a 40-byte header followed by a payload, padded to a multiple of 8 bytes. Header and payload have separate
+// checksums, so recovery can still tell which entry it has lost if only the payload is corrupt. Frames are written in
+// batches, with one write and one sync each. The last frame is followed by the "terminator", 40 zero bytes that the
+// next batch overwrites.
+//
+// The helpers for 53-bit integers at the end of this file are shared with the package's other file formats.
 import { crc32 } from '@grp/core/wire';
 
-/** The types of frames. Their numbers must never change. */
+/** The types of frames. These numbers are stored on disk and must never change. */
 export const frameTypes = {
-  /** The first frame of a segment. It repeats data of older segments, so that these can be removed. */
+  /** The first frame of a segment. It repeats the state from older segments, so that those can be deleted. */
   start: 1,
   entry: 2,
   hardState: 3,
-  /** The log ends before the frame's index. */
+  /** Removes the entries from the frame's index on. */
   truncate: 4,
-  /** The log is empty and continues after the frame's index. */
+  /** Removes all entries. The log continues after the frame's index. */
   reset: 5,
-  /** A commit index, as a hint. */
+  /** Records the commit index, as a hint for the next recovery. */
   mark: 6,
-  /** Entries up to an index are no longer needed. */
+  /** Removes the entries up to the index in the payload, because a snapshot covers them. */
   compact: 7,
   /** An entry that replaces a corrupt one. */
   repair: 8,
-  /** The segment ends here; another one follows. */
+  /** Ends a segment. The log continues in the next segment, which already exists on disk. */
   seal: 9,
-  /** The corruption found before is resolved. */
+  /** Records that the corruption found earlier has been resolved. */
   settle: 10,
 } as const;
 
 export const frameHeaderBytes = 40;
 const magic = 0x4c67;
 
-/** One frame's header; PROTOCOL.md has the layout. */
+/** A decoded frame header. */
 export interface FrameHeader {
   readonly type: number;
   /**
-   * The number of truncations, resets and repairs so far, modulo 256. It shows whether one of them was in a corrupt
-   * part.
+   * The number of truncations, resets and repairs so far, modulo 256. If the frames before and after a corrupt region
+   * have different epochs, recovery knows that the region contained such a change.
    */
   readonly epoch: number;
   /** The size of the payload with its padding. */
   readonly paddedBytes: number;
+  /** The size of the payload without its padding. */
   readonly lengthBytes: number;
-  /** The entry's index, or the last index after this frame. For a truncation, the first removed index. */
+  /**
+   * For an entry or a repair, the entry's index. For a truncation, the first removed index. For all other types, the
+   * last index of the log after this frame.
+   */
   readonly index: number;
+  /** The term of the entry at `index`. For a truncation, the term of the last entry that remains. */
   readonly term: number;
-  /** The header checksum of the previous frame. */
+  /** The header checksum of the previous frame. It chains the frames together, so that a missing frame is noticed. */
   readonly previous: number;
-  /** The offset at which the frame's batch starts. Everything before the batch was synced earlier. */
+  /** The offset at which the frame's batch starts. Everything before it was synced before this frame was written. */
   readonly batchStart: number;
   readonly payloadCrc: number;
+  /** The checksum of the header. */
   readonly crc: number;
 }
 
-/** The content of a frame. */
+/** The fields of a frame that do not depend on where it is written. */
 export interface FrameContent {
   readonly type: number;
   readonly index: number;
@@ -57,19 +72,20 @@ export interface FrameContent {
 
 export interface FrameFields extends FrameContent, Pick<FrameHeader, 'epoch' | 'previous' | 'batchStart'> {}
 
-/** Frames start at multiples of 8. */
+/** Rounds up to a multiple of 8, because frames are aligned to 8 bytes. */
 export function padded(lengthBytes: number): number {
   return (lengthBytes + 7) & ~7;
 }
 
-/** Bytes of a frame on the disk. */
+/** Returns the size on disk of a frame with a payload of this size. */
 export function frameBytes(payloadBytes: number): number {
   return frameHeaderBytes + padded(payloadBytes);
 }
 
 /**
- * Writes a frame at `at`, and returns its header checksum. `seed` is the segment's id, so that old frames in a reused
- * file are invalid.
+ * Encodes a frame at offset `at` of `bytes`, and returns its header checksum. `view` must cover the same memory as
+ * `bytes`. The checksum is seeded with the segment's id (`seed`), so that frames left over in a reused file are
+ * invalid.
  */
 export function writeFrame(view: DataView, bytes: Uint8Array, at: number, seed: number, fields: FrameFields): number {
   const { payload } = fields;
@@ -91,7 +107,7 @@ export function writeFrame(view: DataView, bytes: Uint8Array, at: number, seed: 
   return crc;
 }
 
-/** Reads the header at `at`; undefined if there is no valid one of this segment. */
+/** Decodes the header at offset `at`. Returns undefined unless it is a valid header of the segment with id `seed`. */
 export function readHeader(view: DataView, bytes: Uint8Array, at: number, seed: number): FrameHeader | undefined {
   if (at + frameHeaderBytes > bytes.length || view.getUint16(at + 6, true) !== magic) return undefined;
   const crc = view.getUint32(at + 36, true);
@@ -111,7 +127,10 @@ export function readHeader(view: DataView, bytes: Uint8Array, at: number, seed: 
   };
 }
 
-/** Reads a whole frame at `at`; undefined if it is incomplete or corrupt. The payload is a view. */
+/**
+ * Decodes the frame at offset `at`. Returns undefined if it is incomplete or corrupt. The payload is a view of `bytes`,
+ * not a copy.
+ */
 export function readFrame(view: DataView, bytes: Uint8Array, at: number, seed: number): FrameContent | undefined {
   const header = readHeader(view, bytes, at, seed);
   const body = at + frameHeaderBytes;
@@ -120,20 +139,19 @@ export function readFrame(view: DataView, bytes: Uint8Array, at: number, seed: n
   return isPayloadWhole(bytes, at, header) ? { ...header, payload } : undefined;
 }
 
-/** Whether the payload after a header is intact. `bytes` must contain all of it. */
+/** Whether the payload of the frame at offset `at` matches its checksum. `bytes` must contain the whole frame. */
 export function isPayloadWhole(bytes: Uint8Array, at: number, header: FrameHeader): boolean {
   const body = at + frameHeaderBytes;
   return crc32(bytes, body, body + header.paddedBytes) === header.payloadCrc;
 }
 
-/** Whether the terminator is at `at`, which is as many zeros as a header has bytes. */
+/** Whether there is a terminator, a header's worth of zeros, at offset `at`. */
 export function isTerminator(bytes: Uint8Array, at: number): boolean {
   if (at + frameHeaderBytes > bytes.length) return false;
   for (let index = at; index < at + frameHeaderBytes; index++) if (bytes[index] !== 0) return false;
   return true;
 }
 
-/** A `DataView` of the same bytes. */
 export function viewOf(bytes: Uint8Array): DataView {
   return new DataView(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
@@ -143,7 +161,7 @@ export function setUint53(view: DataView, at: number, value: number): void {
   view.setUint32(at + 4, Math.floor(value / 0x1_0000_0000), true);
 }
 
-/** Whole numbers of 0 … 2⁵³−1, each in eight bytes. */
+/** Encodes integers from 0 to 2⁵³−1 as eight little-endian bytes each. */
 export function numbers(...values: readonly number[]): Uint8Array {
   const bytes = new Uint8Array(values.length * 8);
   const view = viewOf(bytes);

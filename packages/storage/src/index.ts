@@ -26,7 +26,7 @@ export type {
 export { isUnreadable } from './errors.ts';
 export { newestLevel } from './container.ts';
 
-// Names that this entry keeps for released programs.
+// Deprecated exports, kept for programs that were written against earlier releases.
 export {
   /** @deprecated Use `openLog` from `@grp/storage` for records. Files belong in the file store. */
   openBlobs,

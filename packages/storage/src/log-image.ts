@@ -1,36 +1,50 @@
+// The "image" is the log's state in memory: the position and term of each entry, the compaction point, the hard state,
+// the commit hint and any unresolved corruption. It holds no entry payloads.
+//
+// The image is built by applying frames in order. Recovery applies the frames that it reads, and the writer applies the
+// frames that it writes. Because both use the same code, the log has the same state before and after a restart.
+//
+// During recovery, frames may be missing or corrupt. An entry that must have existed but cannot be read is recorded as
+// a "hole": it has an index and perhaps a term, but no position on disk.
 import { EntryIndex, type Position } from './entry-index.ts';
 import { frameTypes, getUint53, viewOf, type FrameContent } from './frame.ts';
 import { decodeStart, type HardStateCopy, type Unsettled } from './segment.ts';
 import type { LogPoint } from './types.ts';
 
 /**
- * A longer run of missing entries never existed: the frame of a reset is lost. Example: a restored Raft group jumps from
- * index 0 to one of 15 digits, and no memory could hold a hole for each.
+ * If more consecutive entries than this seem to be missing, we assume that they never existed and that a reset frame
+ * was lost. For example, a restored Raft group jumps from index 0 to an index with 15 digits, and a hole for each index
+ * in between would not fit into memory.
  */
 const holesMax = 100_000_000;
 
-/**
- * The state of a log after its frames. The recovery applies the frames that it reads, and the writer those that it
- * writes. So the log is the same before and after a restart.
- */
 export class LogImage {
   readonly index = new EntryIndex();
+  /** The last entry that was removed because a snapshot covers it. */
   compacted: LogPoint = { index: 0, term: 0 };
-  /** The entry before the first applied one. */
+  /**
+   * The entry just before the first one that the applied frames describe. It differs from `compacted` if, for example,
+   * the oldest segments are missing.
+   */
   #base: LogPoint = { index: 0, term: 0 };
   hardState: HardStateCopy | undefined;
   commitHint = 0;
+  /** Corruption that has not yet been resolved by a settle frame. */
   unsettled: Unsettled | undefined;
-  /** As in `Log`, until the corruption is settled. */
+  /** See `Log.lostLast`. Cleared when the corruption is settled. */
   lostLast: LogPoint | undefined;
-  #isBegun = false;
+  /** Whether `#base` has been set, which normally happens with the first frame. */
+  #hasBase = false;
 
   get last(): LogPoint {
     const { last } = this.index;
     return { index: last, term: this.term(last) ?? 0 };
   }
 
-  /** 0: unknown, because the entry is corrupt. Undefined: neither in the log nor directly before it. */
+  /**
+   * Returns the term of an entry, or 0 if corruption has made it unknown. Returns undefined if the index is neither in
+   * the log nor directly before it.
+   */
   term(index: number): number | undefined {
     if (this.index.has(index)) return this.index.term(index);
     if (index === this.compacted.index) return this.compacted.term;
@@ -38,8 +52,11 @@ export class LogImage {
   }
 
   /**
-   * Invariant: each frame except a repair says where the log ends, so one valid frame tells how many entries were lost
-   * before it. Example: after entry 7 comes a corrupt part, and then a mark with index 9. So 8 and 9 are corrupt entries.
+   * Applies one valid frame, which is stored at `position`.
+   *
+   * Invariant: every frame except a repair says where the log ends, so one valid frame reveals how many entries were
+   * lost before it. For example, if entry 7 is followed by a corrupt region and then by a mark frame with index 9,
+   * entries 8 and 9 become holes.
    */
   apply(frame: FrameContent, position: Position): void {
     const { type, index, term, payload } = frame;
@@ -53,26 +70,31 @@ export class LogImage {
       case frameTypes.reset:
         return this.#resetTo({ index, term });
       case frameTypes.start:
-        return this.#begin({ index, term }, payload);
+        return this.#applyStart({ index, term }, payload);
       default:
         this.#endAt({ index, term });
         return this.#applyControl(frame);
     }
   }
 
-  /** An entry existed here, but cannot be read. */
+  /** Appends a hole for an entry whose frame has a valid header but a corrupt payload. */
   applyLost({ index, term }: LogPoint): void {
     if (index <= this.compacted.index) return;
     this.#endAt({ index: index - 1, term: 0 });
     this.index.pushHole(term);
   }
 
-  /** The replacement of an entry cannot be read. The old entry must not be used again. */
+  /**
+   * Handles a repair frame with a corrupt payload. The entry that it replaced must not be used, so it becomes a hole.
+   */
   applyLostRepair({ index, term }: LogPoint): void {
     if (this.index.has(index)) this.index.replace(index, term, { segment: 0, offset: 0, bytes: 0 });
   }
 
-  /** A truncation or repair may be lost, so entries after the commit hint may be outdated. */
+  /**
+   * Turns all entries after the commit hint into holes. Called when a truncation, reset or repair may have been lost,
+   * because it might have removed or replaced any of these entries.
+   */
   distrustUncommitted(): void {
     const { last, first } = this.index;
     for (let index = Math.max(first, this.commitHint + 1); index <= last; index++) {
@@ -80,28 +102,33 @@ export class LogImage {
     }
   }
 
-  /** A hard state may be lost. The next valid one resolves this. */
+  /** Records that a newer hard state may have been lost. The next valid hard state frame clears the suspicion. */
   distrustHardState(): void {
     const { commitHint } = this;
     const known = this.unsettled ?? { uncertainFrom: 0, certainTo: commitHint, snapshotLost: 0 };
     this.unsettled = { ...known, isHardStateSuspect: true };
   }
 
-  /** The log continues after a snapshot, which replaces all entries before it. */
+  /** Makes the log start after `point`, the last entry that a snapshot covers. */
   startAfter(point: LogPoint): void {
-    if (point.index < this.index.first - 1) return this.#compact(point); // the entries in between are corrupt
+    // Entries are missing between the snapshot and the first entry. `completeFront` will add them as holes.
+    if (point.index < this.index.first - 1) return this.#compact(point);
 
     const isWithin = point.index < this.index.last;
-    // If this entry has another term, the log differs from the snapshot. If it is corrupt, it may be equal; then the
-    // comparison with the leader's log decides about later entries.
+    // If the log has a different term at this index, it has diverged from the snapshot, and the later entries are
+    // discarded. If the term is unknown (0), it may match, so keep the later entries and leave the decision to the
+    // comparison with the leader's log.
     const term = isWithin ? (this.term(point.index) ?? 0) : undefined;
     if (term === point.term || term === 0) this.#compact(point);
     else this.#resetTo(point);
   }
 
   /**
-   * Adds the entries that are missing between the compacted index and the first entry, as corrupt ones. After a lost
-   * reset, the log begins at the snapshot, or else lacks one.
+   * Adds holes for the entries that are missing between the compaction point and the first entry.
+   *
+   * If there would be more than `holesMax` holes, a reset was lost, and the log is compacted up to the snapshot
+   * instead. If the snapshot is too far back as well, the log is compacted up to `#base`, and recovery reports a lost
+   * snapshot.
    */
   completeFront(snapshot: LogPoint = this.#base): void {
     const isFar = (point: LogPoint): boolean => this.index.first - point.index > holesMax;
@@ -109,6 +136,7 @@ export class LogImage {
 
     const { index, compacted } = this;
     if (index.first <= compacted.index + 1) return;
+    // The index can only grow at its end, so rebuild it with the holes first.
     const kept: { term: number; position: Position }[] = [];
     for (let at = index.first; at <= index.last; at++) {
       kept.push({ term: index.term(at), position: index.position(at) });
@@ -128,12 +156,13 @@ export class LogImage {
   }
 
   #repair({ index, term }: LogPoint, position: Position): void {
-    // The segment with the corrupt entry may be gone.
+    // The segment that held the corrupt entry may be gone, so that the entry comes before the first known one.
     if (index > this.compacted.index && index < this.index.first) this.completeFront();
     if (this.index.has(index)) this.index.replace(index, term, position);
   }
 
-  // No writer makes a payload that is too short for its numbers. It is skipped, so that no bytes can crash the recovery.
+  // The writer never produces a payload that is too short for its type. Ignore such a payload anyway, so that no file
+  // content can crash the recovery.
   #applyControl({ type, payload }: FrameContent): void {
     switch (type) {
       case frameTypes.hardState:
@@ -148,7 +177,7 @@ export class LogImage {
       case frameTypes.settle:
         this.#settle();
         break;
-      default: // a seal concerns only the scan
+      default: // a seal matters only to the scan
     }
   }
 
@@ -157,9 +186,9 @@ export class LogImage {
     if (this.unsettled?.isHardStateSuspect === true) this.unsettled = { ...this.unsettled, isHardStateSuspect: false };
   }
 
-  #begin(point: LogPoint, payload: Uint8Array): void {
+  #applyStart(point: LogPoint, payload: Uint8Array): void {
     const record = decodeStart(payload);
-    // This comes before the end is compared, because compacted entries are not missing.
+    // Compact before calling `#endAt`, which would otherwise take the compacted entries for missing ones.
     if (record !== undefined && record.compacted.index > this.compacted.index) this.#compact(record.compacted);
     this.#endAt(point);
     if (record === undefined) return;
@@ -168,12 +197,13 @@ export class LogImage {
     this.unsettled = record.unsettled;
   }
 
-  // A valid frame says that the log ends here. Missing entries before it are corrupt, and later ones were truncated.
+  // Makes the log end at this entry, as a valid frame says that it does. Later entries are truncated, and missing
+  // entries up to it become holes. `term` is 0 if the frame doesn't give it.
   #endAt({ index, term }: LogPoint): void {
-    // This is the first existing frame, a truncation went back to before it, or a reset is lost. Older segments are not
-    // needed any more.
-    if (!this.#isBegun || index < this.index.first - 1 || index - this.index.last > holesMax) {
-      this.#isBegun = true;
+    // Start afresh from this point if this is the first frame, if a truncation reaches back before the first known
+    // entry, or if the jump is so large that a reset must have been lost. No entry applied so far is still needed.
+    if (!this.#hasBase || index < this.index.first - 1 || index - this.index.last > holesMax) {
+      this.#hasBase = true;
       const base = index < this.compacted.index ? this.compacted : { index, term };
       this.index.reset(base.index);
       this.#base = base;
@@ -181,6 +211,7 @@ export class LogImage {
     }
     if (this.index.last > index) this.index.truncate(index + 1);
     while (this.index.last < index) this.index.pushHole(this.index.last + 1 === index ? term : 0);
+    // If the last entry is a hole with an unknown term, this frame supplies the term.
     if (this.index.holeCount > 0 && this.index.has(index) && this.index.term(index) === 0) {
       this.index.replace(index, term, this.index.position(index));
     }
@@ -192,7 +223,7 @@ export class LogImage {
   }
 
   #resetTo(point: LogPoint): void {
-    this.#isBegun = true;
+    this.#hasBase = true;
     this.index.reset(point.index);
     this.compacted = point;
     this.#base = point;

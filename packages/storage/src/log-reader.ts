@@ -1,3 +1,8 @@
+// Reads entries from the segment files and verifies their checksums. The log uses it for entries that are not in its
+// cache. Each call makes a single disk read that covers consecutive entries of one segment.
+//
+// The reader also counts the reads in flight for each segment, so that the log can wait for them before it deletes or
+// reuses the file.
 import { freeMemory, type Disk } from '@grp/core';
 import { storageError } from './errors.ts';
 import { frameTypes, readFrame, viewOf } from './frame.ts';
@@ -5,9 +10,13 @@ import type { LogImage } from './log-image.ts';
 import { segmentName } from './segment.ts';
 import type { Entry } from './types.ts';
 
-/** Up to this many bytes between two wanted entries, one read is used instead of two. */
+/**
+ * The wanted entries can be separated by other frames, which are read too and then skipped. A read is not extended
+ * beyond this many bytes in total, or twice the caller's `bytesMax` if that is more.
+ */
 const spanBytesMax = 4_194_304;
 
+/** One disk read. It covers `count` entries from the index `from` on, which lie in `bytes` bytes at `offset`. */
 interface Run {
   readonly segment: number;
   readonly from: number;
@@ -16,12 +25,13 @@ interface Run {
   readonly bytes: number;
 }
 
-/** Reads and checks entries on disk. Files are not reused while they are being read. */
 export class LogReader {
   readonly #disk: Disk;
   readonly #folder: string;
   readonly #image: LogImage;
-  readonly #readers = new Map<number, number>();
+  /** The number of reads in flight, by segment id. */
+  readonly #readCounts = new Map<number, number>();
+  /** Resolves the pending `whenFree` call for a segment id. */
   readonly #waiting = new Map<number, () => void>();
 
   constructor(disk: Disk, folder: string, image: LogImage) {
@@ -31,17 +41,17 @@ export class LogReader {
   }
 
   /**
-   * Returns the entries from `from` to `to`: at least one, and at most `bytesMax` bytes of frames after the first.
-   * Stops before a corrupt one.
-   * @throws GrpError STORAGE_DAMAGED if the first one is corrupt
+   * Returns the entries from `from` to `to`, or a prefix of them: the first entry, and at most `bytesMax` bytes of
+   * further frames. Stops before a corrupt entry and at the end of a segment.
+   * @throws GrpError STORAGE_DAMAGED if the first entry is corrupt
    */
   async read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]> {
-    const run = this.#plan(from, to, bytesMax);
+    const run = this.#planRead(from, to, bytesMax);
     if (run === undefined) throw this.#damaged(from, 0);
     const { segment } = run;
-    this.#readers.set(segment, (this.#readers.get(segment) ?? 0) + 1);
+    this.#readCounts.set(segment, (this.#readCounts.get(segment) ?? 0) + 1);
     try {
-      // Stored before the read, because a truncation during the read could replace the entries.
+      // Look up the offsets now, because a truncation could remove or replace these entries during the read.
       const offsets = Array.from(
         { length: run.count },
         (_, at) => this.#image.index.position(from + at).offset - run.offset,
@@ -52,18 +62,21 @@ export class LogReader {
       if (entries.length === 0) throw this.#damaged(from, segment);
       return entries;
     } finally {
-      this.#leave(segment);
+      this.#endRead(segment);
     }
   }
 
-  /** Resolves when no read of the segment is running. New ones do not start, because it has no entries of the log. */
+  /**
+   * Resolves when the segment has no reads in flight. Call it only for a segment that no longer holds any entries of
+   * the log, so that no new read can start.
+   */
   async whenFree(segment: number): Promise<void> {
-    if ((this.#readers.get(segment) ?? 0) === 0) return;
+    if ((this.#readCounts.get(segment) ?? 0) === 0) return;
     await new Promise<void>((resolve) => this.#waiting.set(segment, resolve));
   }
 
-  // Finds consecutive entries in one segment, for one read.
-  #plan(from: number, to: number, bytesMax: number): Run | undefined {
+  // Chooses how many entries to fetch with one disk read. Returns undefined if the first entry is known to be corrupt.
+  #planRead(from: number, to: number, bytesMax: number): Run | undefined {
     const { index } = this.#image;
     const first = index.position(from);
     if (first.segment === 0) return undefined;
@@ -92,13 +105,13 @@ export class LogReader {
     return entries;
   }
 
-  #leave(segment: number): void {
-    const left = (this.#readers.get(segment) ?? 1) - 1;
+  #endRead(segment: number): void {
+    const left = (this.#readCounts.get(segment) ?? 1) - 1;
     if (left > 0) {
-      this.#readers.set(segment, left);
+      this.#readCounts.set(segment, left);
       return;
     }
-    this.#readers.delete(segment);
+    this.#readCounts.delete(segment);
     this.#waiting.get(segment)?.();
     this.#waiting.delete(segment);
   }

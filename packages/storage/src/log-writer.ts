@@ -1,3 +1,20 @@
+// Writes the log's frames to its segment files, with group commit. `OpenLog` (log.ts) makes each change in three steps:
+//
+// 1. `hasRoom` checks that the frames will fit, so that the change cannot run out of space halfway.
+// 2. `add` encodes each frame into the open batch, and applies it to the log's in-memory state (`LogImage`).
+// 3. `commit` returns a ticket and schedules the write. The owner's `onDurable` is called once the batch is synced.
+//
+// Each batch takes one write and one sync. Only one batch is in flight at a time, and frames that arrive meanwhile
+// collect in the next batch. Recovery relies on this order: a frame on disk proves that all earlier batches were
+// synced. When the active segment is full, the writer ends it with a seal frame and continues in a segment that
+// `SegmentPool` has prepared.
+//
+// The writer also maintains the state file. It writes that file together with each batch that has a new hard state.
+// Otherwise, it updates the file with a delay, in a "note" of how far the log is synced. The note lets recovery detect
+// that synced batches have disappeared.
+//
+// If a write fails because the disk is full, the writer is "stalled" and retries the batch periodically. Any other
+// error makes the log fail.
 import { invariant, type Cancel } from '@grp/core';
 import {
   frameBytes,
@@ -23,16 +40,25 @@ interface Parts extends LogGround {
   readonly state: StateFile;
 }
 
-/** Free space in the last segment for hard state, truncations and compactions. */
+/**
+ * The most space that entries must leave free at the end of the last available segment. This reserve lets the log store
+ * hard state, truncations and compactions when the disk is full.
+ */
 const reserveBytesMax = 65_536;
-/** The largest start frame. */
+/** An upper bound on the size of a start frame. */
 const startFrameBytesMax = 1_280;
-/** Bytes of a segment besides its added frames: header, start frame, seal and terminator. */
-const startedBytes = segmentHeaderBytes + startFrameBytesMax + 2 * frameHeaderBytes;
+/** The space that every segment needs for its header, start frame, seal and terminator. */
+const overheadBytes = segmentHeaderBytes + startFrameBytesMax + 2 * frameHeaderBytes;
 const noPayload = new Uint8Array(0);
-/** The state file learns how far the log is synced after this time. So it costs one sync in this time, not one for each batch. */
+/**
+ * How long the writer waits before it notes a new synced end in the state file. Thanks to this delay, the notes cost
+ * one sync per second instead of one per batch.
+ */
 const noteDelayMs = 1_000;
-/** The frames that change entries. The loss of another frame at the end of the log loses no data. */
+/**
+ * The types of frames that change entries. Only these advance the synced end that is noted in the state file, because
+ * losing any other frame at the end of the log loses no data.
+ */
 const entryChanges: ReadonlySet<number> = new Set([
   frameTypes.entry,
   frameTypes.repair,
@@ -40,39 +66,47 @@ const entryChanges: ReadonlySet<number> = new Set([
   frameTypes.reset,
 ]);
 
-/**
- * Writes frames in batches, one after the other. Each batch is one write and one sync. Frames that arrive meanwhile are
- * encoded into the next batch, which is then written at once.
- */
 export class LogWriter {
   readonly #parts: Parts;
   readonly #owner: LogOwner;
+  /** The segment to which frames are added. Undefined before `begin`. */
   #active: SegmentFile | undefined;
+  /** The offset of the next frame in the active segment. */
   #offset = segmentHeaderBytes;
+  /** The header checksum of the last frame, which the next frame repeats. */
   #chain: number;
+  /** The number of truncations, resets and repairs so far, modulo 256. */
   #epoch: number;
+  /** The last ticket issued. */
   #ticket: Ticket = 0;
   /** The batch that is being filled. */
-  #open: Batch | undefined;
-  readonly #full: Batch[] = [];
+  #openBatch: Batch | undefined;
+  /** Batches that accept no more frames and are waiting to be written, oldest first. */
+  readonly #closedBatches: Batch[] = [];
   #inFlight: Batch | undefined;
   /** Bytes that were accepted but are not synced yet. */
   queuedBytes = 0;
+  /** The buffers of finished batches, kept for reuse. */
   readonly #buffers: Uint8Array[] = [];
   /** The segment of the last synced batch. */
   #durableId = 0;
-  /** The segment that the state file names. Without this name, a missing newest segment would go unnoticed. */
+  /**
+   * The segment recorded in the state file. Without this record, recovery would not notice a missing newest segment.
+   */
   #savedId = 0;
-  /** The end of the last synced change of entries in that segment; 0: it has none. */
+  /** The offset after the last synced frame in segment `#durableId` that changes entries, or 0 if there is none. */
   #syncedEnd = 0;
-  /** The end that the state file names. Without it, zeros in place of the newest batches would look like the end of the log. */
+  /**
+   * The value of `#syncedEnd` recorded in the state file. Without this record, zeros in place of the newest batches
+   * would look like the end of the log.
+   */
   #savedEnd = 0;
   /** The last entry that is synced and still in the log. */
   #syncedIndex = 0;
   #cancelNote: Cancel | undefined;
   #cancelRetry: Cancel = () => {};
   #isStopped = false;
-  /** Whether the disk is full, so that a batch waits and is tried again regularly. */
+  /** Whether a batch could not be written because the disk is full, and is being retried. */
   isStalled = false;
   #onIdle: (() => void) | undefined;
 
@@ -83,35 +117,43 @@ export class LogWriter {
     this.#epoch = tail.epoch;
   }
 
-  /** Whether there is certainly enough space for frames with this total size. */
+  /**
+   * Whether frames with a total size of `bytes` are certain to fit into the active segment and the prepared one.
+   * `largestBytes` is the size of the largest frame. While no next segment is ready, only `control` frames (hard state,
+   * truncations and the like) may use the active segment's reserve.
+   */
   hasRoom(bytes: number, largestBytes: number, purpose: 'entries' | 'control'): boolean {
     const { pool } = this.#parts;
-    const room = this.#room();
+    const room = this.#freeBytes();
     if (pool.next !== undefined) {
       if (bytes <= room) return true;
-      const following = pool.next.sizeBytes - startedBytes;
-      // The rest of the active segment may be slightly too small for one frame.
-      return bytes <= Math.max(0, room - largestBytes) + following - this.#reserve(pool.next);
+      const following = pool.next.sizeBytes - overheadBytes;
+      // A frame cannot span two segments, so up to `largestBytes` may stay unused at the end of the active one.
+      return bytes <= Math.max(0, room - largestBytes) + following - this.#reserveBytes(pool.next);
     }
-    const reserve = purpose === 'control' || this.#active === undefined ? 0 : this.#reserve(this.#active);
+    const reserve = purpose === 'control' || this.#active === undefined ? 0 : this.#reserveBytes(this.#active);
     return bytes <= room - reserve;
   }
 
   /** Requests a next segment with enough space for frames of this total size. */
   needRoom(bytes: number): void {
-    this.#parts.pool.enlarge(bytes + startedBytes + reserveBytesMax);
+    this.#parts.pool.enlarge(bytes + overheadBytes + reserveBytesMax);
   }
 
-  /** Starts the first segment of this process with these frames. Resolves when it is synced. */
+  /**
+   * Writes and syncs the first batch after the log is opened, into a new segment. The batch consists of a start frame
+   * that links to `previous`, and of `copies`, the entries of the last batch that recovery found.
+   */
   async begin(segment: SegmentFile, previous: PreviousSegment, copies: readonly FrameContent[]): Promise<void> {
     const { disk, image } = this.#parts;
+    // The start frame states where the log ends before the copied entries are appended again.
     const base = copies.find(({ type }) => type === frameTypes.entry);
     const last = base === undefined ? image.last : { index: base.index - 1, term: image.term(base.index - 1) ?? 0 };
     const copiedBytes = copies.reduce((sum, { payload }) => sum + frameBytes(payload.length), 0);
-    const payload = startOf(image, { ...previous, copiedBytes });
+    const payload = encodeStartOf(image, { ...previous, copiedBytes });
     this.#active = segment;
     this.#offset = segmentHeaderBytes;
-    const batch = this.#batch();
+    const batch = this.#ensureBatch();
     this.#put({ type: frameTypes.start, ...last, payload });
     for (const copy of copies) {
       const position = this.#put(copy);
@@ -119,7 +161,7 @@ export class LogWriter {
         image.index.replace(copy.index, copy.term, position);
       }
     }
-    this.#open = undefined;
+    this.#openBatch = undefined;
     await disk.write(segment.file, batch.start, batch.finish());
     await disk.sync(segment.file);
     this.#durableId = segment.id;
@@ -129,7 +171,7 @@ export class LogWriter {
     await this.saveState();
   }
 
-  /** Writes the state file. Only one call at a time. */
+  /** Writes the state file. Calls must not overlap. */
   async saveState(): Promise<void> {
     const { image, state } = this.#parts;
     const { compacted, hardState } = image;
@@ -139,60 +181,63 @@ export class LogWriter {
     this.#savedEnd = syncedEnd;
   }
 
-  /** After `stop`: notes in the state file how far the log is synced, unless a write has not ended. */
+  /** Writes a final note of how far the log is synced, unless a batch is still in flight. Call it after `stop`. */
   async noteEnd(): Promise<void> {
     if (this.#inFlight === undefined && (await this.#needsNote())) await this.saveState();
   }
 
-  /** Adds a frame to the log, which must have enough space. `commit` writes it. */
+  /**
+   * Adds a frame to the open batch and applies it to the image. Check `hasRoom` before, and call `commit` afterwards.
+   */
   add(content: FrameContent): void {
     const { image } = this.#parts;
     const { type, index } = content;
-    if (type === frameTypes.truncate) this.#cutBack(index - 1);
-    if (type === frameTypes.reset) this.#cutBack(0);
-    // Changes of earlier entries are counted, so that the recovery knows whether a corrupt part contained one.
+    if (type === frameTypes.truncate) this.#lowerLastIndexes(index - 1);
+    if (type === frameTypes.reset) this.#lowerLastIndexes(0);
+    // The epoch counts the frames that change earlier entries, so that recovery can tell whether a corrupt region
+    // contained such a frame.
     const isRewriting = type === frameTypes.truncate || type === frameTypes.reset || type === frameTypes.repair;
     if (isRewriting) this.#epoch = (this.#epoch + 1) & 255;
     this.#makeRoom(frameBytes(content.payload.length));
     const position = this.#put(content);
     image.apply(content, position);
-    if (content.type === frameTypes.hardState) this.#batch().hasHardState = true;
+    if (content.type === frameTypes.hardState) this.#ensureBatch().hasHardState = true;
   }
 
-  /** Ends a batch that is large enough, even in the middle of a change. */
+  /** Closes the open batch if it has reached `batchBytesMax`. This may spread one change over several batches. */
   split(): void {
-    if ((this.#open?.usedBytes ?? 0) >= this.#parts.config.batchBytesMax) this.#closeBatch();
+    if ((this.#openBatch?.usedBytes ?? 0) >= this.#parts.config.batchBytesMax) this.#closeBatch();
   }
 
-  /** If the log has no space for hard state, writes it only to the state file. */
+  /** Stores a hard state in the state file only. This is the fallback when the segments have no space for its frame. */
   addToState(sequence: number, bytes: Uint8Array): void {
     this.#parts.image.hardState = { sequence, bytes };
-    this.#batch().hasHardState = true;
+    this.#ensureBatch().hasHardState = true;
   }
 
-  /** The next batch writes the state file, too. */
+  /** Makes the open batch write the state file too. */
   touchState(): void {
-    this.#batch().hasHardState = true;
+    this.#ensureBatch().hasHardState = true;
   }
 
-  /** Returns a ticket for all frames since the last commit. They are written when the last write has ended. */
+  /** Returns a ticket for the frames added since the last commit, and schedules their write. */
   commit(): Ticket {
-    const batch = this.#batch();
+    const batch = this.#ensureBatch();
     batch.ticket = ++this.#ticket;
     batch.lastIndex = this.#parts.image.index.last;
     this.split();
-    // Not at once, so that messages of this turn are sent first. Starting a write takes some time.
-    if (this.#inFlight === undefined) void Promise.resolve().then(() => this.#kick());
+    // Starting a write takes some time. Defer it to a microtask, so that the caller can send its messages first.
+    if (this.#inFlight === undefined) void Promise.resolve().then(() => this.#startNextWrite());
     return this.#ticket;
   }
 
-  /** Resolves when no write is running or waiting, or the disk turns out to be full. */
+  /** Resolves when all batches are written, when a write finds the disk full, or when the writer is stopped. */
   async idle(): Promise<void> {
-    if (this.#isStopped || (this.#inFlight ?? this.#full[0] ?? this.#open) === undefined) return;
+    if (this.#isStopped || (this.#inFlight ?? this.#closedBatches[0] ?? this.#openBatch) === undefined) return;
     await new Promise<void>((resolve) => (this.#onIdle = resolve));
   }
 
-  /** Stops writing. The current write may or may not succeed. */
+  /** Stops writing. A write that is in flight may or may not reach the disk. */
   stop(): void {
     this.#isStopped = true;
     this.#cancelRetry();
@@ -200,7 +245,9 @@ export class LogWriter {
     this.#onIdle?.();
   }
 
-  // After a lost end, the state file alone knows how far the log went. So that entry stays until a later one is synced.
+  // Returns the entry to record in the state file as the last synced one. If the end of the log was lost, that record
+  // (`lostLast`) is the only evidence of how far the log once reached. So keep it until a synced entry has a higher
+  // term, or the same term and a higher index.
   #syncedLast(): LogPoint {
     const { image } = this.#parts;
     const index = Math.max(this.#syncedIndex, image.compacted.index);
@@ -213,7 +260,8 @@ export class LogWriter {
     return this.#savedId === this.#durableId && this.#savedEnd === this.#syncedEnd;
   }
 
-  // A write would hide that the state file is lost. `checkFiles` reports that, and a replaced directory, too.
+  // Skips the note if the state file is lost or cannot be checked. Writing would recreate the file and hide its loss
+  // from `checkFiles`, which is responsible for reporting a lost file or a replaced directory.
   async #needsNote(): Promise<boolean> {
     if (this.#isNoted) return false;
     return this.#parts.state.lostFile().then(
@@ -233,33 +281,34 @@ export class LogWriter {
     this.#cancelNote = undefined;
     if (!isNeeded) return;
     this.touchState();
-    this.#kick();
+    this.#startNextWrite();
   }
 
-  // Entries above this index are replaced, so those in unfinished batches no longer count.
-  #cutBack(last: number): void {
+  // Called when the entries after `last` are removed. New entries will reuse their indexes, and must not be taken for
+  // synced when an earlier batch completes.
+  #lowerLastIndexes(last: number): void {
     this.#syncedIndex = Math.min(this.#syncedIndex, last);
-    for (const batch of [this.#inFlight, ...this.#full, this.#open]) {
+    for (const batch of [this.#inFlight, ...this.#closedBatches, this.#openBatch]) {
       if (batch !== undefined) batch.lastIndex = Math.min(batch.lastIndex, last);
     }
   }
 
-  // Space for the terminator and a seal always stays free.
-  #room(): number {
+  // Returns the space left in the active segment, less the space needed for a seal and the terminator.
+  #freeBytes(): number {
     return (this.#active?.sizeBytes ?? 0) - this.#offset - 2 * frameHeaderBytes;
   }
 
-  // Space for hard state, truncations and compactions, if there is no next segment.
-  #reserve({ sizeBytes }: SegmentFile): number {
+  // Returns how much of a segment is reserved for control frames, in case no further segment can be prepared.
+  #reserveBytes({ sizeBytes }: SegmentFile): number {
     return Math.min(reserveBytesMax, sizeBytes >> 3);
   }
 
   #makeRoom(bytes: number): void {
-    if (bytes > this.#room()) this.endSegment();
-    else if (this.#offset > this.#room()) this.#parts.pool.hurry(); // half of the active segment is used
+    if (bytes > this.#freeBytes()) this.endSegment();
+    else if (this.#offset > this.#freeBytes()) this.#parts.pool.hurry(); // half of the active segment is used
   }
 
-  /** Continues in the next segment, which must be ready. */
+  /** Seals the active segment and continues in the next one, which the pool must have ready. */
   endSegment(): void {
     const { image, pool } = this.#parts;
     const full = this.#active as SegmentFile;
@@ -271,12 +320,13 @@ export class LogWriter {
     this.#active = next;
     this.#owner.onSegment(next);
     this.#offset = segmentHeaderBytes;
-    const payload = startOf(image, { id: full.id, end, copiedBytes: 0 });
+    const payload = encodeStartOf(image, { id: full.id, end, copiedBytes: 0 });
     this.#put({ type: frameTypes.start, ...image.last, payload });
   }
 
+  // Encodes a frame into the open batch and returns its position. Unlike `add`, this doesn't touch the image.
   #put({ type, index, term, payload }: FrameContent): Position {
-    const batch = this.#batch();
+    const batch = this.#ensureBatch();
     const segment = this.#active as SegmentFile;
     const bytes = frameBytes(payload.length);
     const batchStart = batch.start;
@@ -288,45 +338,46 @@ export class LogWriter {
     return position;
   }
 
-  #batch(): Batch {
-    const buffer = this.#open === undefined ? (this.#buffers.pop() ?? new Uint8Array(65_536)) : undefined;
-    if (buffer !== undefined) this.#open = new Batch(this.#active as SegmentFile, this.#offset, buffer);
-    return this.#open as Batch;
+  #ensureBatch(): Batch {
+    const buffer = this.#openBatch === undefined ? (this.#buffers.pop() ?? new Uint8Array(65_536)) : undefined;
+    if (buffer !== undefined) this.#openBatch = new Batch(this.#active as SegmentFile, this.#offset, buffer);
+    return this.#openBatch as Batch;
   }
 
-  // Frames without a commit belong to the ticket of the next batch.
+  // If the batch ends with frames that are not committed yet, a later batch will carry their ticket.
   #closeBatch(): void {
-    const batch = this.#open as Batch;
+    const batch = this.#openBatch as Batch;
     batch.lastIndex = this.#parts.image.index.last;
-    this.#full.push(batch);
-    this.#open = undefined;
+    this.#closedBatches.push(batch);
+    this.#openBatch = undefined;
   }
 
-  #kick(): void {
+  #startNextWrite(): void {
     if (this.#inFlight !== undefined || this.#isStopped) return;
-    const batch = this.#full.shift() ?? this.#open;
+    const batch = this.#closedBatches.shift() ?? this.#openBatch;
     if (batch === undefined) {
       this.#onIdle?.();
       return;
     }
-    if (batch === this.#open) this.#open = undefined;
+    if (batch === this.#openBatch) this.#openBatch = undefined;
     this.#inFlight = batch;
     void this.#flush(batch);
   }
 
   async #flush(batch: Batch): Promise<void> {
-    const hasNews = batch.hasHardState || this.#savedId !== this.#durableId;
+    const needsStateWrite = batch.hasHardState || this.#savedId !== this.#durableId;
     const problems: unknown[] = [];
-    // Waits for both writes before another attempt, because they must not overlap. The batch's error is reported first.
+    // Write the batch and the state file concurrently. Wait for both even if one fails, so that a retry cannot overlap
+    // with this attempt. If both fail, the batch's error takes precedence.
     const writing = this.#write(batch).catch((cause: unknown) => problems.unshift(cause));
-    if (hasNews) await this.saveState().catch((cause: unknown) => problems.push(cause));
+    if (needsStateWrite) await this.saveState().catch((cause: unknown) => problems.push(cause));
     await writing;
     if (this.#isStopped) return;
-    // If one of them has lost data, waiting for free space does not help.
-    const lost = problems.find((cause) => !isFullError(cause));
+    // Any error other than a full disk may have lost data, so a retry would not be safe.
+    const fatal = problems.find((cause) => !isFullError(cause));
     if (problems.length === 0) this.#finish(batch);
-    else if (lost === undefined) this.#retry(batch);
-    else this.#owner.fail(lost);
+    else if (fatal === undefined) this.#retry(batch);
+    else this.#owner.fail(fatal);
   }
 
   async #write(batch: Batch): Promise<void> {
@@ -338,8 +389,9 @@ export class LogWriter {
     if (!this.#isStopped) await disk.sync(file);
   }
 
-  // A copy-on-write file system can be full even for allocated bytes. No acknowledged data is lost, because only this
-  // batch was being written. The same bytes are written again at the same place, which completes the first attempt.
+  // On a copy-on-write file system, even a write to preallocated space can fail because the disk is full. This
+  // endangers no acknowledged data, because only this batch was being written. The retry writes the same bytes to the
+  // same offset, and so completes whatever the first attempt wrote.
   #retry(batch: Batch): void {
     const { clock, config } = this.#parts;
     this.#cancelRetry = clock.wakeAt(clock.now() + config.fullRetryMs, () => void this.#flush(batch));
@@ -361,21 +413,23 @@ export class LogWriter {
     this.#noteLater();
     this.queuedBytes -= batch.usedBytes;
     const { ticket, lastIndex, buffer } = batch;
-    // The next write starts before listeners are called.
-    this.#kick();
+    // Start the next write before calling the listeners, so that the disk works while they run.
+    this.#startNextWrite();
     if (ticket > 0) this.#owner.onDurable(ticket, lastIndex);
     this.#setStalled(false);
     if (this.#buffers.length < 2) this.#buffers.push(buffer);
   }
 }
 
-/** The size of a segment with space for twice these frames. */
+/** Returns the minimum size of the first segment after a restart: twice what its header and first batch need. */
 export function openingBytesOf(copies: readonly FrameContent[]): number {
   const bytes = copies.reduce((sum, { payload }) => sum + frameBytes(payload.length), 0);
   return 2 * (segmentHeaderBytes + startFrameBytesMax + bytes);
 }
 
-function startOf(
+// Encodes the payload of a start frame that links to the offset `end` in the segment `id`. `copiedBytes` is the size of
+// the copied frames that will follow the start frame.
+function encodeStartOf(
   { compacted, commitHint, hardState, unsettled }: LogImage,
   { id, end, copiedBytes }: { readonly id: number; readonly end: number; readonly copiedBytes: number },
 ): Uint8Array {
@@ -387,19 +441,19 @@ function startOf(
 /** Frames of one segment that are written and synced together. */
 class Batch {
   readonly segment: SegmentFile;
-  /** Its offset in the segment. */
+  /** The offset of the batch in its segment. */
   readonly start: number;
-  /** The buffer, for the next batch after this one. */
+  /** Holds the encoded frames. A later batch reuses it once this batch is synced. */
   buffer: Uint8Array;
   #view: DataView;
   usedBytes = 0;
-  /** The offset in the segment after its last change of entries; 0: it has none. */
+  /** The offset in the segment after the batch's last frame that changes entries, or 0 if there is no such frame. */
   changesEnd = 0;
-  /** The newest change in it. */
+  /** The last ticket that was committed in this batch, or 0 if there is none. */
   ticket: Ticket = 0;
   /** The last entry in the log after this batch. */
   lastIndex = 0;
-  /** Whether the state file must be written, too. */
+  /** Whether the state file must be written with this batch, because of a new hard state or `touchState`. */
   hasHardState = false;
 
   constructor(segment: SegmentFile, start: number, buffer: Uint8Array) {
@@ -409,10 +463,10 @@ class Batch {
     this.#view = viewOf(buffer);
   }
 
-  /** Adds a frame, and returns its checksum. */
+  /** Adds a frame, and returns its header checksum. */
   add(fields: FrameFields): number {
     const bytes = frameBytes(fields.payload.length);
-    // A terminator follows the last frame.
+    // Leave space for the terminator that `finish` appends.
     if (this.usedBytes + bytes + frameHeaderBytes > this.buffer.length) {
       this.#grow(this.usedBytes + bytes + frameHeaderBytes);
     }
@@ -421,7 +475,7 @@ class Batch {
     return writeFrame(this.#view, this.buffer, at, this.segment.id, fields);
   }
 
-  /** Returns the frames and the terminator, which is zeros. */
+  /** Returns the bytes to write: the frames, followed by the zeros (the "terminator") that mark the end of the log. */
   finish(): Uint8Array {
     const end = this.usedBytes + frameHeaderBytes;
     this.buffer.fill(0, this.usedBytes, end);

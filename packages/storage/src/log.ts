@@ -1,3 +1,17 @@
+// The write-ahead log: its public interface `Log`, and the class `OpenLog`, which `openLog` (open-log.ts) creates after
+// recovery. The log stores entries, snapshots and "hard state", a small value such as Raft's term and vote.
+//
+// Every change is appended as a record ("frame") to a series of preallocated files ("segments"). PROTOCOL.md describes
+// the format. `OpenLog` validates calls, applies backpressure, emits events and retires old segments. It delegates the
+// rest:
+// - `LogImage` is the state in memory, including the position of each entry on disk.
+// - `LogWriter` writes and syncs frames in batches.
+// - `SegmentPool` prepares new segments and recycles old ones.
+// - `TailCache` and `LogReader` serve reads, from memory and from disk.
+// - `SnapshotStore` manages the snapshot files.
+//
+// A log is `open` until `close` makes it `closed` or a disk error makes it `failed`. Neither can be undone. A full disk
+// is not a failure: the log refuses entries until there is space again.
 import {
   causeText,
   Events,
@@ -32,38 +46,39 @@ export { TailCache };
 
 /** The current entries of a log, including those that are not synced yet. */
 export interface LogEntries {
-  /** `lastIndex + 1` if there are no entries. */
+  /** The index of the first entry, or `lastIndex + 1` if there are no entries. */
   readonly firstIndex: number;
   readonly lastIndex: number;
   /**
-   * The term of an entry, or of the last compacted one. Undefined: not in the log, or unknown because of corruption.
+   * Returns the term of an entry in the log, or of the last compacted entry. Returns undefined for any other index, and
+   * if corruption has made the term unknown.
    */
   term(index: number): number | undefined;
-  /** Like `read`, but returns at once; undefined if the first entry is not in memory. It can return fewer entries. */
+  /** Like `read`, but synchronous. Returns only entries that are in memory, or undefined if the first one is not. */
   peek(from: number, to: number, bytesMax: number): readonly Entry[] | undefined;
   /**
-   * Returns the entries from `from` to `to`, inclusive, or fewer: at least one, and at most about `bytesMax` bytes
-   * after it. Stops before a corrupt one.
-   * @throws GrpError STORAGE_DAMAGED if the first one is corrupt
+   * Returns the entries from `from` to `to`, inclusive, or a prefix of them. The result always contains the first
+   * entry, followed by at most about `bytesMax` bytes of further entries. It stops before a corrupt entry.
+   * @throws GrpError STORAGE_DAMAGED if the first entry is corrupt
    */
   read(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
-  /** Like `read`, but never from memory, so it finds corruption on the disk. Use it only for synced entries. */
+  /** Like `read`, but bypasses the cache, so that it detects corruption on disk. Use it only for synced entries. */
   readStored?(from: number, to: number, bytesMax: number): Promise<readonly Entry[]>;
 }
 
 /**
- * A log with hard state and snapshots. Changes take effect in memory at once, in the order of the calls. Each returns a
- * ticket. The event `durable` with this ticket or a later one reports that the change is synced. No call waits for the
- * disk.
+ * A write-ahead log with hard state and snapshots. Changes take effect in memory immediately, in the order of the
+ * calls, and do not wait for the disk. Each change returns a ticket. The change is synced when the event `durable`
+ * reports that ticket or a higher one.
  */
 export interface Log extends Listenable<LogEvent>, Closable {
   /** The state of the log when it was opened. */
   readonly recovered: Recovered;
-  /** Where the corruption of `recovered` is. */
+  /** The files in which the corruption in `recovered.damage` was found. */
   readonly damageSites?: DamageSites;
   /**
-   * If the end of the log is lost or unreadable: the last entry that is known to have been synced. Entries of the last
-   * second before a crash may have followed it.
+   * The last entry that is known to have been synced, if the end of the log is lost or unreadable. The log records this
+   * only once a second, so entries from the last second before a crash may have followed it.
    */
   readonly lostLast?: LogPoint | undefined;
   readonly entries: LogEntries;
@@ -71,9 +86,11 @@ export interface Log extends Listenable<LogEvent>, Closable {
   /** The setting `entryBytesMax`. */
   readonly entryBytesMax?: number;
   /**
-   * Adds entries after the last one, and stores hard state before them. Both are optional. It accepts everything or
-   * nothing. With `copy: false`, the log keeps the payloads themselves, so they must never change. With
-   * `cache: false`, it keeps only a few entries in memory after they are synced.
+   * Stores `hardState`, if given, and then appends `entries`, which may be empty. The entries must have consecutive
+   * indexes that continue the log. The call accepts everything or nothing.
+   *
+   * With `copy: false`, the log keeps the payloads instead of copying them, so never modify them afterwards. With
+   * `cache: false`, it keeps only a few entries in memory once they are synced.
    * @throws GrpError STORAGE_FULL (hard state alone is still accepted), STORAGE_BUSY, STORAGE_TOO_LONG, STORAGE_FAILED,
    * STORAGE_CLOSED
    */
@@ -81,16 +98,17 @@ export interface Log extends Listenable<LogEvent>, Closable {
   /** Removes the entries from this index on. Never use it for committed entries. @throws as `append` */
   truncate(from: number): Ticket;
   /**
-   * Removes the entries up to this index, because a snapshot replaces them. Their files are removed later.
+   * Removes the entries up to and including this index, which the latest snapshot must cover. Their files are deleted
+   * later.
    * @throws as `append`
    */
   compact(to: number): Ticket;
   /**
-   * Removes all entries. The log continues after this point. There must be a synced snapshot up to it.
+   * Removes all entries, so that the log continues after `point`. A committed snapshot must cover that point.
    * @throws as `append`
    */
   reset(point: LogPoint): Ticket;
-  /** Replaces corrupt entries by those of other servers. @throws as `append` */
+  /** Replaces corrupt entries with copies fetched from other servers. @throws as `append` */
   repair(entries: readonly Entry[]): Ticket;
   /**
    * Declares the corruption resolved, so that it is not reported again. Call this when no entry is corrupt or uncertain
@@ -98,31 +116,39 @@ export interface Log extends Listenable<LogEvent>, Closable {
    */
   settle(): Ticket;
   /**
-   * Looks for lost files, and writes nothing more into them. If the whole directory was removed or replaced, the log fails.
+   * Looks for files of the log that another program has removed, replaced or truncated. If the current segment is among
+   * them, the log moves on to a new segment, provided that the disk has space for one. If the whole directory was
+   * removed or replaced, the log fails.
    * @throws GrpError STORAGE_FAILED, STORAGE_CLOSED
    */
   checkFiles?(): Promise<LostFiles>;
-  /** Stores the commit index with the next batch, as a hint for the next start. */
+  /**
+   * Records the commit index, to be returned as `recovered.commitHint` after a restart. It is written with the next
+   * `append` or at `close`.
+   */
   hintCommit(index: number): void;
-  /** Waits until everything is synced or the log has failed, and releases the directory. Further calls do nothing. */
+  /**
+   * Waits until all changes are synced, and releases the directory. It stops waiting if the log fails or a write finds
+   * the disk full. Further calls do nothing.
+   */
   close(): Promise<void>;
-  /** As `close`. */
+  /** The same as `close`. */
   [Symbol.asyncDispose](): Promise<void>;
 }
 
 /** How `append` keeps the entries. */
 interface AppendOptions {
-  /** Default true. */
+  /** Whether the log copies the payloads (default true). */
   readonly copy?: boolean;
-  /** Default true. */
+  /** Whether the log uses its full cache for synced entries (default true). */
   readonly cache?: boolean;
 }
 
 const appendChecks: OptionChecks<AppendOptions> = { copy: is.boolean, cache: is.boolean };
 const eventNames: readonly LogEvent['type'][] = ['durable', 'failed', 'full', 'room'];
 const noPayload = new Uint8Array(0);
-/** The size of a mark and of hard state. */
-const sideBytes = 2 * frameBytes(8 + hardStateBytesMax);
+/** An upper bound on the size of the two frames that `append` may add to the entries: commit mark and hard state. */
+const extraBytesMax = 2 * frameBytes(8 + hardStateBytesMax);
 
 /** The implementation of `Log`; see `openLog`. */
 export class OpenLog implements Log, LogOwner {
@@ -133,7 +159,7 @@ export class OpenLog implements Log, LogOwner {
   readonly snapshots: SnapshotStore;
   readonly entryBytesMax: number;
   readonly #ended = withResolvers<Error | undefined>();
-  /** After a failure of the disk, this resolves at once. `close` still has to release the directory. */
+  /** Resolves as soon as the disk fails, if it does. `close` must still be called then, to release the directory. */
   readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
   readonly #retrying: RetryingDisk;
@@ -144,19 +170,22 @@ export class OpenLog implements Log, LogOwner {
   readonly #stateFile: StateFile;
   readonly #writer: LogWriter;
   readonly #unlock: () => Promise<void>;
-  /** Segments in use, oldest first, the active one last. */
+  /** The segments in use, oldest first. The last one is the "active" segment, to which frames are appended. */
   #segments: SegmentFile[] = [];
   readonly #events: Events<LogEvent>;
   #state: 'open' | 'failed' | 'closed' = 'open';
   #failure: GrpError | undefined;
+  /** The highest index passed to `hintCommit`. `#image.commitHint` is the last value that was added to the log. */
   #commitHint: number;
-  /** Whether an append was refused, so that its caller waits for `room`. */
+  /** Whether a change has been refused, so that its caller is waiting for the event `room`. */
   #isRefused = false;
   #hasReportedFull = false;
+  /** The ticket of a `settle` call that is not durable yet. */
   #settledBy: Ticket | undefined;
+  /** The ticket of the latest `repair`. The repaired entries stay pinned in the cache until it is durable. */
   #repairedBy = 0;
-  /** Segments up to an id that are not needed after a ticket is synced. Ascending. */
-  readonly #superfluous: { readonly ticket: Ticket; readonly id: number }[] = [];
+  /** Each item says that the segments up to `id` can be dropped once `ticket` is durable. The oldest item is first. */
+  readonly #plannedDrops: { readonly ticket: Ticket; readonly id: number }[] = [];
   #dropping: Promise<void> | undefined;
   #checking: Promise<LostFiles | undefined> | undefined;
   #closing: Promise<void> | undefined;
@@ -184,24 +213,25 @@ export class OpenLog implements Log, LogOwner {
     this.#commitHint = image.commitHint;
     this.#events = new Events((cause) => report(callbackError('A listener of the log', cause)), eventNames);
     this.entryBytesMax = ground.config.entryBytesMax;
-    this.entries = createEntries(image, this.#cache, this.#reader, () => this.#check());
+    this.entries = createEntries(image, this.#cache, this.#reader, () => this.#throwIfEnded());
   }
 
-  /** Continues after what was found, in a new segment. */
+  /** Finishes opening the log. Starts a new segment, and copies the entries of the last recovered batch into it. */
   async begin(found: RecoveredLog): Promise<void> {
     const { tail, previous, spares } = found;
     const pool = this.#pool;
     await pool.adopt(spares);
-    const copies = await newest(found, this.#reader);
+    const copies = await readLastBatch(found, this.#reader);
     const first = await pool.makeFirst(openingBytesOf(copies));
     await this.#writer.begin(first, previous, copies);
-    // An unfinished segment of an earlier start can be reused. Corrupt segments stay until a compaction removes them.
-    const isVain = (id: number): boolean => id > previous.id && id === tail.segment;
-    const kept = found.segments.filter(({ id }) => !isVain(id));
+    // If that batch was the only one in its segment, the new segment supersedes the old one, which can be recycled.
+    const isSuperseded = (id: number): boolean => id > previous.id && id === tail.segment;
+    const kept = found.segments.filter(({ id }) => !isSuperseded(id));
+    // If the log is damaged, don't shorten its segments, so that the corrupt data stays on disk.
     const isSound = this.recovered.damage === undefined;
-    this.#segments = [...(isSound ? await shortened(this.#ground.disk, kept, found.ends) : kept), first];
-    for (const vain of found.segments) if (isVain(vain.id)) await pool.recycle(vain);
-    this.#planDrop(0); // segments that a snapshot has replaced
+    this.#segments = [...(isSound ? await releaseUnusedSpace(this.#ground.disk, kept, found.ends) : kept), first];
+    for (const old of found.segments) if (isSuperseded(old.id)) await pool.recycle(old);
+    this.#planDrop(0); // old segments whose entries have all been compacted
     for (const { type, index, term, payload } of copies) {
       if (type === frameTypes.entry) this.#cache.push({ index, term, payload });
     }
@@ -218,20 +248,22 @@ export class OpenLog implements Log, LogOwner {
   }
 
   append(entries: readonly Entry[], hardState?: Uint8Array, options?: AppendOptions): Ticket {
-    this.#check();
+    this.#throwIfEnded();
     checkEntries('log.append', entries);
     if (hardState !== undefined) checkValue('log.append', 'hardState', hardState, is.bytes);
     const { copy = true, cache = true } = checkOptions('log.append', options, appendChecks);
     const writer = this.#writer;
-    let { last } = this.#image.index;
+    let expected = this.#image.index.last + 1;
     for (const { index } of entries) {
-      checkThat('log.append', 'index', index, index === ++last, 'such that the entries follow the last one');
+      checkThat('log.append', 'index', index, index === expected, 'such that the entries follow the last one');
+      expected++;
     }
     if (hardState !== undefined && hardState.length > hardStateBytesMax) {
       throw tooLong('Hard state', hardState.length, hardStateBytesMax);
     }
+    // A call with only hard state is never refused, because the hard state can fall back to the state file.
     if (entries.length > 0 || hardState === undefined) this.#admitEntries(entries);
-    this.#mark();
+    this.#addCommitMark();
     if (hardState !== undefined) this.#saveHardState(hardState);
     if (entries.length > 0) this.#cache.isSmall = !cache;
     for (const entry of entries) {
@@ -247,10 +279,11 @@ export class OpenLog implements Log, LogOwner {
     const image = this.#image;
     checkValue('log.truncate', 'from', from, wholeCheck);
     checkThat('log.truncate', 'from', from, from > image.compacted.index, 'after the last compacted entry');
-    // With a higher index, the frame would say that the entries before it exist, and they would count as corrupt.
+    // Clamp the index. The frame implies that all entries before its index exist, so a higher index would make the
+    // entries in between appear corrupt.
     const index = Math.min(from, image.index.last + 1);
     const term = image.term(index - 1) ?? 0;
-    const ticket = this.#control({ type: frameTypes.truncate, index, term, payload: noPayload });
+    const ticket = this.#addControlFrame({ type: frameTypes.truncate, index, term, payload: noPayload });
     this.#cache.truncate(from);
     return ticket;
   }
@@ -262,7 +295,7 @@ export class OpenLog implements Log, LogOwner {
     checkThat('log.compact', 'to', to, to <= image.index.last, 'an index in the log');
     const term = image.term(to);
     if (to <= image.compacted.index || term === undefined) return this.#writer.commit();
-    const ticket = this.#control({ type: frameTypes.compact, ...image.last, payload: numbers(to, term) });
+    const ticket = this.#addControlFrame({ type: frameTypes.compact, ...image.last, payload: numbers(to, term) });
     this.#planDrop(ticket);
     return ticket;
   }
@@ -271,14 +304,14 @@ export class OpenLog implements Log, LogOwner {
     checkPoint('log.reset', 'point', point);
     const { index, term } = point;
     checkThat('log.reset', 'index', index, index <= (this.snapshots.latest?.index ?? 0), 'one that a snapshot covers');
-    const ticket = this.#control({ type: frameTypes.reset, index, term, payload: noPayload });
+    const ticket = this.#addControlFrame({ type: frameTypes.reset, index, term, payload: noPayload });
     this.#cache.clear();
     this.#planDrop(ticket);
     return ticket;
   }
 
   repair(entries: readonly Entry[]): Ticket {
-    this.#check();
+    this.#throwIfEnded();
     const writer = this.#writer;
     checkEntries('log.repair', entries);
     for (const { index } of entries) {
@@ -297,20 +330,20 @@ export class OpenLog implements Log, LogOwner {
   settle(): Ticket {
     const image = this.#image;
     invariant(image.index.holeCount === 0, 'every corrupt entry is repaired or gone');
-    this.#settledBy = this.#control({ type: frameTypes.settle, ...image.last, payload: noPayload });
+    this.#settledBy = this.#addControlFrame({ type: frameTypes.settle, ...image.last, payload: noPayload });
     return this.#settledBy;
   }
 
   async checkFiles(): Promise<LostFiles> {
-    this.#check();
-    this.#checking ??= this.#leaveLostFiles()
+    this.#throwIfEnded();
+    this.#checking ??= this.#handleLostFiles()
       .catch((cause: unknown) => {
         this.fail(cause);
         return undefined;
       })
       .finally(() => (this.#checking = undefined));
     const lost = await this.#checking;
-    this.#check();
+    this.#throwIfEnded();
     return lost as LostFiles;
   }
 
@@ -328,7 +361,7 @@ export class OpenLog implements Log, LogOwner {
     return this.close();
   }
 
-  /** The disk has failed: nothing more is written. */
+  /** Stops the log for good after a disk error. */
   fail(cause: unknown): void {
     if (this.#state !== 'open') return;
     const { folder, logger } = this.#ground;
@@ -344,8 +377,8 @@ export class OpenLog implements Log, LogOwner {
   onDurable(ticket: Ticket, lastIndex: number): void {
     this.#cache.trim(lastIndex);
     if (ticket >= this.#repairedBy) this.#cache.unpin();
-    const [superfluous] = this.#superfluous;
-    if (this.#dropping === undefined && superfluous !== undefined && superfluous.ticket <= ticket) {
+    const [planned] = this.#plannedDrops;
+    if (this.#dropping === undefined && planned !== undefined && planned.ticket <= ticket) {
       this.#dropping = this.#drop(ticket).finally(() => (this.#dropping = undefined));
     }
     if (this.#settledBy !== undefined && ticket >= this.#settledBy) {
@@ -353,8 +386,8 @@ export class OpenLog implements Log, LogOwner {
       this.#forgetDamage().catch((cause: unknown) => this.fail(cause));
     }
     this.#events.emit({ type: 'durable', ticket });
-    const isEmptier = this.#writer.queuedBytes * 2 <= this.#ground.config.queueBytesMax;
-    if (isEmptier && !this.#isFull) this.onReady();
+    const isHalfEmpty = this.#writer.queuedBytes * 2 <= this.#ground.config.queueBytesMax;
+    if (isHalfEmpty && !this.#isFull) this.onReady();
   }
 
   onFull(): void {
@@ -377,7 +410,8 @@ export class OpenLog implements Log, LogOwner {
     return this.#pool.isFull || this.#writer.isStalled;
   }
 
-  async #leaveLostFiles(): Promise<LostFiles> {
+  // Implements `checkFiles`. Moves away from a lost active segment, and has the state file written again.
+  async #handleLostFiles(): Promise<LostFiles> {
     const writer = this.#writer;
     const [state, snapshot] = [await this.#stateFile.lostFile(), await this.snapshots.lostFile()];
     const gone = new Set<SegmentFile>();
@@ -394,11 +428,12 @@ export class OpenLog implements Log, LogOwner {
     return { segments, snapshot, state };
   }
 
+  // Once a `settle` is durable, deletes the corrupt snapshots and the file that marks a lost end of the log.
   async #forgetDamage(): Promise<void> {
     const { disk, folder } = this.#ground;
     await this.snapshots.forgetDamaged();
     if (!this.damageSites.isEndLost) return;
-    await disk.remove(lostEndFile(folder)).catch(() => {}); // an earlier `settle` has removed it
+    await disk.remove(lostEndFile(folder)).catch(() => {}); // an earlier `settle` may have removed it
     await disk.syncDirectory(folder);
   }
 
@@ -413,14 +448,14 @@ export class OpenLog implements Log, LogOwner {
     this.#events.emit({ type: 'room' });
   }
 
-  #check(): void {
+  #throwIfEnded(): void {
     if (this.#state === 'closed') throw storageError('STORAGE_CLOSED', { context: { folder: this.#ground.folder } });
     if (this.#failure !== undefined) throw this.#failure;
   }
 
   #admitEntries(entries: readonly Entry[]): void {
     const { entryBytesMax: bytesMax } = this.#ground.config;
-    let bytes = sideBytes;
+    let bytes = extraBytesMax;
     let largest = 0;
     for (const { payload } of entries) {
       if (payload.length > bytesMax) throw tooLong('An entry', payload.length, bytesMax);
@@ -431,6 +466,9 @@ export class OpenLog implements Log, LogOwner {
     this.#admit(bytes, largest, 'entries');
   }
 
+  // Throws unless the writer can accept frames with a total size of `bytes`, the largest of which has `largest` bytes.
+  // The queue limit does not apply to control frames. Nor does it apply while the queue is empty, because an append
+  // larger than the limit could otherwise never succeed.
   #admit(bytes: number, largest: number, purpose: 'entries' | 'control'): void {
     const { folder, config } = this.#ground;
     const writer = this.#writer;
@@ -444,8 +482,9 @@ export class OpenLog implements Log, LogOwner {
     throw storageError(code, { context: { folder, queuedBytes } });
   }
 
-  #control(content: { type: number; index: number; term: number; payload: Uint8Array }): Ticket {
-    this.#check();
+  // Adds and commits a truncate, compact, reset or settle frame.
+  #addControlFrame(content: { type: number; index: number; term: number; payload: Uint8Array }): Ticket {
+    this.#throwIfEnded();
     const bytes = frameBytes(content.payload.length);
     this.#admit(bytes, bytes, 'control');
     this.#writer.add(content);
@@ -464,7 +503,8 @@ export class OpenLog implements Log, LogOwner {
     else writer.addToState(sequence, new Uint8Array(bytes));
   }
 
-  #mark(): void {
+  // Adds a frame with the commit hint, if the hint has advanced. It is only a hint, so it is skipped if space is short.
+  #addCommitMark(): void {
     const writer = this.#writer;
     const image = this.#image;
     const hint = Math.min(this.#commitHint, image.index.last);
@@ -473,18 +513,20 @@ export class OpenLog implements Log, LogOwner {
     writer.add({ type: frameTypes.mark, ...image.last, payload: numbers(hint) });
   }
 
-  // Plans the removal of files without entries of the log, oldest first, because a newer file contains truncations of
-  // older ones. They are removed after the ticket is synced.
+  // Schedules the oldest segments that hold no entries any more to be dropped once `ticket` is durable. The active
+  // segment always stays. So does an empty segment that follows one in use, because it may contain a truncation of the
+  // older segment's entries.
   #planDrop(ticket: Ticket): void {
     const { index } = this.#image;
     const kept = this.#segments.findIndex(({ id }, at) => index.liveCount(id) > 0 || at === this.#segments.length - 1);
     const last = this.#segments[kept - 1];
-    if (last !== undefined) this.#superfluous.push({ ticket, id: last.id });
+    if (last !== undefined) this.#plannedDrops.push({ ticket, id: last.id });
   }
 
+  // Hands the segments whose drop is due to the pool, oldest first, each after its reads have finished.
   async #drop(durable: Ticket): Promise<void> {
     let id = 0;
-    while ((this.#superfluous[0]?.ticket ?? Infinity) <= durable) id = this.#superfluous.shift()?.id ?? id;
+    while ((this.#plannedDrops[0]?.ticket ?? Infinity) <= durable) id = this.#plannedDrops.shift()?.id ?? id;
     try {
       for (let [oldest] = this.#segments; oldest !== undefined && oldest.id <= id; [oldest] = this.#segments) {
         this.#segments.shift();
@@ -502,16 +544,17 @@ export class OpenLog implements Log, LogOwner {
     this.#retrying.end();
     if (this.#checking !== undefined) await this.#checking;
     if (this.#state === 'open') {
-      this.#mark();
+      this.#addCommitMark();
       writer.commit();
-      // Does not wait for a full disk. The waiting entries were never acknowledged.
+      // Don't wait for a full disk. The queued entries were never acknowledged, so it is safe to lose them.
       if (!writer.isStalled) await writer.idle();
     }
     const isSound = this.#state === 'open';
     if (isSound) this.#state = 'closed';
     writer.stop();
     const { folder, logger } = this.#ground;
-    // All entries are synced, so an older note is still true.
+    // Record in the state file how far the log is synced. A failure only needs a warning, because the previous record
+    // is still true, just less recent.
     if (isSound) {
       await writer
         .noteEnd()
@@ -524,7 +567,7 @@ export class OpenLog implements Log, LogOwner {
   }
 }
 
-/** The entries of an open or inspected log. `check` throws if it can no longer be read. */
+/** Creates the `LogEntries` of an open or inspected log. `check` must throw if the log can no longer be read. */
 export function createEntries(image: LogImage, cache: TailCache, reader: LogReader, check: () => void): LogEntries {
   const peek = (from: number, to: number, bytesMax: number): readonly Entry[] | undefined => {
     const found: Entry[] = [];
@@ -581,9 +624,9 @@ function tooLong(what: string, bytes: number, bytesMax: number): GrpError {
 /** An old segment is shortened only if it has more unused bytes than this. */
 const unusedBytesMax = 65_536;
 
-// Segments of earlier starts are not continued, so their unused bytes are released. Otherwise, each restart of an idle
-// program would need some further MiB.
-async function shortened(
+// Truncates the segments of earlier runs to the end of their data. The log never appends to them again, and without
+// this, each restart of an idle program would use up a few more MiB.
+async function releaseUnusedSpace(
   disk: Disk,
   segments: readonly SegmentFile[],
   ends: ReadonlyMap<number, number>,
@@ -598,15 +641,16 @@ async function shortened(
   );
 }
 
-/** What is on the disk when a log is opened. */
+/** Everything that was read from the log's directory while opening it. */
 export interface Finding {
   readonly found: RecoveredLog;
   readonly snapshots: SnapshotStore;
   readonly state: StateFile;
 }
 
-// Reads the entries of the last batch. Its sync may have failed, so they may be only in memory.
-async function newest({ image, tail }: RecoveredLog, reader: LogReader): Promise<readonly FrameContent[]> {
+// Reads the entries and repairs of the last batch that recovery found, so that they can be written again. The sync of
+// that batch may have failed, in which case its bytes may exist only in the operating system's cache.
+async function readLastBatch({ image, tail }: RecoveredLog, reader: LogReader): Promise<readonly FrameContent[]> {
   const { index } = image;
   const isInBatch = (at: number): boolean => {
     const { segment, offset } = index.position(at);
@@ -615,15 +659,20 @@ async function newest({ image, tail }: RecoveredLog, reader: LogReader): Promise
   let from = index.last + 1;
   while (from > index.first && isInBatch(from - 1)) from--;
   const copies: FrameContent[] = [];
-  // Repaired entries can be anywhere. There are at most as many as fit into a batch.
+  // The batch may also contain repairs, which can have any earlier index.
   for (let at = index.first; index.liveCount(tail.segment) > 0 && at < from; at++) {
-    if (isInBatch(at)) copies.push(...(await frames(reader, frameTypes.repair, at, at)));
+    if (isInBatch(at)) copies.push(...(await readAsFrames(reader, frameTypes.repair, at, at)));
   }
-  if (from <= index.last) copies.push(...(await frames(reader, frameTypes.entry, from, index.last)));
+  if (from <= index.last) copies.push(...(await readAsFrames(reader, frameTypes.entry, from, index.last)));
   return copies;
 }
 
-async function frames(reader: LogReader, type: number, from: number, to: number): Promise<readonly FrameContent[]> {
+async function readAsFrames(
+  reader: LogReader,
+  type: number,
+  from: number,
+  to: number,
+): Promise<readonly FrameContent[]> {
   const contents: FrameContent[] = [];
   for (let at = from; at <= to;) {
     const entries = await reader.read(at, to, Number.MAX_SAFE_INTEGER);

@@ -1,4 +1,8 @@
-// Opens a log, or only reads it: finds what is on the disk, and checks it before anything changes.
+// The entry points of the package: `openLog` opens a log for writing, and `inspectLog` only reads it.
+//
+// Both first load the newest snapshot and run recovery (recovery.ts), without changing any of the log's files. If there
+// is corruption, `openLog` then lets the caller refuse to continue (`onDamage`). Only after that does it clean up the
+// directory and begin a new segment file.
 import type { Clock, Disk, Logger, OpenOptions } from '@grp/core';
 import {
   checkOptions,
@@ -24,10 +28,12 @@ import { TailCache } from './tail-cache.ts';
 export interface OpenLogOptions extends OpenOptions {
   readonly disk: Disk;
   readonly clock: Clock;
-  /** The directory below the disk's root (default `log`). Several logs can share a disk in different directories. */
+  /**
+   * The log's directory, relative to the disk's root (default `log`). Logs in different directories can share a disk.
+   */
   readonly folder?: string;
   readonly config?: Partial<LogConfig>;
-  /** Locks the disk, so that no other process opens it (default true). Use false if the caller has the lock. */
+  /** Whether to lock the disk against other processes (default true). Pass false if you already hold the lock. */
   readonly exclusive?: boolean;
   /** Called if the log is corrupt, before anything on the disk changes. If it throws, `openLog` throws that error. */
   readonly onDamage?: (found: LogInspection) => void | Promise<void>;
@@ -44,9 +50,12 @@ const optionChecks: OptionChecks<OpenLogOptions> = {
 };
 
 /**
- * Opens or creates a log. `recovered` contains its state. If it has `damage`, nothing was repaired or removed. Resolves
- * when the newest entries were synced again in a new segment, because after a failed sync the system may return bytes
- * that are not on disk (Rebello et al. 2020).
+ * Opens or creates a log. `recovered` describes the state that was found. If `recovered.damage` is set, the corrupt
+ * data has been neither repaired nor removed.
+ *
+ * Before it resolves, the call writes the newest entries again, into a new segment, and syncs them. It does so because
+ * after a failed sync, the operating system may return bytes that never reached the disk (Rebello et al. 2020, "Can
+ * Applications Recover from fsync Failures?").
  * @throws GrpError DISK_LOCKED, DISK_FULL, DISK_IO, STORAGE_NEWER, CONFIG_INVALID
  */
 export async function openLog(options: OpenLogOptions): Promise<Log> {
@@ -63,10 +72,10 @@ async function open(options: OpenLogOptions): Promise<Log> {
   const config = logConfig.resolve(options.config);
   const unlock = exclusive ? await disk.lock() : async (): Promise<void> => {};
   try {
-    const finding = await find(disk, folder, logger);
+    const finding = await readFolder(disk, folder, logger);
     const inspection = inspectionOf(disk, folder, finding);
     if (inspection.recovered.damage !== undefined) await onDamage?.(inspection);
-    await markEnd(disk, folder, finding.found);
+    await updateLostEndMarker(disk, folder, finding.found);
     await finding.snapshots.tidy(await disk.list(`${folder}/`));
     await finding.state.create();
     const log = new OpenLog({ disk, clock, logger, folder, config }, { ...finding, retrying }, unlock, report);
@@ -78,26 +87,28 @@ async function open(options: OpenLogOptions): Promise<Log> {
   }
 }
 
-async function markEnd(disk: Disk, folder: string, { sites, isEndMarked }: RecoveredLog): Promise<void> {
+// Creates or removes the marker file, so that it exists exactly if the end of the log is lost. See `lostEndFile`.
+async function updateLostEndMarker(disk: Disk, folder: string, { sites, isEndMarked }: RecoveredLog): Promise<void> {
   if (sites.isEndLost === isEndMarked) return;
   await (isEndMarked ? disk.remove(lostEndFile(folder)) : disk.append(lostEndFile(folder), new Uint8Array(0)));
   await disk.syncDirectory(folder);
 }
 
-/** The contents of a log on disk. */
+/** A read-only view of a log on disk. */
 export interface LogInspection extends Pick<Log, 'entries' | 'recovered' | 'damageSites' | 'lostLast'> {
   readonly snapshots: Pick<SnapshotStore, 'latest' | 'open'>;
 }
 
 /**
- * Reads a log without locking or changing it, even while another process writes. Then its end may look incomplete.
+ * Reads a log without locking or changing it. This also works while another process is writing to the log, but the end
+ * of the log may then look incomplete.
  * @throws GrpError DISK_IO, STORAGE_NEWER
  */
 export async function inspectLog(options: Pick<OpenLogOptions, 'disk' | 'logger' | 'folder'>): Promise<LogInspection> {
-  // The options of `openLog` can be passed as they are.
+  // Accept all options of `openLog`, so that a caller can pass the same object to both, but don't require a clock.
   const checks = { ...optionChecks, clock: is.anything };
   const { disk, folder = 'log', logger } = checkOptions('inspectLog', options, checks);
-  return inspectionOf(disk, folder, await find(disk, folder, guardedLogger(logger)));
+  return inspectionOf(disk, folder, await readFolder(disk, folder, guardedLogger(logger)));
 }
 
 function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding): LogInspection {
@@ -112,7 +123,7 @@ function inspectionOf(disk: Disk, folder: string, { found, snapshots }: Finding)
   };
 }
 
-async function find(disk: Disk, folder: string, logger: Logger): Promise<Finding> {
+async function readFolder(disk: Disk, folder: string, logger: Logger): Promise<Finding> {
   const snapshots = new SnapshotStore(disk, folder);
   await snapshots.load(await disk.list(`${folder}/`), logger);
   const state = new StateFile(disk, folder);

@@ -1,3 +1,19 @@
+// Rebuilds the state of a log from its directory, and determines what may have been lost. `openLog` and `inspectLog`
+// call `recover`, which only reads. PROTOCOL.md describes the files and lists the rules under "Reading".
+//
+// 1. Read the state file and the head of each segment file, and decide which segments belong to the log.
+// 2. Replay the frames of those segments into a `LogImage`, the log's in-memory state (scan.ts).
+// 3. Decide whether the end of the log is certain.
+// 4. Reconcile the image with the state file and the latest snapshot.
+//
+// Damage to entries is reported in one of three ways:
+// - Entries are "corrupt" if later data proves that they existed, but they cannot be read.
+// - The end is "uncertain" if acknowledged entries may be missing from it. A write that was torn by a power cut is
+//   enough to cause this, because it looks the same as a last batch that was synced and then damaged.
+// - An uncertain end is also "lost" if no power cut can explain it, for example if the newest segment is missing.
+//
+// Recovery does not fix any of this. The damage stays "unsettled" until the log's user has restored the data from other
+// servers and called `Log.settle`.
 import type { Disk, Logger } from '@grp/core';
 import { frameBytes, frameHeaderBytes, frameTypes, readFrame, viewOf } from './frame.ts';
 import { LogImage } from './log-image.ts';
@@ -24,18 +40,20 @@ export interface RecoveredLog {
   readonly image: LogImage;
   /** Segments in use, oldest first. */
   readonly segments: readonly SegmentFile[];
-  /** The end of the frames in each segment, by id. Later bytes do not count. */
+  /** The offset at which each segment's data ends, by id. Any bytes after it are ignored. */
   readonly ends: ReadonlyMap<number, number>;
-  /** Files without entries, which were prepared or are no longer needed. */
+  /**
+   * Files that are not part of the log and can be reused: prepared segments, and segments that are no longer needed.
+   */
   readonly spares: readonly SegmentFile[];
-  /** The end of the last valid frame, and its batch. */
+  /** The last valid frame and its batch. */
   readonly tail: ScanTail;
   /**
-   * The location after which the log continues. Everything before it is synced, and everything after it must be written
-   * again.
+   * The point to which the next segment will link. Everything before it is known to be synced. The last batch comes
+   * after it and must be written again, because its sync may have failed.
    */
   readonly previous: PreviousSegment;
-  /** Ids up to here may have been used. */
+  /** The highest id of a `.seg` file or in the state file. New segments must get higher ids. */
   readonly idMax: number;
   readonly sites: DamageSites;
   /** Whether the file `lostEndFile` exists. */
@@ -43,8 +61,8 @@ export interface RecoveredLog {
 }
 
 /**
- * An empty file that stays until the corruption is settled. Once the log has continued in a new segment, nothing else
- * tells a lost end from a torn write.
+ * Returns the name of an empty marker file that exists from the discovery of a lost end until the damage is settled.
+ * Once the log has continued in a new segment, nothing else would distinguish a lost end from a torn write.
  */
 export function lostEndFile(folder: string): string {
   return `${folder}/lost-end`;
@@ -56,36 +74,40 @@ export interface RecoverOptions {
   readonly logger: Logger;
   readonly state: StateFile;
   readonly snapshot: {
+    /** The newest valid snapshot. */
     readonly info: SnapshotInfo | undefined;
+    /** The index of a corrupt snapshot that is newer than `info`. */
     readonly lost: number | undefined;
+    /** The files of corrupt snapshots. */
     readonly damaged: readonly string[];
   };
 }
 
-/** The previous segment, as the next one stores it. */
+/** The link from a segment's start frame to the previous segment and the offset at which that segment ends. */
 export interface PreviousSegment {
-  /** 0: none. */
+  /** 0 if there is no previous segment. */
   readonly id: number;
   readonly end: number;
 }
 
-/** A segment file by its first bytes. */
+/** A segment file that may or may not belong to the log, with what its first bytes reveal. */
 interface Candidate extends SegmentFile {
+  /** The size according to the header, or undefined if the header is corrupt or has a different id. */
   readonly declaredBytes: number | undefined;
-  /** Undefined: the segment has no frames, or this one is corrupt. */
+  /** The content of the start frame, or undefined if that frame is absent or corrupt. */
   readonly start: StartRecord | undefined;
-  /** Whether its first batch is complete. */
+  /** Whether the start frame and any entries that were copied with it after a restart are all valid. */
   readonly isBegun: boolean;
-  /** Whether it was prepared and never written. */
+  /** Whether the segment was prepared, but no frame was ever written to it. */
   readonly isPristine: boolean;
 }
 
 /**
- * Reads the log and finds its corruption. Changes nothing on disk.
+ * Reads the log and finds any corruption, without changing anything on disk.
  *
- * Invariant: the end of the log counts as certain only if the frames, the segment files and the state file agree on it.
- * Example: the frames end cleanly after entry 7, but the state file says that more was synced. Then the log is uncertain
- * from entry 8 on, which may have been acknowledged.
+ * Invariant: the end of the log is treated as certain only if the frames, the segment files and the state file all
+ * agree on it. For example, if the frames end cleanly after entry 7 but the state file says that more was synced, the
+ * log is uncertain from entry 8 on, because that entry may have been acknowledged.
  * @throws GrpError STORAGE_NEWER, and errors of the disk
  */
 export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
@@ -94,13 +116,13 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
   const found = await state.read(files);
   const activeId = found.record?.activeId ?? 0;
   const candidates = await readCandidates(disk, folder, files);
-  const { used, unused } = sortOut(candidates, activeId);
+  const { used, unused } = partitionByUse(candidates, activeId);
   const { image, scan, ends } = await scanSegments(disk, used);
   const { tail, isSealed, damageCount } = scan;
 
   const isShort = endsEarly(tail, used, found, image.index.last);
   const isUncertain = isShort || scan.isUncertain || lacksSuccessor({ used, unused, isSealed, found });
-  judge(image, { found, snapshot, isUncertain });
+  reconcile(image, { found, snapshot, isUncertain });
 
   const isEndMarked = files.includes(lostEndFile(folder));
   const sites = sitesOf(options, { scan, image, used, activeId, isShort, isEndMarked });
@@ -114,7 +136,8 @@ export async function recover(options: RecoverOptions): Promise<RecoveredLog> {
   return { image, segments: used, ends, spares, tail, previous: previousOf(tail, used), idMax, sites, isEndMarked };
 }
 
-// Each segment names the one before it, and says where that one ends. So only the newest has to find its end itself.
+// Replays the segments in order. Each start frame names the previous segment and says where it ends. This reveals
+// missing segments, and normally leaves only the newest segment's end to be found by scanning.
 async function scanSegments(disk: Disk, used: readonly Candidate[]) {
   const image = new LogImage();
   const scan = new Scan(disk, image);
@@ -129,11 +152,12 @@ async function scanSegments(disk: Disk, used: readonly Candidate[]) {
     await scan.read({ ...segment, end, isLast: position === used.length - 1 });
     if (end !== undefined) ends.set(segment.id, end);
   }
+  // No later segment says where the last one ends. Its end includes the zeros that terminate its frames.
   if (!ends.has(scan.tail.segment)) ends.set(scan.tail.segment, scan.tail.end + frameHeaderBytes);
   return { image, scan, ends };
 }
 
-// If the last entries or their terms are gone, only the state file knows how far the log went.
+// If the last entries or their terms are gone, only the state file still knows how far the log reached.
 function noteLostLast(image: LogImage, { record }: StateFound, { isEndLost }: DamageSites): void {
   if (record === undefined || record.syncedLast.index === 0) return;
   if (isEndLost || image.last.term === 0) image.lostLast = record.syncedLast;
@@ -148,6 +172,7 @@ async function readSpares(disk: Disk, folder: string, files: readonly string[]):
   return spares;
 }
 
+/** The findings from which `sitesOf` works out which files are damaged. */
 interface Traces {
   readonly scan: Scan;
   readonly image: LogImage;
@@ -175,7 +200,7 @@ function damagedSegments(traces: Traces): readonly number[] {
   if (isActiveMissing(traces) || (isShort && !ids.includes(activeId))) ids.push(activeId);
   if (ids.length > 0 || image.index.holeCount === 0) return ids;
 
-  // Entries are missing although all segments are whole, so they were in the one before the first.
+  // Entries are missing although all segments are intact, so they must have been in the predecessor of the oldest one.
   const previousId = used[0]?.start?.previousId ?? 0;
   return previousId > 0 ? [previousId] : [];
 }
@@ -184,14 +209,15 @@ function isActiveMissing({ used, activeId }: Traces): boolean {
   return activeId > (used.at(-1)?.id ?? 0);
 }
 
-// The last batch is written again in the next segment. If a segment contains nothing else, it is not needed.
+// The last batch will be copied into the next segment, so the link points to the start of that batch. If it is the only
+// batch in its segment, the link skips that segment and points to its predecessor.
 function previousOf({ segment, batchStart }: ScanTail, used: readonly Candidate[]): PreviousSegment {
   if (segment === 0) return { id: 0, end: 0 };
   const start = batchStart === segmentHeaderBytes ? used.find(({ id }) => id === segment)?.start : undefined;
   return start === undefined ? { id: segment, end: batchStart } : { id: start.previousId, end: start.previousEnd };
 }
 
-/** Creates the result for the caller. */
+/** Builds the public description of the recovered log, `Log.recovered`. */
 export function describe(image: LogImage, snapshot: SnapshotInfo | undefined): Recovered {
   const { index, compacted, hardState, commitHint } = image;
   return {
@@ -249,6 +275,7 @@ function readStart(bytes: Uint8Array, id: number): StartRecord | undefined {
   return frame?.type === frameTypes.start ? decodeStart(frame.payload) : undefined;
 }
 
+// Whether all frames up to `end` are valid. The "opening" is the start frame plus the entries that were copied with it.
 async function isOpeningWhole(disk: Disk, id: number, file: string, end: number): Promise<boolean> {
   const bytes = await disk.read(file, 0, end);
   const view = viewOf(bytes);
@@ -260,11 +287,15 @@ async function isOpeningWhole(disk: Disk, id: number, file: string, end: number)
   return true;
 }
 
-// A segment is in use if its first batch is complete, or if another segment or the state file names it.
-function sortOut(candidates: readonly Candidate[], activeId: number): { used: Candidate[]; unused: Candidate[] } {
+// A segment belongs to the log if its opening is complete, or if another segment or the state file refers to it.
+function partitionByUse(
+  candidates: readonly Candidate[],
+  activeId: number,
+): { used: Candidate[]; unused: Candidate[] } {
   const named = new Set(candidates.filter(({ isBegun }) => isBegun).map(({ start }) => start?.previousId));
   if (activeId > 0) named.add(activeId);
-  // Segments of a start that wrote nothing else are skipped by the next start.
+  // A segment is excluded if a later segment links to an earlier one. This happens when a restart has copied the
+  // segment's only batch (see `previousOf`).
   const isPassedOver = (id: number): boolean =>
     candidates.some((later) => later.isBegun && later.id > id && (later.start?.previousId ?? id) < id);
   const isUsed = ({ id, isBegun }: Candidate): boolean => (isBegun || named.has(id)) && !isPassedOver(id);
@@ -272,11 +303,13 @@ function sortOut(candidates: readonly Candidate[], activeId: number): { used: Ca
   return { used, unused: candidates.filter((candidate) => !isUsed(candidate)) };
 }
 
-// Whether the newest segment ends before the place up to which it was synced. A note about an older segment says nothing,
-// because the next start, perhaps of an older release, has decided where that one ends.
+// Whether the newest segment ends before the offset up to which the state file says that it was synced. A record about
+// an older segment is ignored, because a later run of the program, perhaps of an older release that doesn't know this
+// offset, has already decided where that segment ends.
 function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound, lastIndex: number): boolean {
   if (record === undefined || record.activeId !== used.at(-1)?.id) return false;
   if (tail.segment === record.activeId) return tail.end < record.syncedEnd;
+  // No frame of the newest segment was applied. Check whether that has lost any synced change to the entries.
   return record.syncedEnd > 0 || lastIndex < record.syncedLast.index;
 }
 
@@ -287,13 +320,15 @@ interface Ending {
   readonly found: StateFound;
 }
 
-// Whether there may have been another segment after the last readable one.
+// Whether the log may have continued in a segment after the last readable one.
 function lacksSuccessor({ used, unused, isSealed, found }: Ending): boolean {
   const last = used.at(-1)?.id ?? 0;
   if ((found.record?.activeId ?? 0) > last) return true;
   const later = unused.filter(({ id }) => id > last);
-  // Without the state file, it is unknown whether an incomplete start frame is corrupt.
+  // A later segment has a start frame but an incomplete opening. Without an intact state file, we cannot tell whether
+  // the opening was torn by a crash, or was synced and then corrupted.
   if (!found.isWhole && later.some(({ isPristine, start }) => !isPristine && start !== undefined)) return true;
+  // A segment is sealed only when its successor exists. Unless the successor is still empty, its frames are missing.
   return isSealed && later[0]?.isPristine !== true;
 }
 
@@ -303,20 +338,22 @@ interface Evidence {
   readonly isUncertain: boolean;
 }
 
-// Combines the data of the frames, the state file and the snapshot.
-function judge(image: LogImage, { found, snapshot, isUncertain }: Evidence): void {
+// Merges the state file and the snapshot into the image that the frames produced, and records the unsettled damage.
+function reconcile(image: LogImage, { found, snapshot, isUncertain }: Evidence): void {
   const { info, lost } = snapshot;
-  findFront(image, found, info);
+  reconcileFront(image, found, info);
   if (isUncertain) noteUncertainEnd(image);
   mergeHardState(image, found);
   if (info !== undefined && needsSnapshot(image, info)) image.startAfter(info);
+  // A snapshot is lost if a corrupt snapshot file or the compaction point is ahead of the newest valid snapshot.
   const missing = Math.max(lost ?? 0, image.compacted.index);
   if (missing > (info?.index ?? 0)) noteLostSnapshot(image, missing);
   image.unsettled = normalized(image.unsettled, image);
 }
 
-// Entries before the first one are compacted, or in the snapshot, or else corrupt.
-function findFront(image: LogImage, { record }: StateFound, snapshot: SnapshotInfo | undefined): void {
+// Determines where the log starts. Each entry before the first one that was found is either compacted, covered by the
+// snapshot, or corrupt.
+function reconcileFront(image: LogImage, { record }: StateFound, snapshot: SnapshotInfo | undefined): void {
   if (record !== undefined && record.compacted.index > image.compacted.index) image.startAfter(record.compacted);
   const hasGap = image.index.first > image.compacted.index + 1;
   if (hasGap && snapshot !== undefined && snapshot.index >= image.index.first - 1) image.startAfter(snapshot);
@@ -325,11 +362,12 @@ function findFront(image: LogImage, { record }: StateFound, snapshot: SnapshotIn
 
 function mergeHardState(image: LogImage, { record, isWhole }: StateFound): void {
   if ((record?.hardState?.sequence ?? 0) > (image.hardState?.sequence ?? 0)) image.hardState = record?.hardState;
-  // An intact state file has every acknowledged hard state.
+  // Every acknowledged hard state was also written to the state file, so if that file is intact, none has been lost.
   if (isWhole && image.unsettled !== undefined) image.unsettled = { ...image.unsettled, isHardStateSuspect: false };
 }
 
-// Whether entries are missing that the snapshot replaces.
+// Whether the snapshot must replace the entries that it covers: the log ends before the snapshot's index, has corrupt
+// entries up to that index, or has a different term there.
 function needsSnapshot(image: LogImage, snapshot: SnapshotInfo): boolean {
   if (snapshot.index <= image.compacted.index) return false;
   if (image.index.last < snapshot.index) return true;
@@ -338,6 +376,7 @@ function needsSnapshot(image: LogImage, snapshot: SnapshotInfo): boolean {
   return isDamagedBelow || (term !== 0 && term !== snapshot.term);
 }
 
+// Marks the end as uncertain. If an earlier recovery left damage unsettled, the lower of the two indexes is kept.
 function noteUncertainEnd(image: LogImage): void {
   const { unsettled, commitHint, index } = image;
   const from = index.last + 1;
@@ -355,7 +394,8 @@ function noteLostSnapshot(image: LogImage, lost: number): void {
   image.unsettled = { ...known, snapshotLost: lost };
 }
 
-// Returns undefined if nothing is unresolved. The uncertain part starts after the snapshot.
+// Returns undefined if no damage remains. Otherwise, moves `uncertainFrom` past the compacted entries, which the
+// snapshot covers.
 function normalized(unsettled: Unsettled | undefined, { compacted }: LogImage): Unsettled | undefined {
   if (unsettled === undefined) return undefined;
   const { uncertainFrom, isHardStateSuspect, snapshotLost } = unsettled;

@@ -1,15 +1,22 @@
+// Lets an open log survive a temporary shortage of file descriptors. The log treats most disk errors as fatal, but a
+// call that failed with EMFILE or ENFILE has had no effect, so it is safe to retry.
 import { sleep, type Clock, type Disk, type Logger } from '@grp/core';
 import { lacksDescriptor } from './errors.ts';
 
 const retryMs = 100;
-/** A lack that lasts is logged this often. */
+/** While the shortage lasts, a warning is logged at most once in this interval. */
 const reportMs = 60_000;
 
-/** Repeats the calls of a disk that have found no free file descriptor, between `begin` and `end`. */
+/**
+ * Wraps a disk and retries calls that fail for lack of a file descriptor. Retries happen only between `begin` and
+ * `end`, so that opening or closing the log fails instead of waiting indefinitely.
+ */
 export class RetryingDisk {
+  /** The disk to use in place of the original one. */
   readonly disk: Disk;
   readonly #clock: Clock;
   readonly #logger: Logger;
+  /** Created by `begin` and aborted by `end`. */
   #waiting: AbortController | undefined;
   #reportedAt = -Infinity;
 
@@ -17,7 +24,7 @@ export class RetryingDisk {
     this.#clock = clock;
     this.#logger = logger;
     const retrying = <Result>(call: () => Promise<Result>): Promise<Result> =>
-      call().catch((cause: unknown) => this.#pause(cause).then(() => retrying(call)));
+      call().catch((cause: unknown) => this.#waitOrRethrow(cause).then(() => retrying(call)));
     this.disk = {
       read: (...given) => retrying(() => disk.read(...given)),
       write: (...given) => retrying(() => disk.write(...given)),
@@ -42,12 +49,12 @@ export class RetryingDisk {
     this.#waiting ??= new AbortController();
   }
 
-  /** Calls that wait are tried once more. */
+  /** Stops retrying. Calls that are waiting for a retry make one last attempt immediately. */
   end(): void {
     this.#waiting?.abort();
   }
 
-  async #pause(cause: unknown): Promise<void> {
+  async #waitOrRethrow(cause: unknown): Promise<void> {
     const signal = this.#waiting?.signal;
     if (signal === undefined || signal.aborted || !lacksDescriptor(cause)) throw cause;
     if (this.#clock.now() >= this.#reportedAt + reportMs) {

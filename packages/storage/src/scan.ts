@@ -1,3 +1,15 @@
+// Reads the frames of the segments during recovery, applies them to the log's in-memory state (`LogImage`), and
+// classifies any bytes that are not valid frames. `recover` in recovery.ts calls `read` for each segment, oldest first.
+//
+// A run of invalid bytes is called a "gap". It has two possible causes, which must be told apart (Alagappan et al.
+// 2018, "Protocol-Aware Recovery for Consensus-Based Storage"):
+// - A torn write: the machine crashed while it wrote the last batch of frames, which was thus never acknowledged.
+// - Corruption: the bytes had been synced, and possibly acknowledged, and were damaged later.
+//
+// The writer starts a batch only after the previous batch has been synced. So a valid frame from a later batch proves
+// that a gap is corruption. Until such a frame turns up, the gap and the valid frames after it are kept pending. If
+// none turns up, the cause stays unknown: the pending frames are dropped, and the end of the log is reported as
+// "uncertain".
 import type { Disk } from '@grp/core';
 import {
   frameHeaderBytes,
@@ -13,7 +25,10 @@ import { segmentHeaderBytes } from './segment.ts';
 import type { LogPoint } from './types.ts';
 
 const windowBytes = 1_048_576;
-/** A longer gap could contain more truncations and repairs than the epoch can count. */
+/**
+ * Each frame has an "epoch", which counts truncations, resets and repairs modulo 256. A gap longer than this could hold
+ * 256 such frames, so equal epochs on both sides would not prove that it held none.
+ */
 const epochGapBytes = 255 * frameHeaderBytes;
 
 /** One segment to be read. */
@@ -22,23 +37,23 @@ export interface ScanSource {
   readonly file: string;
   /** The current size of the file, which may have been shortened. */
   readonly sizeBytes: number;
-  /** The size from its header; undefined: the header is corrupt. */
+  /** The size according to the segment's header, or undefined if the header is corrupt. */
   readonly declaredBytes: number | undefined;
-  /** The end of this segment according to a later one; undefined: unknown. */
+  /** The offset at which the next segment's start frame says that this segment ends, or undefined if none says so. */
   readonly end: number | undefined;
   readonly isLast: boolean;
 }
 
-/** A corrupt part, and its known data. */
+/** A run of invalid bytes, which starts at the offset `from` in `segment`, and what is known about its content. */
 interface Gap {
   readonly from: number;
   readonly segment: number;
   bytes: number;
-  /** Frames with a valid header. */
+  /** The headers of the frames in the gap that have a valid header but a corrupt payload. */
   readonly lost: FrameHeader[];
-  /** Whether a part has no valid headers. */
+  /** Whether part of the gap has no valid header, so that it could have held any frames. */
   isUnknown: boolean;
-  /** The checksum that the next frame must contain, if the last frame in the gap is known. */
+  /** The header checksum of the gap's last frame, if that is known. The next frame must have it as `previous`. */
   chain: number | undefined;
 }
 
@@ -49,35 +64,35 @@ interface WholeFrame {
   readonly payload: Uint8Array;
 }
 
-/** The end of a log. */
+/** Describes the last frame that the scan has applied. */
 export interface ScanTail {
-  /** 0: there is none. */
+  /** The id of the frame's segment, or 0 if no frame has been applied. */
   readonly segment: number;
+  /** The offset just after the frame. */
   readonly end: number;
-  /** The start of the last frame's batch, which may not have been synced. */
+  /** The offset at which the frame's batch starts. Nothing proves that this batch was synced. */
   readonly batchStart: number;
-  /** The checksum of the last frame before that batch. */
+  /** The header checksum of the last frame before that batch. */
   readonly chain: number;
   readonly epoch: number;
 }
 
-/** Reads the frames of all segments into an image of the log. */
 export class Scan {
   readonly #disk: Disk;
   readonly #image: LogImage;
-  /** Gaps, and valid frames after them, that may not have been synced. Starts with a gap. */
-  #open: (Gap | WholeFrame)[] = [];
-  /** The checksum that the next frame must contain; undefined after an unknown part. */
+  /** Gaps that may be torn writes, and the valid frames that follow them. The first item is always a gap. */
+  #pending: (Gap | WholeFrame)[] = [];
+  /** The checksum that the next frame must have as `previous`, or undefined if the frame before it is unknown. */
   #chain: number | undefined;
-  /** The end of the last valid frame, after all segments were read. */
+  /** The last applied frame. Once all segments have been read, this is the end of the log. */
   tail: ScanTail = { segment: 0, end: segmentHeaderBytes, batchStart: segmentHeaderBytes, chain: 0, epoch: 0 };
-  /** Whether the last read segment says that another one follows. */
+  /** Whether the last segment read ends with a seal frame, which says that another segment follows. */
   isSealed = false;
-  /** Whether the last read segment is shorter than it was made. */
+  /** Whether the file of the newest segment has been truncated. */
   isCut = false;
-  /** The segments with a corrupt or incomplete part. */
+  /** The ids of the segments that are missing, have a gap or have been truncated. */
   readonly damagedIds = new Set<number>();
-  /** The number of corrupt parts that were synced before. */
+  /** The number of gaps that have been proven to be corruption. */
   damageCount = 0;
 
   constructor(disk: Disk, image: LogImage) {
@@ -87,12 +102,12 @@ export class Scan {
 
   /** Whether the end is incomplete, so that entries may be missing. */
   get isUncertain(): boolean {
-    return this.isCut || this.#open.length > 0;
+    return this.isCut || this.#pending.length > 0;
   }
 
-  /** A segment is missing. */
+  /** Records a missing segment, as a gap that is long enough to have held anything. */
   missing(id: number): void {
-    this.#lose({ segment: id, from: segmentHeaderBytes, to: segmentHeaderBytes + epochGapBytes + 1 });
+    this.#recordGap({ segment: id, from: segmentHeaderBytes, to: segmentHeaderBytes + epochGapBytes + 1 });
   }
 
   async read(source: ScanSource): Promise<void> {
@@ -105,9 +120,11 @@ export class Scan {
       await window.cover(at, frameHeaderBytes);
       const header = window.header(at);
       if (header === undefined) {
+        // Zeros normally mark the end of the frames, but corruption can produce zeros too. So search for a later header
+        // in any case, and treat this as the end only if there is none.
         const isEnd = end === undefined && window.isTerminator(at);
         const next = await window.find(at + 8, limit);
-        if (next !== undefined || !isEnd) this.#lose({ segment: id, from: at, to: next ?? limit });
+        if (next !== undefined || !isEnd) this.#recordGap({ segment: id, from: at, to: next ?? limit });
         if (next === undefined) break;
         at = next;
         continue;
@@ -115,42 +132,45 @@ export class Scan {
       const bytes = frameHeaderBytes + header.paddedBytes;
       await window.cover(at, bytes);
       if (window.isWhole(at, header)) {
-        this.#take(source, { header, segment: id, at, payload: window.payload(at, header) });
-      } else this.#lose({ segment: id, from: at, to: at + bytes }, header);
+        this.#onValidFrame(source, { header, segment: id, at, payload: window.payload(at, header) });
+      } else this.#recordGap({ segment: id, from: at, to: at + bytes }, header);
       at += bytes;
     }
-    this.#finish(source, at);
+    this.#checkSegmentEnd(source, at);
   }
 
-  // A valid frame of a later batch proves that the gap was synced before, so it is corrupt. A frame of the same batch
-  // proves nothing, because the batch may just be incomplete.
-  #take(source: ScanSource, frame: WholeFrame): void {
-    const [gap] = this.#open as [Gap | undefined];
+  // Applies a valid frame, unless it may belong to a torn batch. A pending gap must have been synced if this frame is
+  // in a later segment or batch, or if a later segment links to this one. A frame in the same batch proves nothing,
+  // because the sectors of one write can reach the disk in any order.
+  #onValidFrame(source: ScanSource, frame: WholeFrame): void {
+    const [gap] = this.#pending as [Gap | undefined];
     const isProof =
       gap === undefined ||
       source.end !== undefined ||
       gap.segment !== frame.segment ||
       frame.header.batchStart > gap.from;
     if (!isProof) {
-      this.#open.push({
+      // The image doesn't need the payloads of entries, so don't keep them in memory.
+      this.#pending.push({
         ...frame,
         payload: frame.header.type === frameTypes.entry ? noPayload : frame.payload.slice(),
       });
       return;
     }
-    for (const [position, item] of this.#open.entries()) {
-      const next = this.#open[position + 1] ?? frame;
+    for (const [position, item] of this.#pending.entries()) {
+      const next = this.#pending[position + 1] ?? frame;
       if ('header' in item) this.#accept(item);
-      else this.#cross(item, 'header' in next ? next.header.epoch : frame.header.epoch);
+      else this.#applyCorruptGap(item, 'header' in next ? next.header.epoch : frame.header.epoch);
     }
-    this.#open = [];
+    this.#pending = [];
     this.#accept(frame);
   }
 
   #accept({ header, segment, at, payload }: WholeFrame): void {
     const { type, epoch, crc, batchStart } = header;
+    // The frame doesn't link to the previous one, so frames are missing even though no invalid bytes were seen.
     if (this.#chain !== undefined && header.previous !== this.#chain) {
-      this.#cross({ from: at, segment, bytes: 0, lost: [], isUnknown: true, chain: undefined }, epoch);
+      this.#applyCorruptGap({ from: at, segment, bytes: 0, lost: [], isUnknown: true, chain: undefined }, epoch);
     }
     const bytes = frameHeaderBytes + header.paddedBytes;
     this.#image.apply({ ...header, payload }, { segment, offset: at, bytes });
@@ -161,16 +181,18 @@ export class Scan {
     if (type === frameTypes.seal) this.isSealed = true;
   }
 
-  #lose(
+  // Records invalid bytes, extending the last pending gap if no valid frame came after it. `header` is given if only
+  // the frame's payload is corrupt.
+  #recordGap(
     location: { readonly segment: number; readonly from: number; readonly to: number },
     header?: FrameHeader,
   ): void {
     const { segment, from, to } = location;
     this.damagedIds.add(segment);
-    let gap = this.#open.at(-1);
+    let gap = this.#pending.at(-1);
     if (gap === undefined || 'header' in gap) {
       gap = { from, segment, bytes: 0, lost: [], isUnknown: false, chain: undefined };
-      this.#open.push(gap);
+      this.#pending.push(gap);
     }
     gap.bytes += to - from;
     if (header === undefined) gap.isUnknown = true;
@@ -178,8 +200,9 @@ export class Scan {
     gap.chain = header?.crc;
   }
 
-  // The content of a gap was synced before, so it is corrupt.
-  #cross({ lost, isUnknown, bytes, chain }: Gap, epochAfter: number): void {
+  // Applies what is known about a gap that has been proven to be corruption. `epochAfter` is the epoch of the next
+  // valid frame.
+  #applyCorruptGap({ lost, isUnknown, bytes, chain }: Gap, epochAfter: number): void {
     this.damageCount++;
     for (const header of lost) {
       if (header.type === frameTypes.entry) this.#image.applyLost(pointOf(header));
@@ -188,6 +211,7 @@ export class Scan {
         this.#image.apply({ ...header, payload: noPayload }, { segment: 0, offset: 0, bytes: 0 });
       }
     }
+    // If the gap may have held a truncation, reset or repair, entries that were applied before it may be stale.
     const isBegun = this.tail.segment > 0;
     const isRewriteLost = isUnknown && (bytes > epochGapBytes || (isBegun && this.tail.epoch !== epochAfter));
     if (isRewriteLost) this.#image.distrustUncommitted();
@@ -195,10 +219,13 @@ export class Scan {
     this.#chain = chain;
   }
 
-  #finish({ id, end, sizeBytes, declaredBytes = sizeBytes, isLast }: ScanSource, at: number): void {
-    // If the end of a segment is known, all bytes up to it must exist. If not, no segment follows.
-    if (end !== undefined && at < end) this.#lose({ segment: id, from: at, to: end });
-    if (end === undefined && !isLast && !this.isSealed) this.#lose({ segment: id, from: at, to: at });
+  #checkSegmentEnd({ id, end, sizeBytes, declaredBytes = sizeBytes, isLast }: ScanSource, at: number): void {
+    // The frames stop before the offset at which the next segment says that they end.
+    if (end !== undefined && at < end) this.#recordGap({ segment: id, from: at, to: end });
+    // A later segment exists, but nothing confirms that this one ends here, so frames may be missing.
+    if (end === undefined && !isLast && !this.isSealed) this.#recordGap({ segment: id, from: at, to: at });
+    // The writer always leaves space after the last frame, so frames that reach the end of the file also show that it
+    // has been truncated.
     this.isCut = isLast && !this.isSealed && (at >= sizeBytes || sizeBytes < declaredBytes);
     if (this.isCut) this.damagedIds.add(id);
   }
@@ -210,7 +237,7 @@ function pointOf({ index, term }: FrameHeader): LogPoint {
   return { index, term };
 }
 
-/** A part of a segment file in memory, which moves forward. */
+/** A sliding window over a segment file, so that the scan can read it in large blocks. All offsets are file offsets. */
 class Window {
   readonly #disk: Disk;
   readonly #source: ScanSource;
@@ -223,10 +250,11 @@ class Window {
     this.#source = source;
   }
 
-  /** Reads these bytes into memory, as far as the file has them. */
+  /** Moves the window so that it contains this range, or as much of the range as the file has. */
   async cover(at: number, lengthBytes: number): Promise<void> {
     if (at >= this.#from && at + lengthBytes <= this.#from + this.#bytes.length) return;
     const { file, sizeBytes } = this.#source;
+    // The window already extends to the end of the file, so there is nothing more to read.
     if (at >= this.#from && this.#from + this.#bytes.length >= sizeBytes && this.#bytes.length > 0) return;
     const wanted = Math.max(windowBytes, lengthBytes);
     this.#bytes = await this.#disk.read(file, at, Math.min(wanted, sizeBytes - at));
@@ -253,13 +281,13 @@ class Window {
     return isTerminator(this.#bytes, at - this.#from);
   }
 
-  /** Finds the next valid header. */
+  /** Returns the offset of the first valid frame header between `from` and `limit`, if there is one. */
   async find(from: number, limit: number): Promise<number | undefined> {
     let at = from;
     while (at + frameHeaderBytes <= limit) {
       await this.cover(at, frameHeaderBytes);
       const last = Math.min(limit, this.#from + this.#bytes.length) - frameHeaderBytes;
-      if (last < at) return undefined; // the file is shorter than its header says
+      if (last < at) return undefined; // the file is shorter than expected
       for (; at <= last; at += 8) if (this.header(at) !== undefined) return at;
     }
     return undefined;

@@ -1,10 +1,21 @@
+// Prepares the log's segment files in the background, and recycles the files that the log no longer needs.
+//
+// A prepared segment already has its full size, its header and a synced name. So the writer can switch to it with a
+// single write, and a full disk is noticed while the active segment still has space. The pool holds:
+// - `next`: the prepared segment, which the writer takes when the active one is full.
+// - `#spares`: old files that can become the next segment by a rename, which avoids filling a new file with zeros.
+// - `#reserve`: files set aside for restarts. Opening the log always begins a new segment, and must succeed even if the
+//   disk is full.
+//
+// The pool prepares one file at a time, and `next` comes before the reserve. If the disk is full, it tells its owner
+// and retries every `fullRetryMs`. Any other error makes the log fail.
 import { GrpError, sleep, type Cancel, type Clock, type Disk, type Logger } from '@grp/core';
 import type { LogConfig } from './config.ts';
 import { isLost, unlessGone } from './lost-files.ts';
 import { encodeSegmentHeader, segmentName, type SegmentFile } from './segment.ts';
 import type { Ticket } from './types.ts';
 
-/** Where a log is, and how it works. */
+/** The dependencies and settings that all parts of a log share. */
 export interface LogGround {
   readonly disk: Disk;
   readonly folder: string;
@@ -13,63 +24,67 @@ export interface LogGround {
   readonly config: LogConfig;
 }
 
-/** What a log learns from its parts. */
+/** The callbacks through which the writer and the pool report to the log. */
 export interface LogOwner {
+  /** All changes up to `ticket` are synced, and with them the entries up to `lastIndex`. */
   onDurable(ticket: Ticket, lastIndex: number): void;
-  /** The disk is full, or has space again, for the pool or the writer. */
+  /** The pool or the writer has found the disk full, or has found that it has space again. */
   onFull(): void;
-  /** A segment is ready after there was none. */
+  /** The pool has finished preparing a file, so an append that was refused may now fit. */
   onReady(): void;
-  /** The log continues in this segment. */
+  /** The writer has switched to this segment. */
   onSegment(segment: SegmentFile): void;
   /** The disk has failed. */
   fail(cause: unknown): void;
 }
 
-/** Segments that are kept for reuse. More would only use space. */
-const rawMax = 1;
+/** How many spare files are normally kept. More would only take up space. */
+const sparesMax = 1;
+/**
+ * How many files are kept for restarts. Two are enough, because each restart can reuse the unfinished segment of the
+ * previous one.
+ */
 const reserveCount = 2;
 /**
- * A full disk reuses no segment that was shortened below this. With a next segment, entries may take the reserve of the
- * active one. If the next one had no room either, the log would refuse the compaction that frees the disk.
+ * Even on a full disk, a segment that has been shortened below this size is not reused. As soon as a next segment
+ * exists, entries may use up the space that the active segment reserves for control frames. If the next segment were
+ * too small to provide that space in turn, the log would refuse the very compaction that would free the disk.
  */
 const reusedBytesMin = 65_536;
-/** A large segment is filled with zeros in steps of this size, because the log's own sync waits for each one. */
+/** A large segment is filled with zeros in steps of this size, because the log's own syncs have to wait for a step. */
 const stepBytes = 524_288;
-/** A segment up to this size is filled at once. */
+/** A segment of up to this size is filled in a single step. */
 const unpacedBytesMax = 4_194_304;
-/** After a step, the disk is left to the log for so many times as long, up to `pauseMsMax`. */
+/**
+ * After each step, sleep this many times the step's duration (at most `pauseMsMax`), so that log writes get the disk.
+ */
 const pauseFactor = 4;
 const pauseMsMax = 20;
 
-/**
- * Prepares the next segment before it is needed: it is filled with zeros, named and synced, so that the log can
- * continue in it with one write. Segments that are no longer needed are reused.
- */
 export class SegmentPool {
   readonly #ground: LogGround;
   readonly #owner: LogOwner;
   #idMax: number;
-  /** The size of the next segment. It grows with each full segment, so the log of an idle program stays small. */
-  #sizeBytes: number;
-  /** The prepared segment. */
-  next: SegmentFile | undefined;
-  /** The size that a refused append needs. */
-  #neededBytes = 0;
-  readonly #raw: SegmentFile[] = [];
   /**
-   * Segments for the next starts of the program, which need a new one even if the disk is full. Two are enough, because
-   * each start can reuse the unfinished segment of the one before.
+   * The size of the next new file. It starts small and grows with each segment, so that an idle log uses little space.
    */
+  #sizeBytes: number;
+  /** The prepared segment, or undefined while none is ready. */
+  next: SegmentFile | undefined;
+  /** The size that `next` must have for a refused append to fit, or 0 if no such request is pending. */
+  #neededBytes = 0;
+  readonly #spares: SegmentFile[] = [];
   readonly #reserve: SegmentFile[] = [];
+  /** The preparation in progress, if any. */
   #making: Promise<void> | undefined;
-  /** Whether the next segment is needed soon. */
+  /** Whether the next segment is needed soon, so that it is filled without pauses. */
   #isHurried = false;
+  /** Whether the last attempt to prepare a file failed because the disk is full. */
   isFull = false;
   #isClosed = false;
   #cancelRetry: Cancel = () => {};
 
-  /** New segments have higher ids than `idMax`. */
+  /** `idMax` is the highest id already in use. New segments get higher ids. */
   constructor(ground: LogGround, idMax: number, owner: LogOwner) {
     this.#ground = ground;
     this.#owner = owner;
@@ -77,7 +92,10 @@ export class SegmentPool {
     this.#sizeBytes = ground.config.firstSegmentBytes;
   }
 
-  /** Returns the prepared segment. Another one, four times as large, is prepared in the background. */
+  /**
+   * Hands over the prepared segment, and starts to prepare another. A new file will be four times as large, up to
+   * `segmentBytes`.
+   */
   take(): SegmentFile | undefined {
     const taken = this.next;
     this.next = undefined;
@@ -87,38 +105,46 @@ export class SegmentPool {
     return taken;
   }
 
-  /** Prepares the next segment at full speed. */
+  /** Makes the preparation of the next segment run without pauses. */
   hurry(): void {
     this.#isHurried = true;
   }
 
-  /** Replaces the prepared segment if it is smaller than this. The owner learns when the larger one is ready. */
+  /**
+   * Starts to replace the prepared segment if it is smaller than `bytesMin`. `onReady` is called when the larger
+   * segment is ready. If no segment is prepared yet, this only speeds up its preparation.
+   */
   enlarge(bytesMin: number): void {
     this.hurry();
     const neededBytes = Math.min(this.#ground.config.segmentBytes, bytesMin);
-    const isKnown = neededBytes <= this.#neededBytes; // it is being prepared, or waits for a full disk
-    if (this.next === undefined || isKnown) return;
+    const isAlreadyRequested = neededBytes <= this.#neededBytes;
+    if (this.next === undefined || isAlreadyRequested) return;
     this.#neededBytes = neededBytes;
     this.#sizeBytes = Math.max(this.#sizeBytes, this.#neededBytes);
     this.prepare();
   }
 
-  /** Creates the first segment of this process, with at least `bytesMin` bytes. @throws errors of the disk */
+  /**
+   * Creates the first segment after the log is opened, with at least `bytesMin` bytes. Only this call may use a file
+   * from the reserve.
+   * @throws errors of the disk
+   */
   async makeFirst(bytesMin: number): Promise<SegmentFile> {
     this.hurry();
-    const usable = [this.#raw, this.#reserve].find((spares) => (spares.at(-1)?.sizeBytes ?? 0) >= bytesMin);
+    const usable = [this.#spares, this.#reserve].find((spares) => (spares.at(-1)?.sizeBytes ?? 0) >= bytesMin);
     this.#sizeBytes = Math.max(this.#sizeBytes, bytesMin);
     return this.#make(usable?.pop());
   }
 
+  // Creates a segment with a new id, by renaming `spare` if that file is still intact, and otherwise from a new file.
   async #make(spare: SegmentFile | undefined): Promise<SegmentFile> {
     const { disk, folder } = this.#ground;
     const id = ++this.#idMax;
     const file = segmentName(folder, id);
-    const raw = spare && (await this.#dropIfLost(spare)) ? undefined : spare;
-    const sizeBytes = raw?.sizeBytes ?? this.#sizeBytes;
-    if (raw === undefined) await this.#allocate(file, sizeBytes);
-    else await disk.rename(raw.file, file);
+    const reused = spare && (await this.#dropIfLost(spare)) ? undefined : spare;
+    const sizeBytes = reused?.sizeBytes ?? this.#sizeBytes;
+    if (reused === undefined) await this.#allocate(file, sizeBytes);
+    else await disk.rename(reused.file, file);
     const made = { id, file, sizeBytes };
     await disk.write(file, 0, encodeSegmentHeader(made));
     await disk.sync(file);
@@ -126,13 +152,13 @@ export class SegmentPool {
     return made;
   }
 
-  /** Starts to prepare the next segment, unless it is ready or being prepared. */
+  /** Starts to prepare the next segment or, if that is ready, a missing reserve file. Does nothing while busy. */
   prepare(): void {
     if (this.#isClosed || this.#making !== undefined) return;
-    const isForNow = this.next === undefined || this.next.sizeBytes < this.#neededBytes;
-    if (!isForNow && this.#reserve.length >= reserveCount) return;
+    const needsNext = this.next === undefined || this.next.sizeBytes < this.#neededBytes;
+    if (!needsNext && this.#reserve.length >= reserveCount) return;
     this.#cancelRetry();
-    this.#making = (isForNow ? this.#makeNext() : this.#makeReserve()).then(
+    this.#making = (needsNext ? this.#makeNext() : this.#makeReserve()).then(
       () => {
         this.#making = undefined;
         this.#setFull(false);
@@ -141,36 +167,40 @@ export class SegmentPool {
       },
       (cause: unknown) => {
         this.#making = undefined;
-        this.#fail(cause);
+        this.#onPrepareError(cause);
       },
     );
   }
 
-  /** Reuses or removes a file that is no longer read. */
+  /** Keeps a segment that the log no longer needs as a spare or reserve file, or else deletes it. */
   async recycle(file: SegmentFile): Promise<void> {
     const { disk, folder, config } = this.#ground;
     const isReserve = this.#reserve.length < reserveCount && file.sizeBytes >= config.firstSegmentBytes;
     const isUsable = file.sizeBytes >= Math.min(reusedBytesMin, config.firstSegmentBytes);
-    const isWanted = (this.isFull && isUsable) || (this.#raw.length < rawMax && file.sizeBytes >= this.#sizeBytes);
+    const isWanted =
+      (this.isFull && isUsable) || (this.#spares.length < sparesMax && file.sizeBytes >= this.#sizeBytes);
     if ((isWanted || isReserve) && !(await this.#dropIfLost(file))) {
       const spare = { ...file, file: segmentName(folder, file.id, 'spare') };
       await disk.rename(file.file, spare.file);
-      // If entries wait for a segment, they get it first.
-      if (isReserve && !(this.isFull && this.next === undefined)) this.#reserve.push(await this.#shortened(spare));
-      else this.#raw.push(spare);
+      // Refill the reserve first, unless the disk is full and the log is waiting for its next segment.
+      if (isReserve && !(this.isFull && this.next === undefined)) this.#reserve.push(await this.#shorten(spare));
+      else this.#spares.push(spare);
     } else await disk.remove(file.file).catch(unlessGone);
     await disk.syncDirectory(folder);
     if (this.isFull) this.prepare();
   }
 
-  /** Replaces prepared files that are lost. Resolves when the next segment is ready, unless the disk is full. */
+  /**
+   * Replaces the prepared segment and the reserve files if another program has removed, replaced or truncated them.
+   * Then waits for the preparation in progress if no next segment is ready.
+   */
   async check(): Promise<void> {
     const { disk } = this.#ground;
     for (const file of [this.next, ...this.#reserve]) {
       if (file === undefined || !(await isLost(disk, file.file, file.sizeBytes))) continue;
       if (file === this.next) this.next = undefined;
       else if (this.#reserve.includes(file)) this.#reserve.splice(this.#reserve.indexOf(file), 1);
-      else continue; // the log uses it by now
+      else continue; // the writer took this segment during the check
       await disk.remove(file.file).catch(unlessGone);
     }
     if (!this.isFull) this.prepare();
@@ -186,24 +216,24 @@ export class SegmentPool {
     return true;
   }
 
-  /** Reuses files of an earlier process. */
+  /** Takes over the unused files that recovery found, and deletes those that are too small or not needed. */
   async adopt(spares: readonly SegmentFile[]): Promise<void> {
     for (const spare of spares) {
       const isUsable = spare.sizeBytes >= this.#ground.config.firstSegmentBytes;
-      if (isUsable && this.#reserve.length < reserveCount) this.#reserve.push(await this.#shortened(spare));
-      else if (isUsable && this.#raw.length < rawMax) this.#raw.push(await this.#shortened(spare));
+      if (isUsable && this.#reserve.length < reserveCount) this.#reserve.push(await this.#shorten(spare));
+      else if (isUsable && this.#spares.length < sparesMax) this.#spares.push(await this.#shorten(spare));
       else await this.#ground.disk.remove(spare.file);
     }
   }
 
-  async #shortened(spare: SegmentFile): Promise<SegmentFile> {
+  async #shorten(spare: SegmentFile): Promise<SegmentFile> {
     const { disk, config } = this.#ground;
     const sizeBytes = config.firstSegmentBytes;
     if (spare.sizeBytes > sizeBytes) await disk.truncate(spare.file, sizeBytes);
     return { ...spare, sizeBytes };
   }
 
-  /** Resolves when no operation is running. */
+  /** Stops preparing files, and waits for the preparation in progress. */
   async close(): Promise<void> {
     this.#isClosed = true;
     this.hurry();
@@ -212,8 +242,8 @@ export class SegmentPool {
   }
 
   async #makeNext(): Promise<void> {
-    const isRawUsable = (this.#raw.at(-1)?.sizeBytes ?? 0) >= this.#neededBytes;
-    const made = await this.#make(isRawUsable ? this.#raw.pop() : undefined);
+    const isSpareUsable = (this.#spares.at(-1)?.sizeBytes ?? 0) >= this.#neededBytes;
+    const made = await this.#make(isSpareUsable ? this.#spares.pop() : undefined);
     const tooSmall = this.next;
     this.next = made;
     this.#neededBytes = 0;
@@ -236,13 +266,16 @@ export class SegmentPool {
       if (sizeBytes > unpacedBytesMax) await this.#fillSlowly(file, sizeBytes);
       await disk.preallocate(file, sizeBytes);
     } catch (cause) {
-      // The unfinished file would only use space.
+      // Don't let the partly filled file take up space.
       await disk.remove(file).catch(() => {});
       throw cause;
     }
   }
 
-  /** Fills the file up to its last step, or until it is needed soon. */
+  /**
+   * Grows the file in steps, with pauses in between. Returns before the last step, or early after `hurry`. The caller
+   * allocates the rest.
+   */
   async #fillSlowly(file: string, sizeBytes: number): Promise<void> {
     const { disk, clock } = this.#ground;
     for (let size = stepBytes; size < sizeBytes && !this.#isHurried; size += stepBytes) {
@@ -254,7 +287,7 @@ export class SegmentPool {
     }
   }
 
-  #fail(cause: unknown): void {
+  #onPrepareError(cause: unknown): void {
     const { clock, config, logger, folder } = this.#ground;
     if (this.#isClosed) return;
     if (!isFullError(cause)) return this.#owner.fail(cause);
@@ -270,7 +303,7 @@ export class SegmentPool {
   }
 }
 
-/** Whether the error means that the disk is full. Then nothing was lost, and there may be space later. */
+/** Whether the error means that the disk is full. No data has been lost in that case, and a retry may succeed. */
 export function isFullError(cause: unknown): boolean {
   return cause instanceof GrpError && cause.code === 'DISK_FULL';
 }

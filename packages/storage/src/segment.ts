@@ -1,34 +1,41 @@
+// The names and the headers of segments, the files in which the log is stored. PROTOCOL.md has the byte layout.
+//
+// A segment consists of a 64-byte header and a sequence of frames (frame.ts). The first of them is the "start frame".
+// It links the segment to its predecessor and repeats all of the log's state apart from the entries, so that older
+// segments can be deleted once their entries have been compacted.
 import { crc32 } from '@grp/core/wire';
 import { getUint53, numbers, viewOf } from './frame.ts';
 import type { LogPoint } from './types.ts';
 
-/** The format version of all files in a log's directory. PROTOCOL.md describes how the next version can read this one. */
+/**
+ * The format version of all files in a log's directory. PROTOCOL.md describes how a later version can be introduced.
+ */
 export const formatVersion = 1;
 export const segmentHeaderBytes = 64;
 const magic = 0x474f_4c47; // "GLOG"
 
-/** A file of the log. Ids increase and are never reused. */
+/** A segment file. Segment ids increase and are never reused: a file that is reused gets a new id. */
 export interface SegmentFile {
   readonly id: number;
   readonly file: string;
-  /** The size of the file, which is filled with zeros at first. */
+  /** The size of the file. Segments are preallocated, so this includes space that has no frames yet. */
   readonly sizeBytes: number;
 }
 
-/** `spare`: it waits to be reused. */
+/** The extension of the file. A `spare` holds no data of the log and is kept to be reused as a segment. */
 export type SegmentKind = 'seg' | 'spare';
 
 export function segmentName(folder: string, id: number, kind: SegmentKind = 'seg'): string {
   return `${folder}/${String(id).padStart(12, '0')}.${kind}`;
 }
 
-/** The id in the name of a file of this kind; undefined for other files. */
+/** Returns the id in a file's name, or undefined if the file is not of this kind. */
 export function segmentIdOf(folder: string, file: string, kind: SegmentKind): number | undefined {
   const [id = '', ending] = file.slice(folder.length + 1).split('.');
   return /^\d{12}$/.test(id) && ending === kind ? Number(id) : undefined;
 }
 
-/** Encodes a new header, followed by the terminator, because the segment is empty. */
+/** Encodes the header of an empty segment, followed by zeros that mark the end of its frames. */
 export function encodeSegmentHeader({ id, sizeBytes }: SegmentFile): Uint8Array {
   const bytes = new Uint8Array(segmentHeaderBytes + 64);
   const view = viewOf(bytes);
@@ -39,7 +46,7 @@ export function encodeSegmentHeader({ id, sizeBytes }: SegmentFile): Uint8Array 
   return bytes;
 }
 
-/** Undefined: the header is corrupt or incomplete. */
+/** Returns undefined if the header is corrupt or incomplete. */
 export function decodeSegmentHeader(
   bytes: Uint8Array,
 ): { readonly version: number; readonly id: number; readonly sizeBytes: number } | undefined {
@@ -49,14 +56,16 @@ export function decodeSegmentHeader(
   return { version: view.getUint32(4, true), id: getUint53(view, 8), sizeBytes: getUint53(view, 16) };
 }
 
-/** The data in a start frame, which repeat those of older segments, so that these can be removed. */
+/** The payload of a start frame. */
 export interface StartRecord {
-  /** The previous segment (0: none), its end, and the checksum of its last frame. */
+  /** The id of the previous segment, or 0 if there is none. */
   readonly previousId: number;
+  /** The offset at which the previous segment ends. Recovery ignores any frames after it. */
   readonly previousEnd: number;
   /**
-   * If this segment was started after a restart: the end of the frames that were copied from the previous one. The
-   * segment counts only if all of them are valid.
+   * The offset at which this segment's "opening" ends. The opening consists of the start frame and, in the first
+   * segment after a restart, the entries copied from the last batch before the restart. Recovery ignores a segment with
+   * an incomplete opening, unless a later segment or the state file refers to it.
    */
   readonly openingEnd: number;
   readonly compacted: LogPoint;
@@ -65,23 +74,29 @@ export interface StartRecord {
   readonly unsettled: Unsettled | undefined;
 }
 
+/** A hard state as it is stored, both in the segments and in the state file. */
 export interface HardStateCopy {
-  /** Counts the hard states of this log. */
+  /** Increases with each new hard state, starting at 1, so that recovery can tell which copy is newer. */
   readonly sequence: number;
   readonly bytes: Uint8Array;
 }
 
-/** Unresolved corruption that later starts must know. */
+/**
+ * Corruption that has not yet been resolved with `Log.settle`. Start frames record it, so that it is reported again
+ * after a restart. `Damage` in types.ts is the public form.
+ */
 export interface Unsettled {
-  /** 0: the end was complete. */
+  /** The index from which acknowledged entries may be missing, or 0 if the end of the log was complete. */
   readonly uncertainFrom: number;
+  /** Entries up to this index cannot have been removed by a lost truncation. */
   readonly certainTo: number;
+  /** Whether a newer hard state may have been lost. */
   readonly isHardStateSuspect: boolean;
-  /** 0: none. */
+  /** The index of a missing or corrupt snapshot, or 0 if there is none. */
   readonly snapshotLost: number;
 }
 
-/** Bytes in the payload of a start frame before the hard state. */
+/** The size of the fixed part of a start frame's payload. The hard state follows it. */
 export const startBytes = 80;
 
 export function encodeStart(record: StartRecord): Uint8Array {
@@ -94,12 +109,13 @@ export function encodeStart(record: StartRecord): Uint8Array {
   view.setUint32(64, previousEnd, true);
   view.setUint32(68, hardState?.bytes.length ?? 0, true);
   view.setUint32(72, openingEnd, true);
+  // Bit 0 says that there is unsettled corruption, and bit 1 that the hard state is suspect.
   view.setUint8(76, unsettled === undefined ? 0 : unsettled.isHardStateSuspect ? 3 : 1);
   if (hardState !== undefined) bytes.set(hardState.bytes, startBytes);
   return bytes;
 }
 
-/** Undefined: it is too short, because of another version or a bug. */
+/** Returns undefined if the payload is too short, which only a different format version or a bug can cause. */
 export function decodeStart(payload: Uint8Array): StartRecord | undefined {
   if (payload.length < startBytes) return undefined;
   const view = viewOf(payload);

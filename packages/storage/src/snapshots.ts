@@ -1,3 +1,10 @@
+// Manages the snapshots in a log's directory. Each snapshot is a checksummed file (container.ts) named
+// `INDEX-TERM.snapshot`, which is written under a temporary name and renamed when it is complete.
+//
+// Only the snapshot with the highest index is needed. Its predecessor is deleted once the new file is synced and the
+// last reader of the old one has closed. A new snapshot is discarded unless its index is higher than the latest, with
+// one exception: if the latest snapshot has turned out to be unreadable, a snapshot with the same index and term
+// repairs it by replacing its file.
 import { GrpError, type Disk, type Logger } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { checkPoint, checkThat } from './checks.ts';
@@ -6,38 +13,55 @@ import { isUnreadable, storageError } from './errors.ts';
 import { isLost, unlessGone } from './lost-files.ts';
 import type { SnapshotInfo } from './types.ts';
 
-/** A snapshot that is being written, in pieces of any size. Make one call after the other. */
+/** Writes a snapshot in pieces of any size. Await each call before making the next. */
 export interface SnapshotWriter {
-  /** The size of the content so far, after which an interrupted transfer continues. */
+  /** The number of content bytes written so far. An interrupted transfer can resume at this offset. */
   readonly sizeBytes: number;
   write(bytes: Uint8Array): Promise<void>;
-  /** Resolves when the snapshot is synced, or if there is already a later one. It replaces an unreadable one. */
+  /**
+   * Makes this the latest snapshot, and resolves when it is synced. If a snapshot with the same or a higher index
+   * already exists, this one is discarded instead. However, it does replace an unreadable snapshot with the same index
+   * and term.
+   */
   commit(): Promise<void>;
+  /** Discards the unfinished snapshot. */
   abort(): Promise<void>;
 }
 
-/** A snapshot that is being read. It stays readable until `close`, even if there is a later one. */
+/** Reads a snapshot. The snapshot stays readable until `close`, even if a newer one is committed meanwhile. */
 export interface SnapshotReader {
   readonly info: SnapshotInfo;
-  /** Content from `offset` on: at least one byte before the end, at most `bytesMax`. @throws GrpError STORAGE_DAMAGED */
+  /**
+   * Returns up to `bytesMax` bytes of content from `offset` on. It may return fewer, but returns at least one byte
+   * unless the end has been reached.
+   * @throws GrpError STORAGE_DAMAGED
+   */
   read(offset: number, bytesMax: number): Promise<Uint8Array>;
   close(): void;
 }
 
-/** The snapshots of a log. The latest one counts. The previous one stays until the latest is synced. */
+/** The snapshots of a log. Only the latest is kept, but its predecessor stays on disk until the latest is synced. */
 export interface Snapshots {
   readonly latest: SnapshotInfo | undefined;
-  /** @throws GrpError STORAGE_TOO_LONG for more than 64 KiB of metadata */
+  /**
+   * Starts to write a snapshot that covers the log up to the entry with this index and term.
+   * @throws GrpError STORAGE_TOO_LONG for more than 64 KiB of metadata
+   */
   create(label: { readonly index: number; readonly term: number; readonly metadata?: Uint8Array }): SnapshotWriter;
-  /** The latest one. @throws GrpError STORAGE_NOT_FOUND, STORAGE_DAMAGED */
+  /** Opens the latest snapshot for reading. @throws GrpError STORAGE_NOT_FOUND, STORAGE_DAMAGED */
   open(): Promise<SnapshotReader>;
 }
 
+/** A committed snapshot that is either the latest or still has readers. */
 interface Held {
   readonly file: string;
   readonly info: SnapshotInfo;
   readerCount: number;
-  /** `unreadable`: a read has failed. `overwritten`: its file now has another snapshot with the same index. */
+  /**
+   * Undefined while the file is thought to be intact.
+   * - `unreadable`: a read has failed or the file is lost, so a snapshot with the same name may replace it.
+   * - `overwritten`: that replacement has begun. The new bytes may differ, so existing readers must fail.
+   */
   state?: 'unreadable' | 'overwritten';
 }
 
@@ -45,14 +69,15 @@ interface Held {
 export class SnapshotStore implements Snapshots {
   readonly #disk: Disk;
   readonly #folder: string;
+  /** The latest snapshot. */
   #held: Held | undefined;
-  /** The index of the newest corrupt snapshot; 0: none. */
+  /** The index of the newest corrupt snapshot that `load` found, or 0 if it found none. */
   #lostIndex = 0;
   #damaged: string[] = [];
   #draftCount = 0;
-  /** The steps of writers that are under way. */
+  /** The calls to `write`, `commit` and `abort` that are in progress. `close` waits for them. */
   readonly #steps = new Set<Promise<void>>();
-  /** The newest commit of each index that is under way. */
+  /** For each snapshot index with commits in progress, the commit that was requested last. */
   readonly #commits = new Map<number, Promise<void>>();
   #isClosed = false;
 
@@ -65,19 +90,23 @@ export class SnapshotStore implements Snapshots {
     return this.#held?.info;
   }
 
-  /** The index of a snapshot newer than the latest that is corrupt. */
+  /** The index of the newest corrupt snapshot, if it is newer than `latest`. */
   get lostIndex(): number | undefined {
     return this.#lostIndex > (this.latest?.index ?? 0) ? this.#lostIndex : undefined;
   }
 
-  /** The files that `load` has found corrupt. */
+  /** The corrupt snapshot files that `load` found. */
   get damagedFiles(): readonly string[] {
     return this.#damaged;
   }
 
-  /** Finds the newest valid snapshot by reading all of it. Changes nothing. */
+  /**
+   * Finds the newest valid snapshot, and verifies its whole content. `files` is the sorted listing of the log's
+   * directory. Changes nothing on disk.
+   */
   async load(files: readonly string[], logger: Logger): Promise<void> {
     for (const file of files.toReversed()) {
+      // The level mark is named like a snapshot. Decoding it throws if the log's entries need a newer release.
       if (file === `${this.#folder}/${levelMarkName}`) decodeLevelMark(file, await this.#disk.read(file, 0, 4_096));
       const index = parseIndex(this.#folder, file);
       if (index === undefined) continue;
@@ -97,7 +126,7 @@ export class SnapshotStore implements Snapshots {
     }
   }
 
-  /** Removes unfinished and outdated snapshots of an earlier process. */
+  /** Removes the unfinished and outdated snapshots that an earlier process left behind. */
   async tidy(files: readonly string[]): Promise<void> {
     for (const file of files) {
       const isOld = parseIndex(this.#folder, file) !== undefined && file < (this.#held?.file ?? '');
@@ -106,16 +135,20 @@ export class SnapshotStore implements Snapshots {
     this.#damaged = this.#damaged.filter((file) => file > (this.#held?.file ?? ''));
   }
 
-  /** Corrupt snapshots no longer matter. */
+  /** Deletes the corrupt snapshots. Called once the log's damage has been settled. */
   async forgetDamaged(): Promise<void> {
     this.#lostIndex = 0;
     for (const file of this.#damaged.splice(0)) await this.#disk.remove(file).catch(unlessGone);
   }
 
-  /** Returns the file of the latest snapshot if it is lost. A snapshot with the same index then replaces it. */
+  /**
+   * Returns the latest snapshot's file if another program has removed, replaced or truncated it. A snapshot with the
+   * same index and term may then replace it.
+   */
   async lostFile(): Promise<string | undefined> {
     const held = this.#held;
     if (held === undefined || !(await isLost(this.#disk, held.file, held.info.sizeBytes))) return undefined;
+    // If the snapshot has been superseded, or its repair has begun, the result of the check is stale.
     if (held !== this.#held || held.state === 'overwritten') return undefined;
     held.state = 'unreadable';
     return held.file;
@@ -134,8 +167,8 @@ export class SnapshotStore implements Snapshots {
       get sizeBytes() {
         return writer.sizeBytes;
       },
-      write: (bytes) => this.#step(() => writer.write(bytes)),
-      abort: () => this.#step(() => writer.abort()),
+      write: (bytes) => this.#runStep(() => writer.write(bytes)),
+      abort: () => this.#runStep(() => writer.abort()),
       commit: () =>
         this.#commitInTurn(index, async () => {
           const held = this.#held;
@@ -150,23 +183,29 @@ export class SnapshotStore implements Snapshots {
     };
   }
 
-  /** Ends all writers, because the directory may then belong to another process. The next start removes their files. */
+  /**
+   * Waits for the writers' calls in progress and rejects all later calls, because another process may own the directory
+   * after the log is closed. `tidy` removes the unfinished files when the log is next opened.
+   */
   async close(): Promise<void> {
     this.#isClosed = true;
     await Promise.allSettled(this.#steps);
   }
 
-  /** Snapshots of one index share a file name. If both were renamed to it, the loser would remove the only file. */
+  /**
+   * Runs the commits for one index one after the other. Snapshots with the same index and term share a file name. If
+   * two were renamed to it concurrently, the loser would then delete the only copy.
+   */
   #commitInTurn(index: number, commit: () => Promise<void>): Promise<void> {
     const before = this.#commits.get(index);
-    const own = this.#step(() => before?.then(commit, commit) ?? commit());
+    const own = this.#runStep(() => before?.then(commit, commit) ?? commit());
     this.#commits.set(index, own);
     return own.finally(() => {
       if (this.#commits.get(index) === own) this.#commits.delete(index);
     });
   }
 
-  async #step(work: () => Promise<void>): Promise<void> {
+  async #runStep(work: () => Promise<void>): Promise<void> {
     if (this.#isClosed) throw storageError('STORAGE_CLOSED', { context: { folder: this.#folder } });
     const step = work().finally(() => this.#steps.delete(step));
     this.#steps.add(step);
@@ -179,14 +218,15 @@ export class SnapshotStore implements Snapshots {
     held.readerCount++;
     const close = (): void => {
       held.readerCount--;
+      // The last reader of a superseded snapshot deletes its file.
       if (held.readerCount === 0 && held.file !== this.#held?.file) this.#disk.remove(held.file).catch(() => {});
     };
     try {
-      const reader = await watched(held, openContainer(this.#disk, held.file));
+      const reader = await guardRead(held, openContainer(this.#disk, held.file));
       let isOpen = true;
       return {
         info: held.info,
-        read: (offset, bytesMax) => watched(held, reader.read(offset, bytesMax)),
+        read: (offset, bytesMax) => guardRead(held, reader.read(offset, bytesMax)),
         close() {
           if (isOpen) close();
           isOpen = false;
@@ -198,20 +238,24 @@ export class SnapshotStore implements Snapshots {
     }
   }
 
+  // Makes a newly committed snapshot the latest, and deletes the files that it supersedes.
   async #replace(next: Held): Promise<void> {
     const before = this.#held;
     // Two snapshots were written at the same time, and the newer one was finished first.
     if (before !== undefined && before.info.index >= next.info.index) return this.#disk.remove(next.file);
     this.#held = next;
     if (before !== undefined && before.readerCount === 0) await this.#disk.remove(before.file).catch(unlessGone);
-    const passed = this.#damaged.filter((file) => file < next.file);
+    const outdated = this.#damaged.filter((file) => file < next.file);
     this.#damaged = this.#damaged.filter((file) => file > next.file);
-    for (const file of passed) await this.#disk.remove(file).catch(unlessGone);
+    for (const file of outdated) await this.#disk.remove(file).catch(unlessGone);
   }
 }
 
-/** Notes a read that fails, and refuses bytes that may belong to another snapshot. */
-async function watched<Result>(held: Held, reading: Promise<Result>): Promise<Result> {
+/**
+ * Awaits a read from a snapshot. Marks the snapshot as unreadable if the read shows that it is corrupt or gone. Rejects
+ * if the file has been overwritten, because the bytes may then come from the replacement.
+ */
+async function guardRead<Result>(held: Held, reading: Promise<Result>): Promise<Result> {
   const result = await reading.catch((cause: unknown) => {
     if (isUnreadable(cause)) held.state ??= 'unreadable';
     throw cause;
@@ -224,7 +268,7 @@ function nameOf(folder: string, index: number, term: number): string {
   return `${folder}/${String(index).padStart(16, '0')}-${term}.snapshot`;
 }
 
-/** Undefined: the file is no snapshot. */
+/** Returns the index in a snapshot's file name, or undefined if the file is not a snapshot. */
 function parseIndex(folder: string, file: string): number | undefined {
   const match = /^(\d{16})-\d+\.snapshot$/.exec(file.slice(folder.length + 1));
   return match === null || match[0] === levelMarkName ? undefined : Number(match[1]);

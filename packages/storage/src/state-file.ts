@@ -1,3 +1,10 @@
+// The state file holds a second copy of the hard state (such as term and vote), and records how far the log has been
+// synced. Recovery uses it to restore a hard state that is corrupt in the segments, and to notice that the newest
+// segment or its last writes are missing, which the segments alone cannot show.
+//
+// The file has two slots that are written alternately, so a torn write can destroy only one of them. Each write has a
+// generation number, and the valid slot with the higher generation wins. The file is preallocated, so that hard state
+// can still be stored when the disk is full. PROTOCOL.md has the byte layout.
 import type { Disk } from '@grp/core';
 import { crc32 } from '@grp/core/wire';
 import { getUint53, numbers, viewOf } from './frame.ts';
@@ -8,36 +15,38 @@ import { isLost, unlessGone } from './lost-files.ts';
 
 const slotBytes = 4_096;
 const magic = 0x534c_4f47; // "GOLS"
+/** The size of the fixed fields at the start of a slot. The hard state follows them. */
 const bodyBytes = 64;
 const syncedLastOffset = 4_072;
 
-/** The second copy of the most important data of a log. */
+/** The content of one slot. */
 export interface StateRecord {
-  /** The active segment. */
+  /** The id of the newest segment that has a synced batch. */
   readonly activeId: number;
-  /** The frames of the active segment were synced up to this offset. 0: unknown, as older releases write it. */
+  /**
+   * The offset in that segment after the last synced frame that changes entries. It is 0 if there is no such frame, or
+   * if the slot was written by an older release that lacks this field.
+   */
   readonly syncedEnd: number;
-  /** The last entry that was synced. Index 0: unknown, as older releases write it. */
+  /** The last entry that was synced. Older releases write index 0, which means unknown. */
   readonly syncedLast: LogPoint;
   readonly compacted: LogPoint;
   readonly hardState: HardStateCopy | undefined;
 }
 
+/** The result of reading the state file. */
 export interface StateFound {
-  /** The newest valid slot. */
+  /** The content of the newest valid slot, if there is one. */
   readonly record: StateRecord | undefined;
   readonly generation: number;
-  /** Whether no slot is corrupt, so that nothing newer was lost. */
+  /** Whether one slot is valid and the other is valid or unused. If so, no newer record can have been lost. */
   readonly isWhole: boolean;
 }
 
-/**
- * A file with two slots that are written in turn, so that an incomplete write corrupts only one. Its space is reserved,
- * so that hard state can be stored when the disk is full.
- */
 export class StateFile {
   readonly #disk: Disk;
   readonly #file: string;
+  /** The generation of the newest valid slot. The next write goes to the other slot. */
   #generation = 0;
   #isLost = false;
 
@@ -46,7 +55,10 @@ export class StateFile {
     this.#file = `${folder}/state`;
   }
 
-  /** @throws GrpError STORAGE_NEWER, and what the disk throws */
+  /**
+   * Reads both slots. `files` is the listing of the log's directory.
+   * @throws GrpError STORAGE_NEWER, and errors of the disk
+   */
   async read(files: readonly string[]): Promise<StateFound> {
     if (!files.includes(this.#file)) return { record: undefined, generation: 0, isWhole: false };
     const bytes = await this.#disk.read(this.#file, 0, 2 * slotBytes);
@@ -58,24 +70,24 @@ export class StateFile {
     return { record: newest?.record, generation: this.#generation, isWhole: isWhole && newest !== undefined };
   }
 
-  /** Returns the name of the file if it is lost. The next `write` then creates it again. */
+  /** Returns the file's name if it has been removed, replaced or truncated. The next `write` then recreates it. */
   async lostFile(): Promise<string | undefined> {
     const generation = this.#generation;
     const isGone = this.#isLost || (await isLost(this.#disk, this.#file, 2 * slotBytes));
-    // A response from before the last write may be outdated.
+    // If a write completed during the check, it may have recreated the file, so ignore the stale result.
     this.#isLost ||= isGone && generation === this.#generation;
     return this.#isLost ? this.#file : undefined;
   }
 
-  /** Creates the file and reserves its space. */
+  /** Creates the file, if it doesn't exist, and reserves its space. */
   async create(): Promise<void> {
     await this.#disk.preallocate(this.#file, 2 * slotBytes);
     await this.#disk.sync(this.#file);
   }
 
   /**
-   * Resolves when the record is synced. Only one call at a time. After an error, the next call writes the same slot
-   * again, because only the other one is certainly valid.
+   * Writes the record to the older slot and syncs it. Calls must not overlap. After an error, the next call writes the
+   * same slot again, because only the other slot is certain to be valid.
    */
   async write(record: StateRecord): Promise<void> {
     const generation = this.#generation + 1;

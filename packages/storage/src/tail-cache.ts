@@ -1,19 +1,28 @@
+// Keeps the newest entries of the log in memory. Besides saving disk reads, the cache is the only place from which an
+// entry can be read until it has been written. Such an entry is therefore never evicted, even if the cache is too
+// large.
 import type { Entry } from './types.ts';
 
+/** The size limit while `isSmall` is set. */
 const smallBytesMax = 131_072;
 
-/** The newest entries without gaps, as many as fit. Unwritten entries are never removed. */
+/** A run of consecutive entries that ends with the last entry of the log. */
 export class TailCache {
   readonly #bytesMax: number;
-  /** Removed entries at the front are undefined. A `Map` would keep them alive in its outdated tables. */
+  /**
+   * Evicted entries stay at the front as `undefined`, until `trim` shortens the array. This is not a `Map`, because the
+   * outdated internal tables of a `Map` would keep evicted entries alive.
+   */
   #entries: (Entry | undefined)[] = [];
-  /** The index of the entry at the front. */
+  /** The log index that corresponds to `#entries[0]`. */
   #first = 0;
+  /** The number of evicted slots at the front of `#entries`. */
   #removedCount = 0;
+  /** The estimated memory used by `#entries`. */
   bytes = 0;
-  /** Whether it keeps only a few written entries, because the log's user has a cache of its own. */
+  /** Whether to keep only a few written entries, because the log's user has its own cache. */
   isSmall = false;
-  /** Entries elsewhere in the log that are not written yet. */
+  /** Repaired entries that have not been synced yet, by index. They can be anywhere in the log. */
   readonly #pinned = new Map<number, Entry>();
 
   constructor(bytesMax: number) {
@@ -29,7 +38,7 @@ export class TailCache {
     this.#set(entry.index - this.#first, entry);
   }
 
-  /** Removes the oldest entries up to `writtenTo` until the rest fits. */
+  /** Evicts the oldest entries until the cache is within its limit, but no entry after the index `writtenTo`. */
   trim(writtenTo: number): void {
     const bytesMax = this.isSmall ? Math.min(this.#bytesMax, smallBytesMax) : this.#bytesMax;
     while (this.bytes > bytesMax && this.#first + this.#removedCount <= writtenTo) {
@@ -48,7 +57,7 @@ export class TailCache {
     }
   }
 
-  /** Adds another entry for an index that is already in the log. It is kept until `unpin`. */
+  /** Adds the replacement for an entry that is already in the log, and keeps it until `unpin` is called. */
   pin(entry: Entry): void {
     this.#pinned.set(entry.index, entry);
     if (this.#entries[entry.index - this.#first] !== undefined) this.#set(entry.index - this.#first, entry);
@@ -65,7 +74,6 @@ export class TailCache {
     this.bytes = 0;
   }
 
-  /** Undefined: the entry is not in the cache. */
   get(index: number): Entry | undefined {
     return this.#pinned.get(index) ?? this.#entries[index - this.#first];
   }
@@ -76,7 +84,7 @@ export class TailCache {
   }
 }
 
-// An entry needs memory for its object in addition to its payload.
+// Estimates the memory that an entry uses: its payload, plus 160 bytes for the objects around it.
 function cost(entry: Entry | undefined): number {
   return entry === undefined ? 0 : entry.payload.length + 160;
 }

@@ -1,3 +1,7 @@
+// The public data types of the log: its entries, its events, and its reports about what it found on disk.
+//
+// "Hard state" is a small value, such as Raft's current term and vote, that the log stores beside the entries. To the
+// log, it is opaque bytes, and each new value replaces the previous one.
 import type { GrpError } from '@grp/core';
 
 /** One entry of the log. Indexes start at 1 and have no gaps; the payload is opaque. */
@@ -7,7 +11,7 @@ export interface Entry {
   readonly payload: Uint8Array;
 }
 
-/** A position in the log: an index and the term of the entry there. `{0, 0}` is before the first. */
+/** A position in the log: an index and the term of the entry there. `{0, 0}` comes before the first entry. */
 export interface LogPoint {
   readonly index: number;
   readonly term: number;
@@ -20,46 +24,55 @@ export interface IndexRange {
 }
 
 /**
- * The corruption in a log. A server with a corrupt log must not vote, acknowledge or lead. First it must use `repair`,
- * `truncate` or `reset` with the help of other servers, and then `settle`.
+ * Describes the corruption that was found in a log. A server with a corrupt log must not vote, acknowledge or lead. It
+ * must first restore the log with the help of other servers, using `repair`, `truncate` or `reset`, and then call
+ * `settle`.
  */
 export interface Damage {
   /**
-   * Entries that were certainly in the log and cannot be read. The ranges are sorted, have gaps between them, and are
-   * after the snapshot.
+   * Entries that were certainly in the log but cannot be read. The ranges are sorted, never adjacent, and come after
+   * the snapshot.
    */
   readonly corrupt: readonly IndexRange[];
   /**
-   * From here on, acknowledged entries may be missing, because the end of the log is incomplete or corrupt. Undefined:
-   * the end is complete.
+   * Set if the end of the log is incomplete or corrupt. Acknowledged entries may then be missing from this index on.
    */
   readonly uncertainFrom: number | undefined;
   /**
-   * Entries up to here are certainly valid. A later one may have been removed by a lost truncation, so compare it with
-   * the leader's log.
+   * The readable entries up to this index are certainly valid. A later entry may have been removed by a truncation
+   * whose record was lost, so compare it with the leader's log.
    */
   readonly certainTo: number;
-  /** `suspect`: a newer hard state than the returned one may be lost. */
+  /** `suspect` means that a hard state newer than `Recovered.hardState` may have been lost. */
   readonly hardState: 'intact' | 'suspect';
-  /** The index of a lost or corrupt snapshot, or the lowest possible value of it. */
+  /** Set if a snapshot is missing or corrupt. This is its index, or a lower bound if the index is unknown. */
   readonly snapshotLost: number | undefined;
 }
 
-/** Where a log is corrupt. */
+/** The files in which corruption was found. */
 export interface DamageSites {
-  /** The corrupt or missing files, below the disk's root. */
+  /** The corrupt or missing files, relative to the disk's root. */
   readonly files: readonly string[];
-  /** The newest file is missing or too short, or lacks writes that were synced. No power cut does this. */
+  /**
+   * Whether the newest segment file is missing, is too short, or lacks writes that had been synced. Unlike an
+   * incomplete last write, this cannot be explained by a power cut.
+   */
   readonly isEndLost: boolean;
 }
 
-/** Files of an open log that somebody else has removed, replaced or cut short, below the disk's root. */
+/**
+ * The files of an open log that another program has removed, replaced or truncated. Names are relative to the disk's
+ * root.
+ */
 export interface LostFiles {
-  /** They may contain any entry that the log has now. They go when a compaction has removed these entries. */
+  /**
+   * The lost segment files. Any entry that is now in the log may have been in one of them. They are no longer reported
+   * once a compaction has removed those entries.
+   */
   readonly segments: readonly string[];
-  /** The latest snapshot. Write a new one, which may have the same index. */
+  /** The file of the latest snapshot, if it is lost. Write a new snapshot, which may have the same index. */
   readonly snapshot: string | undefined;
-  /** The log writes this file again by itself. */
+  /** The state file, if it is lost. The log recreates this file by itself. */
   readonly state: string | undefined;
 }
 
@@ -70,35 +83,39 @@ export interface Recovered {
   readonly lastIndex: number;
   /** The position of the last compacted entry. */
   readonly compacted: LogPoint;
-  /** The last hard state; undefined: none was stored. */
+  /** The latest hard state, or undefined if none was ever stored. */
   readonly hardState: Uint8Array | undefined;
-  /** The last stored commit index, which may be outdated; 0: unknown. Never above `lastIndex`. */
+  /** The last index stored with `hintCommit`, or 0 if there is none. It may be stale, but never exceeds `lastIndex`. */
   readonly commitHint: number;
   readonly snapshot: SnapshotInfo | undefined;
-  /** Undefined: there is no corruption. */
+  /** Undefined if no corruption was found. */
   readonly damage: Damage | undefined;
 }
 
+/** Describes a snapshot. `index` and `term` are those of the last entry that it covers. */
 export interface SnapshotInfo extends LogPoint {
-  /** Data of the writer, such as the configuration. */
+  /** The metadata that was passed to `snapshots.create`, such as the cluster's configuration. */
   readonly metadata: Uint8Array;
   /** The size of the content. */
   readonly sizeBytes: number;
 }
 
-/** A number that rises with each change of a log. The event `durable` covers all tickets up to its own. */
+/**
+ * A sequence number that identifies a change to a log. The event `durable` with ticket N reports that all changes with
+ * tickets up to N are synced.
+ */
 export type Ticket = number;
 
 /** An event of a log. */
 export type LogEvent =
-  /** Everything up to this ticket is synced. */
+  /** All changes up to and including this ticket are synced. */
   | { readonly type: 'durable'; readonly ticket: Ticket }
-  /** The disk has failed. Nothing more is stored, and every call throws an error, so end the process. */
+  /** The disk has failed. The log stores nothing more and further changes throw, so end the process. */
   | { readonly type: 'failed'; readonly error: GrpError }
   /**
-   * The disk has no space for another segment, so a leader should hand over. Appends work until the current segment is
-   * full.
+   * The disk has no space for another segment file, so a leader should hand over its leadership. Appends still succeed
+   * until the current segment is full.
    */
   | { readonly type: 'full' }
-  /** There is space again, on disk or in the queue, so refused appends can be repeated. */
+  /** The disk or the write queue has space again, so an append that was refused can be retried. */
   | { readonly type: 'room' };
