@@ -1,3 +1,15 @@
+// Implements one gRPC call on top of one HTTP/2 stream. server.ts creates a `GrpcCall` for each request, and passes it
+// to the application's method, which returns the `CallHandlers` that receive the call's events.
+//
+//   client: HEADERS (POST /package.Service/Method), messages, end of stream
+//   server: HEADERS (status 200), messages, trailers (grpc-status)
+//
+// On the wire, each message has a 5-byte prefix, and may span several DATA frames or share one with other messages.
+// `MessageReader` reassembles the messages. `serveUnary` covers the common case of one request and one response.
+//
+// Two budgets keep one client from starving the others. Buffered bytes are charged to the connection's `MemoryShare`,
+// and the call fails if that is exhausted. CPU time is handed out in short "turns" (see `Turns` in server.ts), and a
+// client whose turn is over must wait for its next one.
 import { literalHeader, type Headers } from './http2/headers.ts';
 import type { Http2Stream, MemoryShare, StreamHandlers } from './http2/stream.ts';
 import { StatusError, status, trailersOf, type GrpcStatus } from './status.ts';
@@ -6,24 +18,27 @@ import { setImmediate } from 'node:timers/promises';
 import { promisify } from 'node:util';
 import { gunzip, inflate } from 'node:zlib';
 
-/** The functions that serve a call. */
+/** The callbacks through which a method receives the events of a call. */
 export interface CallHandlers {
-  /** The message shares memory with everything that was read at the same time. So copy it if you keep it. */
+  /** Receives a request message. It is a view into a larger read buffer, so copy it if you want to keep it. */
   onMessage(message: Buffer): void;
-  /** The client sends no more messages. */
+  /** Called when the client has sent its last message. */
   onEnd?(): void;
-  /** The call has ended, because it was completed, refused or cancelled by the client. Always the last event. */
+  /** Called when the call is over, whether it completed, failed or was cancelled. This is always the last event. */
   onClose?(): void;
-  /** Continue, after a `send` that returned false. */
+  /** Called when you can resume sending, after `send` has returned false. */
   onDrain?(): void;
 }
 
-/** `:status: 200` from the fixed table, then a literal whose name is number 31 there. */
+/**
+ * The response headers, encoded with HPACK (RFC 7541). 0x88 is entry 8 of the static table, `:status: 200`. 0x0f 0x10
+ * starts a literal with the name of entry 31, `content-type`. `subarray(2)` keeps only the encoded value.
+ */
 const responseHead = Buffer.concat([
   Buffer.from([0x88, 0x0f, 0x10]),
   literalHeader('', 'application/grpc').subarray(2),
 ]);
-const done = { code: status.OK, details: '' };
+const okStatus = { code: status.OK, details: '' };
 const grpcType = /^application\/grpc(?:[+;]|$)/;
 const notAllowed = literalHeader(':status', '405');
 const unsupportedType = literalHeader(':status', '415');
@@ -37,28 +52,34 @@ export function hasGrpcType(headers: Headers): boolean {
 export interface CallOptions {
   /** The client's IP address. */
   readonly peer: string;
-  /** The longest message, also after decompression. */
+  /** The maximum size of a request message, both before and after decompression. */
   readonly requestBytesMax: number;
   readonly memory: MemoryShare;
-  /** Decompresses one message of the connection after the other. */
+  /** Runs `unpack` after the connection's earlier decompressions have finished, so that only one runs at a time. */
   readonly inTurn: (unpack: () => Promise<Buffer>) => Promise<Buffer>;
-  /** Runs this at once, or after other clients if this one has used up its time. */
+  /** Runs `work` immediately if the client has time left in its turn, and otherwise in a later turn. */
   readonly later: (work: () => void) => void;
-  /** Whether this client has used up its time, so that further messages must wait. */
+  /** Whether the client's turn is over, so that its remaining messages must wait. */
   readonly isLate: () => boolean;
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
 
-/** One call of a client. */
+/**
+ * The server's side of one gRPC call. A method responds with `send`, and finishes with `end` or `fail`. The server
+ * itself calls `serve` and the `on…` methods.
+ */
 export class GrpcCall implements StreamHandlers {
   readonly #stream: Http2Stream;
   readonly #messages: MessageReader;
   readonly #options: CallOptions;
   #handlers: CallHandlers | undefined;
-  /** The last message that is not decompressed, or that waits for one. */
-  #unpacking: Promise<void> | undefined;
+  /**
+   * The tail of the queue of events that are waiting for a decompression. It is undefined while the queue is empty, and
+   * uncompressed messages are then delivered synchronously.
+   */
+  #backlog: Promise<void> | undefined;
   #hasResponded = false;
-  /** The call has ended. */
+  /** Whether the call has ended. */
   isOver = false;
 
   constructor(stream: Http2Stream, options: CallOptions) {
@@ -72,17 +93,22 @@ export class GrpcCall implements StreamHandlers {
     return this.#options.peer;
   }
 
+  /** The method that was called, as `/package.Service/Method`. */
   get path(): string {
     return this.#stream.headers.get(':path') ?? '';
   }
 
+  /** The request's headers. */
   get metadata(): Headers {
     return this.#stream.headers;
   }
 
-  /** @param begin may throw an error, with which the call is refused */
+  /**
+   * Checks that the request is a gRPC call, and then runs `begin`. If `begin` throws, the call fails with its error.
+   */
   serve(begin: (call: GrpcCall) => CallHandlers): void {
-    // Web pages can send other types to any server without asking it first.
+    // Accepting only gRPC's content type keeps web pages from calling methods. Browsers let a page send some other
+    // types to any server without a CORS preflight.
     const isPost = this.metadata.get(':method') === 'POST';
     if (!isPost || !hasGrpcType(this.metadata)) {
       this.isOver = true;
@@ -90,22 +116,26 @@ export class GrpcCall implements StreamHandlers {
     }
     try {
       this.#handlers = begin(this);
+      // If `begin` has already ended the call, there were no handlers to notify at the time, so call `onClose` now.
       if (this.isOver) this.#close();
     } catch (cause) {
       this.fail(cause);
     }
   }
 
-  /** Sends a message, which may be in parts. False: the client reads too slowly, so wait for `onDrain`. */
+  /**
+   * Sends one message, which is the concatenation of `parts`. Don't modify the parts afterwards. Returns false if the
+   * call has ended, or if the client is reading too slowly, in which case you should wait for `onDrain`.
+   */
   send(...parts: readonly Uint8Array[]): boolean {
     if (this.isOver) return false;
     let length = 0;
     for (const part of parts) length += part.length;
     const isSmall = length <= smallResponseBytes;
     const head = Buffer.allocUnsafe(messageHeadBytes + (isSmall ? length : 0));
-    head[0] = 0;
+    head[0] = 0; // not compressed
     head.writeUInt32BE(length, 1);
-    this.#respond();
+    this.#sendHeadersOnce();
     if (!isSmall) return this.#stream.write([head, ...parts]);
     let at = messageHeadBytes;
     for (const part of parts) {
@@ -115,25 +145,26 @@ export class GrpcCall implements StreamHandlers {
     return this.#stream.write([head]);
   }
 
-  /** Ends the call after all sent messages. */
-  end(ended: GrpcStatus = done): void {
+  /** Ends the call with a status (OK by default), which the client receives after all messages sent so far. */
+  end(ended: GrpcStatus = okStatus): void {
     if (this.isOver) return;
-    this.#respond();
+    this.#sendHeadersOnce();
     this.#stream.end(trailersOf(ended));
     this.#close();
   }
 
+  /** Ends the call with an error. A `StatusError` supplies its own status, and `errorOf` converts any other error. */
   fail(cause: unknown): void {
     if (!this.isOver) {
       this.end(cause instanceof StatusError ? cause.status : this.#options.errorOf(cause, this.path, this.peer));
     }
   }
 
-  /** Makes the response in the client's turn, and sends it. */
+  /** Builds the response with `make` when it is this client's turn, sends it, and ends the call. */
   respondLater(make: LateResponse): void {
     const { later, memory } = this.#options;
     const mustFit = (bytes: number): void => {
-      if (bytes > smallBytes && !memory.has(bytes)) throw refusal(status.RESOURCE_EXHAUSTED, untaken);
+      if (bytes > alwaysFitsBytes && !memory.has(bytes)) throw refusal(status.RESOURCE_EXHAUSTED, noResponseMemoryText);
     };
     later(() => {
       if (this.isOver) return;
@@ -146,12 +177,13 @@ export class GrpcCall implements StreamHandlers {
     });
   }
 
+  /** Returns how many bytes were consumed. The connection offers the rest again in the client's next turn. */
   onData(bytes: Buffer): number {
     let taken = bytes.length;
     if (this.isOver) return taken;
     try {
       taken = this.#messages.push(bytes, (message, isCompressed) => {
-        if (isCompressed || this.#unpacking !== undefined) this.#takeLater(message, isCompressed);
+        if (isCompressed || this.#backlog !== undefined) this.#deliverLater(message, isCompressed);
         else if (!this.isOver) this.#handlers?.onMessage(message);
       });
     } catch (cause) {
@@ -167,8 +199,8 @@ export class GrpcCall implements StreamHandlers {
       if (this.#messages.isIncomplete) this.fail(refusal(status.INTERNAL, 'the request ends inside a message'));
       else this.#notify('onEnd');
     };
-    if (this.#unpacking === undefined) end();
-    else this.#afterOthers(async () => end());
+    if (this.#backlog === undefined) end();
+    else this.#enqueue(async () => end());
   }
 
   onCancel(): void {
@@ -188,8 +220,11 @@ export class GrpcCall implements StreamHandlers {
     }
   }
 
-  /** Compressed messages take long, so other clients have their turn before each one. Later messages keep their order. */
-  #takeLater(message: Buffer, isCompressed: boolean): void {
+  /**
+   * Queues a message for asynchronous delivery. Decompression is slow, so other clients get to run before each message.
+   * Uncompressed messages that arrive in the meantime are queued too, which preserves the order.
+   */
+  #deliverLater(message: Buffer, isCompressed: boolean): void {
     const { memory, inTurn, requestBytesMax } = this.#options;
     const size = message.length + partBytes;
     if (this.isOver) return;
@@ -197,7 +232,7 @@ export class GrpcCall implements StreamHandlers {
     const copy = Buffer.from(message);
     const unpack = async (): Promise<Buffer> =>
       this.isOver ? copy : decompressed(copy, this.metadata.get('grpc-encoding'), requestBytesMax);
-    this.#afterOthers(async () => {
+    this.#enqueue(async () => {
       try {
         const whole = isCompressed ? await inTurn(unpack) : await setImmediate(copy);
         if (!this.isOver) this.#handlers?.onMessage(whole);
@@ -207,17 +242,18 @@ export class GrpcCall implements StreamHandlers {
     });
   }
 
-  #afterOthers(act: () => Promise<void>): void {
-    const last = (this.#unpacking ?? Promise.resolve())
+  /** Runs `act` after everything that is already in the backlog. If it throws, the call fails. */
+  #enqueue(act: () => Promise<void>): void {
+    const last = (this.#backlog ?? Promise.resolve())
       .then(act)
       .catch((cause: unknown) => this.fail(cause))
       .then(() => {
-        if (this.#unpacking === last) this.#unpacking = undefined;
+        if (this.#backlog === last) this.#backlog = undefined;
       });
-    this.#unpacking = last;
+    this.#backlog = last;
   }
 
-  #respond(): void {
+  #sendHeadersOnce(): void {
     if (this.#hasResponded) return;
     this.#hasResponded = true;
     this.#stream.respond(responseHead);
@@ -229,16 +265,20 @@ export class GrpcCall implements StreamHandlers {
     try {
       this.#handlers?.onClose?.();
     } catch (cause) {
-      this.#options.errorOf(cause, this.path, this.peer); // too late for a status, but the program learns of it
+      // It is too late to send a status, but `errorOf` still lets the application see the error.
+      this.#options.errorOf(cause, this.path, this.peer);
     }
   }
 }
 
-/** A flag, and the length in 32 bits. */
+/** The size of a message's prefix: one byte that says whether it is compressed, and its length in four bytes. */
 const messageHeadBytes = 5;
-/** A response of this size is one part with its head: thousands of them may wait, and each part is an object. */
+/**
+ * A response of up to this size is copied into the same buffer as its prefix. Thousands of responses may be queued, and
+ * each separate buffer costs an object.
+ */
 const smallResponseBytes = 512;
-/** The time is read after so many messages. */
+/** `MessageReader` checks whether the client's turn is over each time it has delivered this many messages. */
 const messagesPerClockCheck = 16;
 
 const decompressors = new Map([
@@ -246,15 +286,16 @@ const decompressors = new Map([
   ['deflate', promisify(inflate)],
 ]);
 const encodings = 'identity,deflate,gzip';
-/** The memory for each part in addition to its bytes. */
+/** The overhead that is charged to the client's memory for each buffer that we hold, on top of its bytes. */
 const partBytes = 128;
 
-/** Puts the messages of a call together. */
+/** Splits the bytes of a request stream into messages. */
 class MessageReader {
   readonly #options: Pick<CallOptions, 'requestBytesMax' | 'memory' | 'isLate'>;
+  /** The chunks of the incomplete message, which add up to `#bytes`. */
   #parts: Buffer[] = [];
   #bytes = 0;
-  /** The length of the message with its head. Known after the head has arrived. */
+  /** How many bytes must be buffered before parsing resumes: the prefix at first, and then the whole message. */
   #wanted = messageHeadBytes;
 
   constructor(options: Pick<CallOptions, 'requestBytesMax' | 'memory' | 'isLate'>) {
@@ -262,8 +303,9 @@ class MessageReader {
   }
 
   /**
-   * Calls `take` for each message, until it is late. Its bytes are part of a larger buffer. Returns how many bytes it has
-   * taken. @throws StatusError
+   * Calls `take` for each complete message, with a view into a larger buffer, and buffers an incomplete message at the
+   * end. Returns how many of `bytes` were consumed, which is all of them unless the client's turn has ended.
+   * @throws StatusError if a message is too large or the client's memory is exhausted
    */
   push(bytes: Buffer, take: (message: Buffer, isCompressed: boolean) => void): number {
     let all = bytes;
@@ -279,7 +321,7 @@ class MessageReader {
       if (end > all.length) break;
       take(all.subarray(at + messageHeadBytes, end), all[at] !== 0);
       at = end;
-      // What is left is part of `bytes`, because an earlier part had no whole message.
+      // The buffered chunks held less than one message, so the unconsumed rest of `all` lies entirely within `bytes`.
       if (count % messagesPerClockCheck === 0 && this.#options.isLate()) return bytes.length - (all.length - at);
     }
     if (at === all.length) return bytes.length;
@@ -293,7 +335,7 @@ class MessageReader {
     return this.#bytes > 0;
   }
 
-  /** Drops an incomplete message. */
+  /** Discards the buffered chunks and frees their memory. The reader can still be used afterwards. */
   close(): void {
     this.#options.memory.free(this.#bytes + this.#parts.length * partBytes);
     this.#bytes = 0;
@@ -307,6 +349,7 @@ class MessageReader {
     this.#bytes += bytes.length;
   }
 
+  /** Returns the length of the message at `at`, including its prefix. Throws if the message is too large. */
   #lengthAt(bytes: Buffer, at: number): number {
     const { requestBytesMax: bytesMax } = this.#options;
     const length = bytes.readUInt32BE(at + 1);
@@ -317,7 +360,7 @@ class MessageReader {
   }
 }
 
-/** @throws StatusError */
+/** @throws StatusError if the encoding is missing or unsupported, the data is corrupt, or the result is too large */
 async function decompressed(message: Buffer, encoding: string | undefined, maxOutputLength: number): Promise<Buffer> {
   if (encoding === undefined || encoding === 'identity') {
     throw refusal(status.INTERNAL, 'a request is compressed, but its headers do not say how');
@@ -338,9 +381,9 @@ async function decompressed(message: Buffer, encoding: string | undefined, maxOu
   }
 }
 
-/** Smaller responses are made in any case, because the client usually takes them at once. */
-const smallBytes = 16_384;
-const untaken =
+/** `mustFit` always allows a response of up to this size, because it can usually be sent without being queued. */
+const alwaysFitsBytes = 16_384;
+const noResponseMemoryText =
   'the server has no memory for this response; take the earlier responses first, or ask for less at the same time';
 
 function noMemory(): StatusError {
@@ -352,21 +395,22 @@ function refusal(code: number, details: string): StatusError {
 }
 
 /**
- * Makes a response when the server has time for it. Call `mustFit` before you need much memory: it throws an error if the
- * client has not taken the earlier responses.
+ * Builds a response once it is the client's turn, and returns the parts of the message. Before allocating a large
+ * response, call `mustFit` with its size. That throws RESOURCE_EXHAUSTED if the client's share of memory has no room,
+ * for example because the client has not read its earlier responses.
  */
 export type LateResponse = (mustFit: (bytes: number) => void) => readonly Uint8Array[];
 
 /**
- * Responds to one request with one response, which may be in parts. `gone` returns a signal that aborts when the
- * response is no longer needed.
+ * Handles one request, and resolves with the response message as a list of parts that are concatenated. `gone` returns
+ * a signal that aborts if the call ends before the response is ready, for example because the client has cancelled it.
  */
 export type UnaryAnswer = (request: Buffer, gone: () => AbortSignal) => Promise<readonly Uint8Array[]>;
 
-/** Makes the response of a call. */
+/** Like `UnaryAnswer`, but it may also resolve with a `LateResponse`, which builds the response later. */
 export type UnaryResponse = (...asked: Parameters<UnaryAnswer>) => Promise<readonly Uint8Array[] | LateResponse>;
 
-/** Serves a call that has one request and one response. */
+/** Returns the handlers for a call with one request and one response. If `respond` rejects, the call fails. */
 export function serveUnary(call: GrpcCall, respond: UnaryResponse): CallHandlers {
   return new UnaryHandlers(call, respond);
 }
@@ -374,10 +418,11 @@ export function serveUnary(call: GrpcCall, respond: UnaryResponse): CallHandlers
 class UnaryHandlers implements CallHandlers {
   readonly #call: GrpcCall;
   readonly #respond: UnaryResponse;
-  #isAsked = false;
+  #hasRequest = false;
   #hasResponded = false;
+  /** Whether the call ended before `#respond` had resolved. */
   #isGone = false;
-  /** Most calls do not ask for a signal, and it costs more than the rest of the call. */
+  /** Created on demand, because most methods never ask for a signal, and it costs more than the rest of the call. */
   #controller: AbortController | undefined;
 
   constructor(call: GrpcCall, respond: UnaryResponse) {
@@ -387,9 +432,9 @@ class UnaryHandlers implements CallHandlers {
 
   onMessage(request: Buffer): void {
     const call = this.#call;
-    if (this.#isAsked) return call.fail(refusal(status.INTERNAL, 'the call has more than one request'));
-    this.#isAsked = true;
-    this.#respond(request, () => this.#gone())
+    if (this.#hasRequest) return call.fail(refusal(status.INTERNAL, 'the call has more than one request'));
+    this.#hasRequest = true;
+    this.#respond(request, () => this.#goneSignal())
       .then((response) => {
         this.#hasResponded = true;
         if (typeof response === 'function') return call.respondLater(response);
@@ -401,7 +446,7 @@ class UnaryHandlers implements CallHandlers {
   }
 
   onEnd(): void {
-    if (this.#isAsked) return;
+    if (this.#hasRequest) return;
     this.#call.fail(new StatusError({ code: status.INVALID_ARGUMENT, details: 'the call has no request' }));
   }
 
@@ -410,7 +455,7 @@ class UnaryHandlers implements CallHandlers {
     if (this.#isGone) this.#controller?.abort();
   }
 
-  #gone(): AbortSignal {
+  #goneSignal(): AbortSignal {
     this.#controller ??= new AbortController();
     if (this.#isGone) this.#controller.abort();
     return this.#controller.signal;

@@ -1,4 +1,5 @@
-// The schema of `grpc.health.v1`, which reflection gives to clients that do not have it.
+// Builds the protobuf descriptor of `grpc.health.v1`. The reflection service sends it to clients, such as `grpcurl`,
+// that don't have the .proto file.
 import { bool, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
 
 // The parts of `descriptor.proto` that this schema needs.
@@ -15,6 +16,7 @@ const file = message({
   syntax: text(12),
 });
 
+// Values of the enums `Label` and `Type` in `FieldDescriptorProto`.
 const labels = { single: 1, repeated: 3 } as const;
 const types = { string: 9, message: 11, enum: 14 } as const;
 
@@ -24,7 +26,7 @@ const first = { number: 1, label: labels.single } as const;
 const check = { input: full('HealthCheckRequest'), output: full('HealthCheckResponse') } as const;
 const states = ['UNKNOWN', 'SERVING', 'NOT_SERVING', 'SERVICE_UNKNOWN'].map((name, number) => ({ name, number }));
 
-/** `grpc/health/v1/health.proto` as a `FileDescriptorProto`. */
+/** Returns `grpc/health/v1/health.proto`, encoded as a `FileDescriptorProto`. */
 export function healthSchema(): Uint8Array {
   const status = { ...first, name: 'status', type: types.enum, typeName: `${check.output}.ServingStatus` };
   const statuses = { name: 'statuses', number: 1, label: labels.repeated, type: types.message };

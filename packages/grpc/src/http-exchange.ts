@@ -1,12 +1,15 @@
-// Serves a request of HTTP/2 that is no gRPC call, such as one of curl, with a listener for HTTP/1.1. The request goes to
-// the HTTP server through a connection in memory, so the listener gets the same objects and time limits as otherwise.
+// Serves HTTP/2 requests that are not gRPC calls, such as those from curl, with the server's `http1` listener.
+//
+// An `HttpExchange` is a small reverse proxy. It replays the request as HTTP/1.1 over an in-memory connection to the
+// `node:http` server, and copies the response back to the HTTP/2 stream. The listener therefore gets the same request
+// and response objects, and the same timeouts, as for a real HTTP/1.1 client.
 import type { ClientRequest, IncomingMessage, Server } from 'node:http';
 import { duplexPair } from 'node:stream';
 import type { CallOptions } from './call.ts';
 import { literalHeader, type Headers } from './http2/headers.ts';
 import { noTrailers, type Http2Stream, type MemoryShare, type StreamHandlers } from './http2/stream.ts';
 
-/** These describe one connection, so they do not pass in either direction. */
+/** Hop-by-hop headers apply to a single connection, so they are not forwarded in either direction. */
 const hopHeaders = new Set([
   'connection',
   'expect',
@@ -16,15 +19,16 @@ const hopHeaders = new Set([
   'transfer-encoding',
   'upgrade',
 ]);
-/** The memory that an exchange counts for its parsers and buffers, and for each part of its body beside the bytes. */
+/** The memory that is charged to the client for the parsers and buffers of one exchange. */
 const exchangeBytes = 32_768;
+/** The overhead that is charged for each chunk of the request body, on top of its bytes. */
 const partBytes = 512;
 
-/** One request and its response. The body of the request counts against the client's memory until the response ends. */
+/** Proxies one request and its response. The request body is charged to the client's memory until the exchange ends. */
 export class HttpExchange implements StreamHandlers {
   readonly #stream: Http2Stream;
   readonly #memory: MemoryShare;
-  /** Undefined: the exchange has ended. */
+  /** The HTTP/1.1 request, or undefined once the exchange has ended. */
   #request: ClientRequest | undefined;
   #response: IncomingMessage | undefined;
   #heldBytes = 0;
@@ -37,10 +41,12 @@ export class HttpExchange implements StreamHandlers {
     try {
       this.#request = requestTo(server, stream.headers, peer);
       this.#request.on('response', (response) => this.#respond(response));
-      this.#request.on('error', () => this.#response?.complete === true || this.#fail(500));
+      this.#request.on('error', () => {
+        if (this.#response?.complete !== true) this.#fail(500);
+      });
       this.#request.flushHeaders();
     } catch {
-      this.#fail(400); // HTTP/1.1 does not allow its method, its path or a header
+      this.#fail(400); // The method, the path or a header is not valid in HTTP/1.1.
     }
   }
 
@@ -68,7 +74,9 @@ export class HttpExchange implements StreamHandlers {
     );
     this.#stream.respond(Buffer.concat([literalHeader(':status', String(response.statusCode)), ...headers]));
 
-    response.on('data', (bytes: Buffer) => this.#stream.write([bytes]) || response.pause());
+    response.on('data', (bytes: Buffer) => {
+      if (!this.#stream.write([bytes])) response.pause();
+    });
     response.on('error', () => this.#fail(500));
     response.on('end', () => {
       this.#stream.end(noTrailers);
@@ -76,7 +84,7 @@ export class HttpExchange implements StreamHandlers {
     });
   }
 
-  /** False: the client has used up its memory, and the exchange has ended. */
+  /** Charges `bytes` to the client's memory. If there is no room, fails the exchange and returns false. */
   #hold(bytes: number): boolean {
     const hasRoom = this.#memory.take(bytes);
     if (hasRoom) this.#heldBytes += bytes;
@@ -84,6 +92,7 @@ export class HttpExchange implements StreamHandlers {
     return hasRoom;
   }
 
+  /** Ends the exchange with an error status, or resets the stream if the response headers were already sent. */
   #fail(status: number): void {
     if (this.#response === undefined) this.#stream.end(literalHeader(':status', String(status)));
     else this.#stream.abort();
@@ -99,6 +108,7 @@ export class HttpExchange implements StreamHandlers {
   }
 }
 
+/** Starts an HTTP/1.1 request to `server` over an in-memory connection that appears to come from `peer`. */
 function requestTo(server: Server, headers: Headers, peer: string): ClientRequest {
   const passed = [...headers].filter(([name]) => !name.startsWith(':') && !hopHeaders.has(name));
   if (!headers.has('content-length')) passed.push(['transfer-encoding', 'chunked']);
@@ -110,7 +120,8 @@ function requestTo(server: Server, headers: Headers, peer: string): ClientReques
     createConnection() {
       const [near, far] = duplexPair();
       near.on('close', () => far.destroy());
-      far.on('close', () => near.push(null)); // after what the server has written
+      // End `near` instead of destroying it, so that what the server has already written can still be read.
+      far.on('close', () => near.push(null));
       server.emit('connection', Object.assign(far, { remoteAddress: peer }));
       return near;
     },

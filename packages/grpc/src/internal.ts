@@ -1,3 +1,3 @@
-// For the other packages of grp. Nothing here is guaranteed to stay.
+// Exports for grp's other packages. They can change in any release.
 export { flags, type Frame, frameHeaderBytes, FrameReader, frameTypes, preface, settings } from './http2/frames.ts';
 export { literalHeader } from './http2/headers.ts';

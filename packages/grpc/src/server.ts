@@ -1,3 +1,16 @@
+// The gRPC server: it accepts connections, routes calls to methods, and shares CPU time fairly between clients. It uses
+// our own HTTP/2 implementation, which needs far less CPU time per call than `node:http2`. See
+// docs/adr/0015-own-grpc-server.md.
+//
+// A request passes through these layers:
+// 1. `GrpcServer` listens and accepts the socket. With the option `http1`, it hands HTTP/1.1 clients to `node:http`.
+// 2. `GrpcConnection` moves bytes between the socket and an `Http2Connection` (http2/connection.ts), which implements
+//    the protocol without doing any I/O.
+// 3. Each HTTP/2 stream becomes a `GrpcCall` (call.ts), or an `HttpExchange` (http-exchange.ts) if it is not a gRPC
+//    call and the option `http1` is set.
+//
+// Parsing frames and building deferred responses run through the scheduler `Turns`. It gives each client address a
+// short time slice, called a "turn", so that a busy client cannot starve other clients or the rest of the process.
 import { lookup } from 'node:dns/promises';
 import { once } from 'node:events';
 import type { RequestListener, Server as HttpServer } from 'node:http';
@@ -21,15 +34,15 @@ import { Http2Connection, outputBytes, turnMs } from './http2/connection.ts';
 import { preface } from './http2/frames.ts';
 import { Queue, type Http2Stream, type MemoryPool, type StreamHandlers } from './http2/stream.ts';
 
-/** The certificate of a server, in PEM. */
+/** The server's certificate and private key, in PEM format. */
 export interface GrpcServerTls {
   readonly cert: Buffer;
   readonly key: Buffer;
-  /** With it, clients must show a certificate that it has signed. */
+  /** If set, clients must present a certificate that this certificate authority has signed. */
   readonly ca?: Buffer | undefined;
 }
 
-/** Starts to serve a call. An error ends the call. */
+/** Starts serving a call, and returns the handlers for its events. If it throws, the call fails with that error. */
 export type GrpcMethod = (call: GrpcCall) => CallHandlers;
 /** Methods by their path: `/package.Service/Method`. */
 export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;
@@ -38,19 +51,20 @@ export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly tls?: GrpcServerTls | undefined;
-  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  /** The client listener of a grp node. If set, it opens the port and handles TLS instead of this server. */
   readonly listener?: ClientListener<Socket> | undefined;
-  /** The largest message that a client may send. */
+  /** The size of the largest message that a client may send, both before and after decompression. */
   readonly requestBytesMax: number;
-  /** The most open connections (default 10,000). Further ones are closed. */
+  /** The maximum number of open connections (default 10,000). Further connections are closed. */
   readonly connectionsMax?: number;
-  /** The most memory for requests and responses of all clients that wait (default 256 MiB). */
+  /** The maximum memory for the buffered requests and responses of all clients together (default 256 MiB). */
   readonly waitingBytesMax?: number;
   readonly methods: GrpcMethods;
-  /** Responds to requests of HTTP/1.1, and to those of HTTP/2 that are not gRPC. Without it, they are refused. */
+  /** Handles HTTP/1.1 requests, and HTTP/2 requests that are not gRPC calls. Without it, both are refused. */
   readonly http1?: RequestListener | undefined;
   /**
-   * The status for the error of a failed call. Not used for a `StatusError`, which has its own.
+   * Converts the error of a failed call into the status that the client receives. It is not called for a `StatusError`,
+   * which carries its own status.
    * @param peer the client's IP address
    */
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
@@ -73,21 +87,22 @@ const optionChecks: OptionChecks<GrpcServerOptions> = {
 
 const connectionsMaxDefault = 10_000;
 const waitingBytesMaxDefault = 268_435_456;
+/** How long a client may take for the TLS handshake and, with the option `http1`, to send its first bytes. */
 const handshakeMs: Millis = 10_000;
-/** Errors of a host that has no such address. */
+/** The errors with which `listen` fails if this host doesn't have the address or its address family. */
 const missingAddress = ['EADDRNOTAVAIL', 'EAFNOSUPPORT'];
 const checkIntervalMs: Millis = 10_000;
 
 /** A gRPC server over HTTP/2, with or without TLS. */
 export class GrpcServer {
   readonly #options: GrpcServerOptions;
-  /** One for each address of the host's name. */
+  /** One listening server for each IP address that the host name resolves to. */
   readonly #servers: (Server | TlsServer)[] = [];
-  /** Instead of `#servers`, with the option `listener`. */
+  /** The port that the option `listener` has opened. `#servers` is then empty. */
   #port: ClientPort | undefined;
   #tls: GrpcServerTls | undefined;
   readonly #connections = new Set<GrpcConnection>();
-  /** All sockets, also those that have sent nothing. */
+  /** All sockets that `#servers` have accepted, including those that use HTTP/1.1 or have not sent anything yet. */
   readonly #sockets = new Set<Socket>();
   readonly #pool: MemoryPool;
   readonly #http1: HttpServer | undefined;
@@ -95,7 +110,7 @@ export class GrpcServer {
   #cancelCheck: Cancel = () => {};
   /** Set while `start` is opening the port. */
   #starting: Promise<unknown> | undefined;
-  /** One for each `close` that waits. */
+  /** Callbacks of the `close` calls that are waiting for the last connection to end. */
   readonly #onEmpty: (() => void)[] = [];
 
   constructor(given: GrpcServerOptions) {
@@ -106,10 +121,15 @@ export class GrpcServer {
     this.#pool = { used: 0, max: options.waitingBytesMax ?? waitingBytesMaxDefault };
     if (options.http1 === undefined) return;
     this.#http1 = process.getBuiltinModule('node:http').createServer(options.http1);
-    this.#http1.emit('listening'); // from now on, it ends slow requests
+    // This server never listens, because we hand it its sockets. But Node.js enforces its request timeouts only after
+    // the event `listening`.
+    this.#http1.emit('listening');
   }
 
-  /** Listens on all addresses of the host's name. Port 0 takes a free one. Rejects with the error of the system. */
+  /**
+   * Listens on every address that the host name in `bind` resolves to, and resolves with the port. Port 0 picks a free
+   * port. If listening fails, rejects with the system's error, such as EADDRINUSE.
+   */
   start(bind: Address): Promise<{ readonly port: number }> {
     const starting = this.#start(bind).finally(() => (this.#starting = undefined));
     this.#starting = starting;
@@ -125,7 +145,7 @@ export class GrpcServer {
         { host, port: wanted },
         { accept, protocols: this.#protocols, connectionsMax },
       );
-      this.#check();
+      this.#scheduleCheck();
       return { port: this.#port.port };
     }
     const addresses = isIP(host) === 0 ? (await lookup(host, { all: true })).map(({ address }) => address) : [host];
@@ -135,7 +155,7 @@ export class GrpcServer {
       try {
         port = await this.#listen(address, port);
       } catch (cause) {
-        // `localhost` often has an address of IPv6 on systems without IPv6.
+        // Skip addresses that this host lacks: `localhost` often resolves to ::1 even on systems without IPv6.
         if (!missingAddress.includes((cause as NodeJS.ErrnoException).code ?? '')) {
           await this.#close(0);
           throw cause;
@@ -144,13 +164,13 @@ export class GrpcServer {
       }
     }
     if (missing.length === addresses.length) throw missing[0];
-    this.#check();
+    this.#scheduleCheck();
     return { port };
   }
 
   /**
-   * Sets the certificate for new connections. Open ones stay. Only for a server with the option `tls`. Without `ca`, the
-   * previous one stays.
+   * Replaces the certificate for new connections, without affecting open ones. If `ca` is omitted, the previous `ca`
+   * stays in effect. Works only on a server that was created with the option `tls`.
    */
   setTls(tls: GrpcServerTls): void {
     checkValue('setTls', 'tls', tls, tlsCheck);
@@ -158,20 +178,22 @@ export class GrpcServer {
     for (const server of this.#servers) {
       if (!('setSecureContext' in server)) continue;
       server.setSecureContext(contextOf(next));
-      if (next.ca) Object.assign(server, clientCheck); // it is no part of the context
+      // `setSecureContext` ignores the options that demand a client certificate, so set them on the server itself.
+      if (next.ca) Object.assign(server, clientCheck);
     }
     this.#tls = next;
   }
 
-  /** The calls that have not ended. */
+  /** Returns the calls that are in progress. */
   calls(): readonly GrpcCall[] {
     return [...this.#connections].flatMap((connection) => connection.calls());
   }
 
-  /** Waits up to `graceMs` for calls to end, then cancels them. */
+  /** Stops accepting connections and calls, waits up to `graceMs` for the open calls to end, and cancels the rest. */
   async close(graceMs: Millis): Promise<void> {
     checkValue('close', 'graceMs', graceMs ?? 0, is.either(amountCheck, is.number()));
-    // A port that is still being opened would otherwise stay open. The caller of `start` gets its error.
+    // Wait for a `start` in progress, or its port would open after we have closed. If it fails, its own caller gets the
+    // error.
     if (this.#starting !== undefined) await this.#starting.catch(() => {});
     await this.#close(graceMs);
   }
@@ -197,7 +219,10 @@ export class GrpcServer {
     await Promise.all(closed);
   }
 
-  /** A proxy offers both, and passes gRPC on in the protocol that the server picks. So HTTP/2 comes first. */
+  /**
+   * The protocols to offer in the TLS handshake (ALPN), in order of preference. HTTP/2 must come first, because a proxy
+   * offers both and then forwards gRPC calls over whichever protocol the server picks.
+   */
   get #protocols(): string[] {
     return this.#http1 === undefined ? ['h2'] : ['h2', 'http/1.1'];
   }
@@ -214,11 +239,13 @@ export class GrpcServer {
       socket.on('close', () => this.#sockets.delete(socket));
     });
     server.maxConnections = this.#options.connectionsMax ?? connectionsMaxDefault;
-    // A client without TLS or without a valid certificate. After `handshakeMs`, Node.js leaves the socket open.
+    // The client doesn't speak TLS, has no valid certificate, or is too slow. Destroy the socket ourselves, because
+    // Node.js leaves it open after a handshake timeout.
     server.on('tlsClientError', (_: Error, socket: Socket) => void socket.destroy());
-    server.listen({ host, port, exclusive: true }); // a worker of node:cluster would otherwise share the port
+    // Without `exclusive`, the workers of `node:cluster` would share the port.
+    server.listen({ host, port, exclusive: true });
     await once(server, 'listening');
-    // A connection that the system could not accept must not end the process.
+    // A failure to accept one connection must not crash the process.
     server.on('error', () => {});
     this.#servers.push(server);
     return (server.address() as AddressInfo).port;
@@ -229,7 +256,7 @@ export class GrpcServer {
     if (http1 === undefined) return this.#connect(socket);
     socket.on('error', () => {});
     socket.setTimeout(handshakeMs, () => socket.destroy());
-    // The first bytes tell the protocol.
+    // An HTTP/2 client starts with a fixed preface. Peek at the first bytes, and put them back for the chosen protocol.
     socket.once('data', (bytes) => {
       socket.setTimeout(0);
       socket.removeAllListeners('timeout');
@@ -255,12 +282,12 @@ export class GrpcServer {
     });
   }
 
-  /** Finds lost clients within a minute. */
-  #check(): void {
+  /** Checks all connections periodically, which detects a dead client within a minute. */
+  #scheduleCheck(): void {
     const { clock } = this.#options;
     this.#cancelCheck = clock.wakeAt(clock.now() + checkIntervalMs, () => {
       for (const connection of this.#connections) connection.check();
-      this.#check();
+      this.#scheduleCheck();
     });
   }
 }
@@ -271,24 +298,36 @@ function contextOf({ cert, key, ca }: GrpcServerTls) {
   return { cert, key, ...(ca && { ca, ...clientCheck }) };
 }
 
-/** The time for all connections of one address before others have their turn. */
-const addressMs: Millis = 1;
-/** The time for all clients before the rest of the process has its turn. */
-const allMs: Millis = 2;
+/** How long the connections of one address may run in each round of `Turns`. */
+const addressBudgetMs: Millis = 1;
+/** How long all clients together may run in each round, before the rest of the process gets to run. */
+const roundBudgetMs: Millis = 2;
 
+/** The pending work of one client address. */
 interface Turn {
+  /** The time that the address has used in the current round. */
   usedMs: Millis;
+  /** Work that has not run yet. */
   readonly waiting: Queue<() => boolean>;
-  /** What has had a turn and is not done. It comes after `waiting`, so that small requests do not wait for large ones. */
+  /** Work that has run but is not done. It has a lower priority, so that small requests don't wait for large ones. */
   readonly unfinished: Queue<() => boolean>;
 }
 
-/** Clients take turns by their addresses, so that one with many connections does not hold up the others. */
+/**
+ * A cooperative round-robin scheduler for the work of clients. It groups work by IP address, so that a client gains
+ * nothing by opening many connections.
+ *
+ * Time is divided into rounds, one for each iteration of the event loop. Work runs immediately as long as its address
+ * and the round both have budget left, and otherwise waits for a later round. Running work is never interrupted, so it
+ * must return false after a short time if it has more to do.
+ */
 export class Turns {
   readonly #now: () => Millis;
-  /** Runs a function after other events. */
+  /** Runs a function after pending I/O events. This is `setImmediate`, except in tests. */
   readonly #later: (run: () => void) => void;
+  /** The active addresses, in the order in which the next round serves them. */
   readonly #turns = new Map<string, Turn>();
+  /** The time that all addresses have used in the current round. */
   #usedMs: Millis = 0;
 
   constructor(now: () => Millis, later: (run: () => void) => void) {
@@ -296,37 +335,39 @@ export class Turns {
     this.#later = later;
   }
 
-  /** Calls `work` until it returns true: now, if the address still has time. */
+  /** Calls `work` repeatedly until it returns true, starting immediately if the budgets allow it. */
   run(address: string, work: () => boolean): void {
     let turn = this.#turns.get(address);
     if (turn === undefined) {
       turn = { usedMs: 0, waiting: new Queue(), unfinished: new Queue() };
-      if (this.#turns.size === 0) this.#later(() => this.#next());
+      if (this.#turns.size === 0) this.#later(() => this.#runRound());
       this.#turns.set(address, turn);
     }
     turn.waiting.push(work);
     this.#serveAll(turn);
   }
 
-  #next(): void {
+  #runRound(): void {
     this.#usedMs = 0;
     for (const [address, turn] of Array.from(this.#turns)) {
-      if (this.#usedMs >= allMs) break;
+      if (this.#usedMs >= roundBudgetMs) break;
       turn.usedMs = 0;
-      // At least one of each, however many others there are, and however long one of them takes.
+      // Run one item from each queue regardless of the budget, so that new work cannot starve unfinished work.
       for (const queue of [turn.waiting, turn.unfinished]) {
         if (queue.first !== undefined) this.#serve(turn, queue, queue.first);
       }
       this.#serveAll(turn);
+      // Move the address to the back of the line, or forget it if it has no work left.
       this.#turns.delete(address);
-      if (nextOf(turn) !== undefined) this.#turns.set(address, turn); // now it is the last
+      if (nextOf(turn) !== undefined) this.#turns.set(address, turn);
     }
-    if (this.#turns.size > 0) this.#later(() => this.#next());
+    if (this.#turns.size > 0) this.#later(() => this.#runRound());
   }
 
+  /** Runs the work of one address until none is left or a budget is used up. */
   #serveAll(turn: Turn): void {
     for (let next = nextOf(turn); next !== undefined; next = nextOf(turn)) {
-      if (turn.usedMs >= addressMs || this.#usedMs >= allMs) return;
+      if (turn.usedMs >= addressBudgetMs || this.#usedMs >= roundBudgetMs) return;
       this.#serve(turn, ...next);
     }
   }
@@ -346,29 +387,35 @@ function nextOf({ waiting, unfinished }: Turn): readonly [Turn['waiting'], () =>
   return queue.first && [queue, queue.first];
 }
 
-/** The most calls on a connection. Most of them wait for a lock or watch something. */
+/** The maximum number of concurrent calls on a connection. It is high because watches and lock waits stay open. */
 const callsMax = 10_000;
+/** A client that sends no frame is pinged after `pingAfterMs`, and disconnected after `silenceMs`. */
 const pingAfterMs: Millis = 30_000;
 const silenceMs: Millis = 50_000;
-/** The most output that may wait for the client's host. */
+/** When more output than this is buffered in the socket, the connection stops reading and sending until it drains. */
 const unreadBytesMax = 1_048_576;
 
-/** The connection of one client. All output of one turn of the event loop is written together. */
+/**
+ * Connects one client's socket to its `Http2Connection`. It batches output, so that responses that become ready
+ * together are sent in a single write.
+ */
 class GrpcConnection {
   readonly #socket: Socket;
   readonly #options: GrpcServerOptions;
   readonly #http2: Http2Connection;
   readonly #turns: Turns;
   readonly #callOptions: CallOptions;
-  /** When the last whole frame has arrived. */
+  /** When the last complete frame was processed. */
   #heardAt: Millis;
+  /** The connection's frame count at `#heardAt`. */
   #frames = 0;
-  /** Whether received frames wait for their turn. */
+  /** Whether received frames are waiting for the client's turn. The socket is paused meanwhile, as backpressure. */
   #isBusy = false;
-  #unpacked: Promise<unknown> = Promise.resolve();
-  /** Responses that are made when it is this client's turn. */
-  readonly #late = new Queue<() => void>();
-  #isScheduled = false;
+  /** Resolves when the most recently queued decompression has finished. */
+  #lastDecompression: Promise<unknown> = Promise.resolve();
+  /** Functions that each build and send a response, and are waiting for the client's turn. */
+  readonly #lateResponses = new Queue<() => void>();
+  #isFlushScheduled = false;
 
   constructor(
     socket: Socket,
@@ -402,6 +449,7 @@ class GrpcConnection {
       if (this.#isBusy) return;
       this.#isBusy = true;
       this.#turns.run(socket.remoteAddress ?? '', this.#proceed);
+      // `#proceed` has cleared the flag if it could process everything right away.
       if (this.#isBusy) socket.pause();
     });
     socket.on('drain', () => {
@@ -410,19 +458,19 @@ class GrpcConnection {
     });
     socket.on('error', () => {});
     socket.on('close', () => this.#http2.close());
-    this.#schedule();
+    this.#scheduleFlush();
   }
 
   calls(): readonly GrpcCall[] {
     return this.#http2.handlers().filter((call): call is GrpcCall => call instanceof GrpcCall && !call.isOver);
   }
 
-  /** Accepts no new calls, and ends the connection after the last one. */
+  /** Refuses new calls, and closes the connection once the open calls have ended. */
   shutDown(): void {
     this.#http2.shutDown();
   }
 
-  /** Sends a ping to a silent client, and ends the connection if it does not respond. */
+  /** Pings a silent client, and disconnects it if it stays silent. Also resets streams that the client doesn't read. */
   check(): void {
     const silentMs = this.#options.clock.now() - this.#heardAt;
     if (silentMs >= silenceMs) this.#socket.destroy();
@@ -430,17 +478,18 @@ class GrpcConnection {
     this.#http2.endStuck();
   }
 
+  /** Processes received frames for one time slice. Returns true if no frames are left. */
   readonly #proceed = (): boolean => {
-    const isAll = this.#http2.proceed();
+    const isDone = this.#http2.proceed();
     const { frames, isOver } = this.#http2;
     if (frames > this.#frames) this.#heardAt = this.#options.clock.now();
     this.#frames = frames;
-    if (isOver) this.#schedule();
-    if (isAll) {
+    if (isOver) this.#scheduleFlush();
+    if (isDone) {
       this.#isBusy = false;
       if (this.#socket.isPaused() && !this.#socket.writableNeedDrain) this.#socket.resume();
     }
-    return isAll;
+    return isDone;
   };
 
   #accept(stream: Http2Stream, http1: HttpServer | undefined): StreamHandlers {
@@ -457,39 +506,40 @@ class GrpcConnection {
   };
 
   readonly #later = (make: () => void): void => {
-    const isFirst = this.#late.first === undefined;
-    this.#late.push(make);
-    if (isFirst) this.#turns.run(this.#socket.remoteAddress ?? '', this.#makeSome);
+    const isFirst = this.#lateResponses.first === undefined;
+    this.#lateResponses.push(make);
+    if (isFirst) this.#turns.run(this.#socket.remoteAddress ?? '', this.#makeLateResponses);
   };
 
-  readonly #makeSome = (): boolean => {
+  /** Builds queued responses for one time slice. Returns true if none are left. */
+  readonly #makeLateResponses = (): boolean => {
     const { clock } = this.#options;
     const until = clock.now() + turnMs;
-    for (let { first } = this.#late; first !== undefined; { first } = this.#late) {
-      this.#late.shift();
+    for (let { first } = this.#lateResponses; first !== undefined; { first } = this.#lateResponses) {
+      this.#lateResponses.shift();
       first();
       if (clock.now() >= until) break;
     }
-    return this.#late.first === undefined;
+    return this.#lateResponses.first === undefined;
   };
 
   readonly #inTurn = (unpack: () => Promise<Buffer>): Promise<Buffer> => {
-    const unpacked = this.#unpacked.then(unpack);
-    this.#unpacked = unpacked.catch(() => {});
+    const unpacked = this.#lastDecompression.then(unpack);
+    this.#lastDecompression = unpacked.catch(() => {});
     return unpacked;
   };
 
   #onOutput(): void {
     if (this.#http2.output.length >= outputBytes) this.#flush();
-    else this.#schedule();
+    else this.#scheduleFlush();
   }
 
-  /** Writes after all promises that this callback has settled, so that their responses are sent together. */
-  #schedule(): void {
-    if (this.#isScheduled) return;
-    this.#isScheduled = true;
+  /** Defers the write to `process.nextTick`, so that the output produced until then is sent together. */
+  #scheduleFlush(): void {
+    if (this.#isFlushScheduled) return;
+    this.#isFlushScheduled = true;
     process.nextTick(() => {
-      this.#isScheduled = false;
+      this.#isFlushScheduled = false;
       this.#flush();
     });
   }
@@ -499,10 +549,12 @@ class GrpcConnection {
     const { output, isOver } = this.#http2;
     if (socket.destroyed || socket.writableEnded) return;
     if (output.length > 0) socket.write(output.take());
-    if (socket.writableLength === 0) output.reuse(); // the system has its own copy
+    // If the socket has buffered nothing, the kernel has copied all the bytes, and the output buffer can be
+    // overwritten.
+    if (socket.writableLength === 0) output.reuse();
     if (isOver) socket.end();
     else if (socket.writableLength > unreadBytesMax) {
-      // A client that does not read the responses cannot send further requests.
+      // Apply backpressure: stop taking requests from a client that doesn't read its responses.
       socket.pause();
       this.#http2.setBlocked(true);
     }

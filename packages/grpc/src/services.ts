@@ -1,3 +1,8 @@
+// Two standard gRPC services that an application can add to the methods of its `GrpcServer`:
+// - `Health` (grpc.health.v1) tells load balancers and probes whether the server is ready.
+// - `reflection` (grpc.reflection.v1 and v1alpha) gives tools such as `grpcurl` the schemas of the server's services.
+//
+// Their messages are declared by hand with @grp/core/wire. The numbers are the field numbers in gRPC's .proto files.
 import { invariant } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { blob, blobs, decodeShape, encodeShape, list, message, nested, optional, text, uint } from '@grp/core/wire';
@@ -11,18 +16,23 @@ const response = message({ status: uint(1) });
 const statuses = message({ services: list(1, message({ name: text(1), response: nested(2, response) })) });
 const states = { serving: 1, notServing: 2, unknown: 3 } as const;
 
-/** The standard health service, `grpc.health.v1`, for a server whose services all have the same state. */
+/**
+ * The standard health service, `grpc.health.v1`. It reports the same state for all services of the server, which is
+ * NOT_SERVING until you call `set(true)`.
+ */
 export class Health {
   readonly #services: readonly string[];
+  /** One function for each open `Watch` call, which sends it the current state. */
   readonly #watching = new Set<() => void>();
   #isServing = false;
 
-  /** @param services their full names */
+  /** @param services the full names of the server's services, such as `example.Echo` */
   constructor(services: readonly string[]) {
     checkValue('new Health', 'services', services instanceof Set ? [...services] : services, is.listOf(is.string));
-    this.#services = ['', ...services]; // the empty name stands for the server
+    this.#services = ['', ...services]; // The empty name stands for the server as a whole.
   }
 
+  /** The methods of this service. Add them to the `methods` option of `GrpcServer`. */
   get methods(): GrpcMethods {
     return new Map([
       ['/grpc.health.v1.Health/Check', (call) => serveUnary(call, async (bytes) => [this.#check(bytes)])],
@@ -36,6 +46,7 @@ export class Health {
     return healthSchema();
   }
 
+  /** Sets whether the server is serving. If the state changes, clients that are watching it are notified. */
   set(isServing: boolean): void {
     checkValue('health.set', 'isServing', isServing ?? false, is.flag);
     if (isServing === this.#isServing) return;
@@ -95,9 +106,10 @@ const descriptor = message({
 });
 
 /**
- * The standard reflection service: with it, clients such as `grpcurl` can list the services of these files.
+ * Returns the methods of the standard reflection service, with which clients such as `grpcurl` can list the services in
+ * the given .proto files and fetch their schemas.
  *
- * @param descriptors each file as a `FileDescriptorProto`
+ * @param descriptors the .proto files, each encoded as a `FileDescriptorProto`
  */
 export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
   checkValue('reflection', 'descriptors', descriptors, is.listOf(is.bytes));
@@ -126,7 +138,7 @@ export function reflection(descriptors: readonly Uint8Array[]): GrpcMethods {
   ]);
 }
 
-/** A file, with the full names of its declarations. */
+/** Decodes a file descriptor. `symbols` holds the full names of its services, methods and top-level messages. */
 function decodeFile(bytes: Uint8Array) {
   const file = decodeShape(descriptor, bytes);
   invariant(file !== undefined, 'the descriptor of a file is valid');

@@ -1,6 +1,6 @@
 import { literalHeader } from './http2/headers.ts';
 
-/** The codes of gRPC. */
+/** The gRPC status codes. */
 export const status = {
   OK: 0,
   CANCELLED: 1,
@@ -25,11 +25,11 @@ export const status = {
 export interface GrpcStatus {
   readonly code: number;
   readonly details: string;
-  /** Further trailers: names in lower case, values in ASCII. */
+  /** Additional trailers to send. Names must be in lower case, and values in ASCII. */
   readonly trailers?: Readonly<Record<string, string>>;
 }
 
-/** Ends a call with this status. */
+/** Throw this from a method to end the call with a specific status. */
 export class StatusError extends Error {
   readonly status: GrpcStatus;
 
@@ -41,11 +41,11 @@ export class StatusError extends Error {
 
 const succeeded = literalHeader('grpc-status', '0');
 
-/** Clients refuse responses with very long headers. */
+/** Clients reject very long headers, so the details are truncated, both before and after percent-encoding. */
 const detailsMax = 4_000;
 const escapedBytesMax = 6_000;
 
-/** The trailers that end a response. */
+/** Encodes a status as the trailers that end a response. */
 export function trailersOf({ code, details, trailers }: GrpcStatus): Buffer {
   if (code === status.OK && trailers === undefined) return succeeded;
   const message = code !== status.OK && { 'grpc-message': escaped(details.slice(0, detailsMax)) };
@@ -53,7 +53,7 @@ export function trailersOf({ code, details, trailers }: GrpcStatus): Buffer {
   return Buffer.concat(Object.entries(all).map(([name, value]) => literalHeader(name, value)));
 }
 
-/** Keeps printable ASCII, and replaces other characters with their UTF-8 bytes in hexadecimal digits. */
+/** Percent-encodes text for `grpc-message`. Printable ASCII other than `%` is left as it is. */
 function escaped(text: string): string {
   let result = '';
   for (const character of text) {
@@ -61,5 +61,5 @@ function escaped(text: string): string {
     const isPlain = character >= ' ' && character <= '~' && character !== '%';
     result += isPlain ? character : Buffer.from(character).toString('hex').toUpperCase().replaceAll(/../g, '%$&');
   }
-  return result.replaceAll(/^ | $/g, '%20'); // HTTP/2 allows no space at either end of a value
+  return result.replaceAll(/^ | $/g, '%20'); // HTTP/2 forbids a space at either end of a header value.
 }

@@ -1,27 +1,36 @@
-// Writes a snapshot as a backup, and reads backups. It loads no protocol, because commands check backups with it.
+// Turns a Raft snapshot into a backup, and reads backups from streams.
+//
+// A backup is a sequence of checksummed "parts" (backup-file.ts defines the format). A part holds either "facts", which
+// are metadata as JSON, or a piece of content. In the backup of a Raft group, the first part holds `RaftBackupFacts`,
+// and the content is the snapshot.
+//
+// CLI commands use this file to verify backups, so it avoids importing Raft or any other protocol.
 import { crc32 } from 'node:zlib';
 import { checkValue, guarded, is, warn } from '@grp/core/edge';
 import { BackupDecoder, BackupEncoder, type BackupPart } from '../backup-file.ts';
 import type { SnapshotReader } from '../snapshots.ts';
 
-/** The facts at the start of a backup of a raft group. */
+/** The metadata in the first part of a Raft group's backup. */
 export interface RaftBackupFacts {
   readonly kind: 'raft';
   readonly group: string;
-  /** The last entry in the backup, and its term. */
+  /** The index and term of the last log entry that the backup includes. */
   readonly index: number;
   readonly term: number;
-  /** The size of the content. */
+  /** The size of the snapshot. */
   readonly bytes: number;
-  /** When it was taken, ISO 8601. */
+  /** When the backup was taken, in ISO 8601 format. */
   readonly at: string;
-  /** The server that wrote it. */
+  /** The server that wrote the backup. */
   readonly server: string;
-  /** The limits of the state that are no defaults. Those in the content, if it has any, count instead. */
+  /**
+   * The limits with which the group's state machine started, where they differ from the defaults. If the snapshot
+   * contains limits, those take precedence.
+   */
   readonly firstLimits?: object;
 }
 
-/** An encoder with the CRC-32 of zlib, for much content. */
+/** An encoder for large backups. It uses zlib's CRC-32, which is faster than the portable implementation. */
 export class NativeBackupEncoder extends BackupEncoder {
   protected static override readonly crc = crc32;
 }
@@ -30,11 +39,12 @@ class NativeBackupDecoder extends BackupDecoder {
   protected static override readonly crc = crc32;
 }
 
-/** Checks a whole backup, but returns only its facts. */
+/** A decoder that verifies the whole backup but returns only its facts, which saves copying the content. */
 export class BackupFactsDecoder extends NativeBackupDecoder {
   protected static override readonly skipsContent = true;
 }
 
+/** How much of the snapshot is read at a time. Each read becomes one part of the backup. */
 const readBytes = 262_144;
 
 const chunksCheck = is.such(
@@ -48,14 +58,16 @@ function createDecoder(call: string, chunks: unknown, file: string): BackupDecod
   return new NativeBackupDecoder(file);
 }
 
-/** Nobody waits for the promise of a callback, so its rejection becomes a warning. */
-function watchResult(what: string, result: unknown): void {
+/** Callbacks are not awaited. If one returns a promise that rejects, this reports the error as a process warning. */
+function warnIfRejected(what: string, result: unknown): void {
   guarded(warn, what, () => result)();
 }
 
 /**
- * Returns the bytes of a backup, read piece by piece from a snapshot. Closes the snapshot.
- * @param ending returns what follows the content. `size` is the number of bytes before it
+ * Streams a snapshot as a backup, and closes the snapshot afterwards. If the generator is never started, the caller
+ * must close the snapshot.
+ * @param ending returns the bytes that follow the content, given the `size` of the backup so far. The etcd API uses it
+ * to pad the backup to a size that `etcdctl` accepts.
  */
 export async function* raftBackup(
   origin: {
@@ -70,8 +82,8 @@ export async function* raftBackup(
   const { name: group, nodeName: server, at = new Date().toISOString() } = origin;
   const { index, term, sizeBytes: bytes } = snapshot.info;
   const firstLimits = origin.firstLimits?.own() ?? {};
-  const unusual = Object.keys(firstLimits).length > 0 && { firstLimits };
-  const facts: RaftBackupFacts = { kind: 'raft', group, index, term, bytes, at, server, ...unusual };
+  const limitsIfAny = Object.keys(firstLimits).length > 0 && { firstLimits };
+  const facts: RaftBackupFacts = { kind: 'raft', group, index, term, bytes, at, server, ...limitsIfAny };
   const encoder = new BackupEncoder();
   const parts = [encoder.begin(), encoder.facts(facts)];
   let size = 0;
@@ -91,7 +103,9 @@ export async function* raftBackup(
 }
 
 /**
- * The parts of a backup, each checked; the last one comes only if the backup is complete. `file` is its name in errors.
+ * Decodes a backup and yields its parts, each after verifying its checksum. The last part is held back until the backup
+ * is known to be complete, so a reader never gets all the content of a truncated file.
+ * @param file the name of the backup in error messages
  * @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: string): AsyncGenerator<BackupPart> {
@@ -108,9 +122,10 @@ export async function* backupParts(chunks: AsyncIterable<Uint8Array>, file: stri
 }
 
 /**
- * Passes on the same bytes and checks them. It throws an error at the end if the backup is incomplete.
- * @param onPart receives each part before its bytes are passed on
- * @throws GrpError as `backupParts`
+ * Yields the chunks of a backup unchanged, and verifies them along the way. If the backup is incomplete, it throws
+ * after the last chunk.
+ * @param onPart receives each part before the chunk that completes the part is yielded
+ * @throws GrpError the same errors as `backupParts`
  */
 export async function* checkedBackup(
   chunks: AsyncIterable<Uint8Array>,
@@ -120,19 +135,19 @@ export async function* checkedBackup(
   const decoder = createDecoder('checkedBackup', chunks, file);
   checkValue('checkedBackup', 'onPart', onPart, is.function);
   for await (const bytes of chunks) {
-    for (const part of decoder.push(bytes)) watchResult('onPart', onPart(part));
+    for (const part of decoder.push(bytes)) warnIfRejected('onPart', onPart(part));
     yield bytes;
   }
   decoder.finish();
 }
 
-/** The first part of a backup, with its facts. */
+/** Reads the first part of a backup, which holds its facts. Leaves `parts` open so that the caller can read on. */
 export async function firstPart(parts: AsyncGenerator<BackupPart>): Promise<BackupPart | undefined> {
   const { value, done } = await parts.next();
   return done === true ? undefined : value;
 }
 
-/** The content after the facts. `onProgress` gets the number of bytes that were passed on. */
+/** Yields the content of the remaining parts, skipping facts. `onProgress` receives the total bytes yielded so far. */
 export async function* readContent(
   parts: AsyncGenerator<BackupPart>,
   onProgress: (doneBytes: number) => unknown = () => {},
@@ -141,11 +156,12 @@ export async function* readContent(
   for await (const part of parts) {
     if (part.type !== 'bytes') continue;
     yield part.bytes;
-    watchResult('onProgress', onProgress((done += part.bytes.length)));
+    done += part.bytes.length;
+    warnIfRejected('onProgress', onProgress(done));
   }
 }
 
-/** The facts in the first part of a backup; undefined: it is no backup of a raft group. */
+/** Returns the facts in the first part of a backup, or undefined if it is not the backup of a Raft group. */
 export function raftFactsIn(part: BackupPart | undefined): RaftBackupFacts | undefined {
   const facts = (part?.type === 'facts' ? part.facts : undefined) as Partial<RaftBackupFacts> | undefined;
   const { kind, group, index, term, bytes, at, server } = facts ?? {};

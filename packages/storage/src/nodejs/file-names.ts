@@ -1,10 +1,11 @@
-// Changes of file names that also work on Windows, and on disks without hard links.
+// Renames, deletes and links files portably. These helpers work around two problems: Windows refuses to change a file
+// that another program has open, and some file systems have no hard links.
 import fs from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
 import { systemErrorCode } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 
-/** The pauses between the attempts, about 5 s in all. */
+/** The pauses between retries, about 5 s in total. */
 const pausesMs = [10, 20, 40, 80, 150, 200, 500, 500, 500, 1_000, 1_000, 1_000];
 
 /** Windows refuses to rename or delete a file while a virus scanner, the search index or a sync client has it open. */
@@ -12,7 +13,7 @@ function isHeld(cause: unknown): boolean {
   return process.platform === 'win32' && ['EPERM', 'EBUSY', 'EACCES'].includes(systemErrorCode(cause) ?? '');
 }
 
-/** Repeats a change of a file while another program on Windows has the file open. */
+/** Runs `change`. On Windows, retries for about 5 s if it fails because another program has the file open. */
 export async function whenReleased(change: () => Promise<void>, pauses: readonly number[] = pausesMs): Promise<void> {
   for (const ms of pauses) {
     try {
@@ -25,7 +26,7 @@ export async function whenReleased(change: () => Promise<void>, pauses: readonly
   return change();
 }
 
-/** As `whenReleased`, but it blocks the thread. */
+/** Like `whenReleased`, but blocks the thread while it waits. */
 export function whenReleasedSync(change: () => void): void {
   for (const ms of pausesMs) {
     try {
@@ -38,27 +39,33 @@ export function whenReleasedSync(change: () => void): void {
   return change();
 }
 
-/** As `rename` of Node.js. On Windows, it waits about 5 s for another program that has the file open. */
+/** Like `fs.promises.rename`. On Windows, it retries for about 5 s while another program has the file open. */
 export async function renameFile(from: string, to: string): Promise<void> {
   checkValue('renameFile', 'from', from, is.string);
   checkValue('renameFile', 'to', to, is.string);
   await whenReleased(() => fs.promises.rename(from, to));
 }
 
-/** How Linux, macOS and Windows refuse a hard link on exFAT, or in the shared directory of a virtual machine. */
-const withoutLinks = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EISDIR']);
+/**
+ * The errors with which Linux, macOS and Windows refuse a hard link on a file system that doesn't support them, such as
+ * exFAT or a virtual machine's shared directory.
+ */
+const noHardLinkCodes = new Set(['EPERM', 'ENOTSUP', 'ENOSYS', 'EISDIR']);
 
 /**
- * Creates `to` with the content of `from`, for its owner alone. If several processes try at once, one succeeds. Readers
- * see the whole content at once; on a disk without hard links, they may first see an empty file.
- * @returns false: `to` exists
+ * Creates `to` with the content of `from`, unless `to` exists. If several processes try concurrently, only one
+ * succeeds.
+ *
+ * `to` is normally a hard link, so its whole content appears atomically. On a file system without hard links, it is a
+ * copy that only its owner can access, and readers may briefly see an empty file.
+ * @returns false if `to` already exists
  */
 export async function copyIfAbsent(from: string, to: string): Promise<boolean> {
   checkValue('copyIfAbsent', 'from', from, is.string);
   checkValue('copyIfAbsent', 'to', to, is.string);
   try {
     await fs.promises.link(from, to).catch(async (cause: unknown) => {
-      if (!withoutLinks.has(systemErrorCode(cause) ?? '')) throw cause;
+      if (!noHardLinkCodes.has(systemErrorCode(cause) ?? '')) throw cause;
       await fs.promises.writeFile(to, await fs.promises.readFile(from), { flag: 'wx', mode: 0o600, flush: true });
     });
     return true;

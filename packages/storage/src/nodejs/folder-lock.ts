@@ -1,3 +1,18 @@
+// Locks a directory, so that only one process at a time writes to it. The lock must not outlive a crashed process, and
+// it must work between containers that share a volume but cannot see each other's processes.
+//
+// A lock called NAME consists of these files:
+// - `NAME.kernel` carries an operating system lock (kernel-lock.ts), which is released when the process exits.
+// - `NAME` is the "record": JSON that describes the process holding the lock.
+// - `NAME.twin` is a copy of the record, so that one corrupt file doesn't keep a server from restarting.
+// - `NAME.socket-TOKEN` shows whether a holder without the kernel lock is still running (liveness-socket.ts).
+//
+// A process first takes the kernel lock, and then creates the record. It needs both, because some processes rely on the
+// record alone: earlier releases of grp, and processes without kernel locks, as on Node.js 20. If a record already
+// exists, `mayBeRunning` decides whether its writer could still be alive. If not, the record is stale, and `claim`
+// replaces it.
+//
+// The end of this file defines the DISK_* errors, which node-disk.ts also uses.
 import { createHash, randomUUID } from 'node:crypto';
 import { readFile, readlink, rm, stat as statOf, writeFile } from 'node:fs/promises';
 import { hostname } from 'node:os';
@@ -9,24 +24,24 @@ import { lockByKernel } from './kernel-lock.ts';
 import { hasEnded, openLivenessSocket, removeLivenessSocket } from './liveness-socket.ts';
 import { makeFolder } from './open-files.ts';
 
-const ownName = '.lock';
+const defaultName = '.lock';
 
-/** Whether a file belongs to the lock. Lists of files do not contain it. */
+/** Whether a file is part of a lock with the default name. `nodeDisk` hides these files from its users. */
 export function isLockFile(file: string): boolean {
-  return file === ownName || file.startsWith(`${ownName}.`);
+  return file === defaultName || file.startsWith(`${defaultName}.`);
 }
 
 /**
- * Locks a directory for this process. Resolves with the function that releases it.
+ * Locks a directory for this process, creating the directory if necessary. Resolves with a function that releases the
+ * lock. Rejects if the directory is already locked, even by this process.
  *
- * The kernel has the lock, on the file `NAME.kernel`: see `lockByKernel`. The file `NAME` is a record of the process
- * that holds it. For earlier versions, this record is the lock. They respect the record of this version until it is
- * removed. This version respects their record while its process may be running. Without the kernel's lock, as on
- * Node.js 20, the record is the lock too. It then names a socket that shows whether its process has ended.
- * @param name the name of the record, for directories with another one
+ * A lock left behind by a crashed process is taken over automatically. The exception is a holder that used no operating
+ * system lock (Node.js 20, or an earlier release of grp) and may still be running, for example on another host. The
+ * error then names the file to delete.
+ * @param name the name of the lock file (default `.lock`)
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
-export async function lockFolder(folder: string, name: string = ownName): Promise<() => Promise<void>> {
+export async function lockFolder(folder: string, name: string = defaultName): Promise<() => Promise<void>> {
   checkValue('lockFolder', 'folder', folder, is.string);
   checkValue('lockFolder', 'name', name, is.string);
   await makeFolder(folder);
@@ -36,6 +51,7 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
     const hint = 'Stop that process first, or use another directory.';
     throw await lockedError({ folder, file: record }, await readHolder(record), hint);
   }
+  // Other processes need proof that this one is alive: the kernel lock if there is one, and otherwise a socket.
   const socket = lock.state === 'held' ? undefined : await openLivenessSocket(record);
   const releaseProof = lock.state === 'held' ? lock.release : async () => socket?.close();
   try {
@@ -49,9 +65,10 @@ export async function lockFolder(folder: string, name: string = ownName): Promis
   }
 }
 
-const ownHint =
+const openedTwiceHint =
   'That is this process, which opens the directory twice. Frameworks such as Next.js load a module more than once. Open it once and keep the promise in globalThis, or give openKv the option share: true.';
 
+/** Creates a DISK_LOCKED error. If the holder is this very process, `hint` is replaced by one that says so. */
 async function lockedError(
   place: { readonly folder: string; readonly file: string },
   holder: Partial<Holder>,
@@ -62,37 +79,40 @@ async function lockedError(
     (name) => holder[name] === self[name],
   );
   const context = { ...place, pid: holder.pid ?? 'unknown', host: holder.host ?? 'an unknown host' };
-  return diskError('DISK_LOCKED', { context, hint: isOwn ? ownHint : hint });
+  return diskError('DISK_LOCKED', { context, hint: isOwn ? openedTwiceHint : hint });
 }
 
 /**
- * The process that holds a directory, from its record. `boot`, `pidNamespace` and `started` are empty on systems other
- * than Linux.
+ * The content of a record: the process that holds a directory. `boot`, `pidNamespace` and `started` come from /proc,
+ * and are empty on systems other than Linux.
  */
 interface Holder {
   readonly pid: number;
   readonly host: string;
+  /** The kernel's boot id, which changes when the machine restarts. */
   readonly boot: string;
   readonly pidNamespace: string;
+  /** The start time of the process, which distinguishes it from a later process with the same pid. */
   readonly started: string;
-  /** Distinguishes two locks of one process. */
+  /** A random id for each attempt to lock. It starts with `kernelMark` if the holder also has the kernel lock. */
   readonly id: string;
-  /** The token of its `LivenessSocket`, if it has one. */
+  /** The token of the holder's `LivenessSocket`, if it has one. */
   readonly socket?: string;
-  /** Device and inode of the directory, which tell it from a copy that contains this record. */
+  /** The directory's device and inode. They reveal a record that was merely copied here along with its directory. */
   readonly inode?: string;
 }
 
 /**
- * The start of the `id` of a record whose writer also had the kernel's lock. Versions without the kernel's lock respect
- * records with an unknown `id`.
+ * The prefix of `Holder.id` when the writer also holds the kernel lock. Releases that predate the kernel lock don't
+ * recognize such an id, so they assume that the holder is running and leave its record alone.
  */
 const kernelMark = 'kernel:';
 
 /**
- * Writes into the file `record` that this process holds the directory. If several processes try at once, one succeeds.
- * @param hasKernelLock this process has the kernel's lock, so a record whose writer also had it is usually outdated
- * @returns a function that removes the record, or the process that holds the directory
+ * Writes the record and its twin for this process. If several processes try concurrently, only one succeeds.
+ * @param hasKernelLock whether this process holds the kernel lock
+ * @param socket the token of this process's `LivenessSocket`, if it has one
+ * @returns a function that removes the record, or else the process that holds the directory
  */
 async function claimRecord(
   record: string,
@@ -100,14 +120,16 @@ async function claimRecord(
   socket: string | undefined,
 ): Promise<{ readonly release: () => Promise<void> } | { readonly holder: Partial<Holder> }> {
   const self = { ...(await describeSelf()), inode: await readInode(record) };
-  const mine = signed(hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) });
+  const mine = encodeHolder(
+    hasKernelLock ? { ...self, id: `${kernelMark}${self.id}` } : { ...self, ...defined({ socket }) },
+  );
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
-  // Written after the record itself. Until then, an old copy says that no process holds the directory.
+  // Only the winner writes the twin. Until now, a leftover twin has still described the previous holder.
   await renameFile(await writeDraft(record, mine), twinOf(record));
   return {
     async release() {
-      // Only if it is still the record of this process. An operator may have removed it and started another process.
+      // Remove the record only if it is still ours. An operator may have deleted it and started another process.
       if ((await readText(record)) !== mine) return;
       await rm(twinOf(record), { force: true });
       await rm(record, { force: true });
@@ -115,44 +137,48 @@ async function claimRecord(
   };
 }
 
-/** Reads a record, or its copy if it is corrupt. Empty: both are unreadable. */
+/** Reads a record, or its twin if the record is missing or corrupt. Returns an empty object if neither is valid. */
 async function readHolder(record: string): Promise<Partial<Holder>> {
   return parseHolder((await readText(record)) ?? '') ?? parseHolder((await readText(twinOf(record))) ?? '') ?? {};
 }
 
-/** This process, while it tries to get a directory. */
+/** Describes this process while it tries to lock a directory. */
 interface Claimant {
-  /** The record that is the lock of the directory. */
+  /** The path of the directory's record. It stays the same when `claim` recurses to claim a takeover record. */
   readonly lock: string;
   /** The text of this process's record. */
   readonly mine: string;
   readonly hasKernelLock: boolean;
 }
 
-/** Returns the process that holds the directory; undefined: this one. */
+/**
+ * Creates the file `record` for this process, replacing a stale record if necessary. Returns undefined on success, and
+ * otherwise the process that is in the way. An empty object means that this process is unknown.
+ */
 async function claim(record: string, claimant: Claimant): Promise<Partial<Holder> | undefined> {
   const { lock, mine } = claimant;
   const draft = await writeDraft(record, mine);
   try {
     for (let attempt = 0; attempt < 10; attempt++) {
       if (await copyIfAbsent(draft, record)) return undefined;
-      const judged = await readText(record);
-      if (judged === undefined) continue; // it was just removed
+      const seenText = await readText(record);
+      if (seenText === undefined) continue; // The holder has just removed it.
       const holder = await readHolder(record);
-      if (await mayLive(holder, claimant)) return holder;
-      // Several processes may replace the record of an ended process at the same time. Each first creates a second
-      // record, named after the first one, as a lock for the change. Then it checks that the first record is unchanged.
-      // If a process ends meanwhile, its second record is replaced in the same way.
-      const right = `${record}.after-${plainId(holder)}`;
-      const rival = await claim(right, claimant);
+      if (await mayBeRunning(holder, claimant)) return holder;
+      // The record is stale, and several processes may have noticed. If each simply replaced it, a slow one would
+      // overwrite the winner's new record. So each must first claim a "takeover record", which is named after the stale
+      // record's id, and then check that the stale record is still there. If a process crashes during the takeover, the
+      // recursive call replaces its takeover record in the same way.
+      const takeoverRecord = `${record}.after-${plainId(holder)}`;
+      const rival = await claim(takeoverRecord, claimant);
       if (rival !== undefined) return rival;
       try {
-        if ((await readText(record)) !== judged) continue;
+        if ((await readText(record)) !== seenText) continue;
         await renameFile(draft, record);
         await removeLivenessSocket(lock, holder.socket);
         return undefined;
       } finally {
-        await rm(right, { force: true });
+        await rm(takeoverRecord, { force: true });
       }
     }
     return {};
@@ -170,7 +196,7 @@ function twinOf(record: string): string {
   return `${record}.twin`;
 }
 
-/** Synced, so that a power failure leaves no empty record. */
+/** Writes a record to a temporary file and returns its path. Syncs it, so a power failure leaves no empty record. */
 async function writeDraft(record: string, text: string): Promise<string> {
   const draft = `${record}.${randomUUID()}`;
   try {
@@ -182,11 +208,11 @@ async function writeDraft(record: string, text: string): Promise<string> {
   return draft;
 }
 
-function signed(holder: Holder): string {
+function encodeHolder(holder: Holder): string {
   return JSON.stringify({ ...holder, sum: sumOf(holder) });
 }
 
-/** Undefined: the record is invalid. Records of earlier versions have no checksum. */
+/** Returns undefined if the record is corrupt. Accepts records without a checksum, which earlier releases write. */
 function parseHolder(text: string): Partial<Holder> | undefined {
   try {
     const value = JSON.parse(text) as (Partial<Holder> & { readonly sum?: unknown }) | null;
@@ -202,44 +228,47 @@ function sumOf(holder: Partial<Holder>): string {
   return createHash('sha256').update(JSON.stringify(holder)).digest('hex').slice(0, 16);
 }
 
-/** The `id` of a record without its mark. Undefined: it has none that can be a part of a file name. */
+/** Returns a record's `id` without `kernelMark`, or undefined if the id is missing or not safe in a file name. */
 function plainId({ id }: Partial<Holder>): string | undefined {
   const plain = typeof id === 'string' && id.startsWith(kernelMark) ? id.slice(kernelMark.length) : id;
   return typeof plain === 'string' && /^[\w-]{1,64}$/.test(plain) ? plain : undefined;
 }
 
-/** Whether the process of a record may be running. In case of doubt, it is. */
-async function mayLive(holder: Partial<Holder>, { lock, hasKernelLock }: Claimant): Promise<boolean> {
+/** Whether the writer of a record may still be running. Returns true when in doubt. */
+async function mayBeRunning(holder: Partial<Holder>, { lock, hasKernelLock }: Claimant): Promise<boolean> {
   if (plainId(holder) === undefined) return true;
+  // The writer had the kernel lock and now we have it, which almost always means that the writer has exited.
   if (hasKernelLock && holder.id?.startsWith(kernelMark) === true) return hasLostKernelLock(holder, lock);
   if (await hasEnded(lock, holder.socket)) return false;
   const self = await describeSelf();
   if (typeof holder.pid !== 'number' || !Number.isInteger(holder.pid) || holder.pid <= 0) return true;
   if (holder.host !== self.host) return true;
-  if (holder.boot !== self.boot) return false; // the machine was restarted
-  // The record is from a container with the same host name and volume. It is not visible from here whether its process
-  // is running.
+  if (holder.boot !== self.boot) return false; // The machine has rebooted since.
+  // The writer is in another container with the same host name, so its pid means nothing here.
   if (holder.pidNamespace !== self.pidNamespace) return true;
   if (!processExists(holder.pid)) return false;
-  // Process ids are reused, so the start time is compared, too. An ended process keeps its id until its parent has read
-  // the exit code.
+  // The pid exists, but it may have been reused, so compare the start time too. It may also belong to a zombie: a
+  // process that has exited, but whose parent has not yet read the exit code.
   const stat = await readStat(holder.pid);
   return !stat.ended && holder.started === stat.started;
 }
 
 /**
- * Whether the writer of a record visibly runs, although the kernel has given its lock away. A process loses that lock
- * when it closes any descriptor of the file (fcntl(2)), as it does when it copies its own directory.
+ * Whether the writer of a record is provably still running, even though it no longer holds the kernel lock. A process
+ * loses that lock when it closes any descriptor of the lock file (see fcntl(2)), which happens if it copies its own
+ * directory.
  */
 async function hasLostKernelLock({ pid, boot, pidNamespace, started, inode }: Partial<Holder>, lock: string) {
   const self = await describeSelf();
-  // Within one process, `lockByKernel` knows the holders. So a record of this one is that of a thread that has ended.
+  // `lockByKernel` also excludes other threads of this process, so a record with our pid is from a thread that has
+  // ended. A record with a different inode was copied from another directory, and its writer doesn't hold this one.
   if (!Number.isInteger(pid) || pid === self.pid || inode !== (await readInode(lock))) return false;
   if (self.started === '' || boot !== self.boot || pidNamespace !== self.pidNamespace) return false;
   const stat = await readStat(pid as number);
   return !stat.ended && stat.started === started;
 }
 
+/** Returns the device and inode of the directory that contains `record`. */
 async function readInode(record: string): Promise<string> {
   const { dev, ino } = await statOf(dirname(record), { bigint: true });
   return `${dev}:${ino}`;
@@ -263,17 +292,16 @@ async function describeSelf(): Promise<Holder> {
   return { pid: process.pid, host: hostname(), boot: boot.trim(), pidNamespace, started, id: randomUUID() };
 }
 
-/** From /proc/PID/stat, see proc(5); `started` is empty where there is no such file. */
+/** Reads a process's start time and state from /proc/PID/stat, see proc(5). `started` is empty if that fails. */
 async function readStat(pid: number): Promise<{ readonly started: string; readonly ended: boolean }> {
   const stat = await readFile(`/proc/${pid}/stat`, 'utf8').catch(() => '');
-  // The second field, the program's name, can contain spaces and brackets, so fields are counted from the last bracket.
+  // Field 2, the program's name, can contain spaces and parentheses. So split after the last `)`, starting at field 3.
   const fields = stat.slice(stat.lastIndexOf(')') + 2).split(' ');
-  // Field 22 is the start time in clock ticks since boot. Field 3 is the state; Z and X mean that the process has
-  // ended.
+  // Field 22 is the start time in clock ticks since boot. Field 3 is the state, where Z means zombie and X means dead.
   return { started: fields[19] ?? '', ended: ['Z', 'X', 'x'].includes(fields[0] ?? '') };
 }
 
-/** The errors of a real disk. The simulated one has the same codes. */
+/** The errors of a real disk. The simulator's disk uses the same codes. */
 const diskError = defineErrors({
   DISK_NOT_FOUND: { kind: 'not-found', message: 'There is no file $file.' },
   DISK_FULL: { kind: 'failure', message: 'The disk is full ($operation of $file).', hint: 'Free some space.' },
@@ -294,18 +322,19 @@ const diskError = defineErrors({
   },
 });
 
-/** Whether an error of the system says that the disk or the quota is full. */
+/** Whether a system error means that the disk is full or the quota is exhausted. */
 export function isDiskFull(cause: unknown): boolean {
   return ['ENOSPC', 'EDQUOT'].includes(systemErrorCode(cause) ?? '');
 }
 
-/** Converts an error of the system. */
+/** Converts a system error from `operation` on `file` into the matching DISK_* error. */
 export function translated(cause: unknown, operation: string, file: string): GrpError {
   const problem = systemErrorCode(cause) ?? String(cause);
   const context = { operation, file, problem };
   if (problem === 'ENOENT') return diskError('DISK_NOT_FOUND', { context, cause });
   if (problem === 'ERR_ACCESS_DENIED') return diskError('DISK_NOT_PERMITTED', { context, cause });
-  // A failed sync has lost data, even if the error says that the disk is full. So waiting does not help.
+  // DISK_FULL tells the caller that it can retry once there is space. A failed sync has already lost data, so it is
+  // reported as DISK_IO even if the cause is a full disk.
   const isFull = isDiskFull(cause) && !operation.startsWith('sync');
   if (isFull) return diskError('DISK_FULL', { context, cause });
   return diskError('DISK_IO', { context, cause });

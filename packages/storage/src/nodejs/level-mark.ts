@@ -6,22 +6,28 @@ import { decodeLevelMark, encodeLevelMark, levelMarkName } from '../container.ts
 import { whenReleasedSync } from './file-names.ts';
 
 /**
- * A file in a log that names the format level of its entries. A release that cannot read this level refuses to open the
- * log, with STORAGE_NEWER. The calls block until the change is on disk, and throw the errors of the system.
+ * A marker file that records the format level of a log, which says which features the log's entries use. A release that
+ * cannot read that level refuses to open the log, with STORAGE_NEWER.
+ *
+ * All methods are synchronous, and `write` and `remove` block until the change is durable. File system errors are
+ * thrown unchanged.
  */
 export interface LevelMark {
-  /** 1: there is no mark. @throws GrpError STORAGE_NEWER */
+  /**
+   * Returns the level, or 1 if there is no marker file.
+   * @throws GrpError STORAGE_NEWER
+   */
   read(): number;
   write(level: number): void;
   remove(): void;
 }
 
-/** The mark of the log that `openLog` has created on `nodeDisk(directory)`. */
+/** Returns the `LevelMark` of the log that `openLog` has created on `nodeDisk(folder)`. */
 export function levelMark(folder: string): LevelMark {
   checkValue('levelMark', 'folder', folder, is.string);
   const file = join(folder, 'log', levelMarkName);
   const syncFolder = (): void => {
-    if (process.platform === 'win32') return; // it cannot open directories
+    if (process.platform === 'win32') return; // Windows cannot sync directories.
     const handle = openSync(dirname(file), 'r');
     try {
       fsyncSync(handle);

@@ -1,6 +1,8 @@
-// Shows the liveness of a process that cannot lock files: a socket in the directory, on which it listens. When the process
-// ends, however it ends, the kernel refuses connections to it. This also works between containers, which cannot see each
-// other's processes. Only Linux needs it.
+// Lets other processes find out whether the holder of a directory lock is still running, when it has no kernel lock.
+//
+// The holder listens on a Unix socket next to the lock's record (see folder-lock.ts). Once the holder has exited, even
+// by a crash, the kernel refuses connections to that socket. Unlike a pid check, this works between containers, which
+// cannot see each other's processes. It is used only on Linux.
 import { randomBytes } from 'node:crypto';
 import { once } from 'node:events';
 import { open, rename, rm, statfs } from 'node:fs/promises';
@@ -10,21 +12,22 @@ import { systemErrorCode } from '@grp/core';
 
 /** A socket on which this process listens. */
 export interface LivenessSocket {
-  /** Its file is `RECORD.socket-TOKEN`. */
+  /** The random part of the socket's file name, `RECORD.socket-TOKEN`. */
   readonly token: string;
   /** Closes the socket and removes its file. */
   close(): Promise<void>;
 }
 
-/** Listens on a new socket beside the record of a lock. Undefined: the system or the directory cannot have one. */
+/** Listens on a new socket next to `record`. Returns undefined if this is not Linux or the socket cannot be created. */
 export async function openLivenessSocket(record: string): Promise<LivenessSocket | undefined> {
   if (process.platform !== 'linux') return undefined;
   const token = randomBytes(8).toString('hex');
   const file = fileOf(record, token);
   const server = createServer((socket) => socket.destroy()).unref();
-  server.on('error', () => {}); // the socket does its job even if it cannot accept a connection
+  server.on('error', () => {}); // A failed accept is harmless: the socket only has to keep listening.
   try {
-    // Node.js removes the file that it has bound when the program ends. With another name, the file stays as the proof.
+    // On exit, Node.js deletes the path that it has bound, but `hasEnded` needs the file as proof. So bind a temporary
+    // name, and then rename the socket.
     await withShortPath(`${file}.new`, async (path) => {
       await once(server.listen({ path, exclusive: true, writableAll: true }), 'listening');
       await rename(path, file);
@@ -43,8 +46,8 @@ export async function openLivenessSocket(record: string): Promise<LivenessSocket
 }
 
 /**
- * File systems that only one kernel can use at a time, by their numbers in statfs(2). On others, such as NFS, a socket
- * also refuses connections if its process runs on another host.
+ * File systems that only one kernel can use at a time, by their magic numbers in statfs(2). On others, such as NFS, a
+ * refused connection proves nothing, because the holder may be running on another host.
  */
 const localFileSystems: ReadonlySet<number> = new Set(
   Object.values({
@@ -59,7 +62,7 @@ const localFileSystems: ReadonlySet<number> = new Set(
   }),
 );
 
-/** True if the socket proves that its process has ended. In case of doubt, false. */
+/** Returns true if the socket proves that its process has exited, and false when in doubt. */
 export async function hasEnded(record: string, token: unknown): Promise<boolean> {
   if (process.platform !== 'linux' || !isToken(token)) return false;
   try {
@@ -70,12 +73,12 @@ export async function hasEnded(record: string, token: unknown): Promise<boolean>
     });
     return false;
   } catch (cause) {
-    // A process that is paused accepts nothing, but the kernel then queues the connection or returns EAGAIN.
+    // A paused process is not mistaken for a dead one: the kernel queues the connection or returns EAGAIN.
     return systemErrorCode(cause) === 'ECONNREFUSED';
   }
 }
 
-/** Removes the file of a socket, if `token` names one. */
+/** Removes a socket's file. Does nothing if `token`, which may come from a record on disk, is not a valid token. */
 export async function removeLivenessSocket(record: string, token: unknown): Promise<void> {
   if (isToken(token)) await rm(fileOf(record, token), { force: true });
 }
@@ -88,7 +91,10 @@ function fileOf(record: string, token: string): string {
   return `${record}.socket-${token}`;
 }
 
-/** The path of a socket may have only 107 bytes, so `use` gets one that leads through the open directory. */
+/**
+ * Calls `use` with a short alias for `file`, because a socket's path is limited to 107 bytes. The alias goes through a
+ * descriptor of the file's directory, and is valid only during the call.
+ */
 async function withShortPath(file: string, use: (path: string) => Promise<void>): Promise<void> {
   const folder = await open(dirname(file), 'r');
   try {

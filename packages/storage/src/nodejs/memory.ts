@@ -1,4 +1,10 @@
-// The memory that Node.js and the system allow this process.
+// Finds out how much memory this process may use. Servers derive their memory budgets and warnings from the result.
+//
+// There are two limits: the size of V8's heap, and the memory of the container or host. On Linux, containers and
+// systemd limit memory through control groups (cgroups). Node.js reports a cgroup's limit and usage, but its figures
+// are misleading in several cases, so this file also reads /sys/fs/cgroup itself. It supports cgroup v1 and v2.
+//
+// The `read` parameters return a file's text, or '' if the file cannot be read. Tests pass fake files through them.
 import { readFileSync } from 'node:fs';
 import { freemem, totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';
@@ -6,7 +12,11 @@ import { resourceLimits } from 'node:worker_threads';
 
 const mebibyte = 1_048_576;
 
-/** The limit that V8 reports includes the room for young objects. */
+/**
+ * Returns the size limit of V8's old generation, where long-lived objects are kept. The limit that V8 reports also
+ * includes the young generation. So use the configured size if there is one, and otherwise subtract an estimate for the
+ * young generation: 192 MiB, but at most a quarter of the heap.
+ */
 function heapBytesMax(): number {
   const flags = [process.env['NODE_OPTIONS'] ?? '', ...process.execArgv].join(' ');
   const flag = [...flags.matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1];
@@ -24,22 +34,23 @@ function readSystemFile(file: string): string {
   }
 }
 
-/** The directories of the process's memory cgroup and of its parents, as far as the process can see them. */
+/** Returns the directories of this process's memory cgroup and of its visible ancestors, innermost first. */
 function readCgroups(read: (file: string) => string): { readonly version: 1 | 2; readonly folders: readonly string[] } {
   const own = read('/proc/self/cgroup');
   const v1 = /^\d+:(?:[^:]*,)?memory(?:,[^:]*)?:(.*)$/m.exec(own)?.[1];
   const names = (v1 ?? /^0::(.*)$/m.exec(own)?.[1] ?? '').split('/').filter((name) => name !== '');
 
-  // A container sees its own group at the root.
+  // Always include the root, because that is where a container sees its own cgroup.
   const folders = [v1 === undefined ? '/sys/fs/cgroup' : '/sys/fs/cgroup/memory'];
   for (const name of names) folders.unshift(`${folders[0]}/${name}`);
-  // A path with `..` leads to a group that is not below that root.
+  // A path with `..` means that the cgroup lies outside the visible tree, so none of these directories apply.
   return { version: v1 === undefined ? 2 : 1, folders: names.includes('..') ? [] : folders };
 }
 
 /**
- * With cgroup v1, Node.js reports the soft limit if it is the smaller one. That is a reservation, which a process may exceed.
- * @param read gives the text of a file, or an empty one
+ * Corrects the result of `process.constrainedMemory`. With cgroup v1, Node.js reports the soft limit if it is below the
+ * hard limit, but the soft limit is only a reservation that the process may exceed. If `reportedBytes` is a soft limit,
+ * this returns the hard limit of the same cgroup.
  */
 export function hardLimitOf(reportedBytes: number, read: (file: string) => string): number {
   const folder = readCgroups(read).folders.find(
@@ -49,8 +60,8 @@ export function hardLimitOf(reportedBytes: number, read: (file: string) => strin
 }
 
 /**
- * The smallest limit of the process's cgroup and of its parents, or Infinity. Node.js reads only the own one, which has no
- * limit if `MemoryMax` is set on a slice of systemd.
+ * Returns the smallest limit among this process's cgroup and its ancestors, or Infinity. Node.js reads only the
+ * process's own cgroup, and so misses a limit such as `MemoryMax` on a systemd slice.
  */
 export function readCgroupLimit(read: (file: string) => string): number {
   const { version, folders } = readCgroups(read);
@@ -63,11 +74,11 @@ function readLimit(folder: string, version: 1 | 2, read: (file: string) => strin
       ? [read(`${folder}/memory.max`), read(`${folder}/memory.high`)]
       : [
           read(`${folder}/memory.limit_in_bytes`),
-          // This figure includes the parents that a container cannot see.
+          // This figure also reflects the limits of ancestors that a container cannot see.
           figureIn(read(`${folder}/memory.stat`), 'hierarchical_memory_limit'),
         ];
 
-  // `max` and a missing file give no positive number.
+  // Ignore `max` (NaN) and missing files (0). Both mean that there is no limit.
   return Math.min(...limits.map(Number).filter((bytes) => bytes > 0));
 }
 
@@ -81,8 +92,10 @@ const usageNames = {
 } as const;
 
 /**
- * The memory that a child process can get. `process.availableMemory` counts the file cache of a container as used, so it
- * reports almost nothing once the container has written enough. It also ignores the parents of a cgroup.
+ * Returns how many bytes a child process could still allocate.
+ *
+ * `process.availableMemory` is unsuitable for this. It treats a container's page cache as used, so it reports almost
+ * nothing once the container has written enough files. It also ignores the limits of ancestor cgroups.
  */
 export function readFreeMemory(read = readSystemFile, hostBytes = freemem()): number {
   const { version, folders } = readCgroups(read);
@@ -96,11 +109,11 @@ export function readFreeMemory(read = readSystemFile, hostBytes = freemem()): nu
 }
 
 interface MemoryLimits {
-  /** The heap for lasting objects. */
+  /** The heap size available to long-lived objects (V8's old generation). */
   readonly heapBytes: number;
-  /** Undefined: the process has no container with a limit. */
+  /** The container's (cgroup's) memory limit, or undefined if there is no limit below the host's memory. */
   readonly containerBytes: number | undefined;
-  /** The limit of the container, or else the memory of the host. */
+  /** The container's limit if there is one, and otherwise the host's memory. */
   readonly memoryBytes: number;
 }
 
@@ -108,10 +121,10 @@ function readLimits(): MemoryLimits {
   const reported = process.constrainedMemory();
   const own = reported > 0 ? hardLimitOf(reported, readSystemFile) : Infinity;
   const memoryBytes = Math.min(own, readCgroupLimit(readSystemFile), totalmem());
-  // The heap of Bun grows as long as there is memory. The limit that it reports is none.
+  // Bun's heap grows for as long as there is memory, regardless of the limit that Bun reports.
   const heapBytes = process.versions['bun'] === undefined ? heapBytesMax() : memoryBytes;
   return { heapBytes, containerBytes: memoryBytes < totalmem() ? memoryBytes : undefined, memoryBytes };
 }
 
-/** The limits of this process. */
+/** The memory limits of this process, read once when the module is loaded. */
 export const memoryLimits: MemoryLimits = readLimits();

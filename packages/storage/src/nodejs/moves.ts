@@ -1,8 +1,14 @@
-// Several renames that happen all or not at all, also on several file systems.
+// Performs several renames as one all-or-nothing step, even if the process crashes or they are on different file
+// systems. Restores and recoveries use this to swap the files of a data directory.
 //
-// Invariant: the journal decides. Before it exists, nothing has moved. While it exists, the next process that locks the
-// directory does the remaining renames before it reads anything. A rename is done if its target exists, so no target may
-// exist before its turn, and none may move again. If the system refuses a rename, the earlier ones are undone.
+// 1. `decideMoves` writes the list of renames to a journal file. This is the commit point, and nothing moves before it.
+// 2. `finishMoves` performs the renames and deletes the journal. After a crash, the next process that locks the
+//    directory calls it again before reading any data.
+//
+// The journal doesn't record progress. Instead, a rename is considered done if its target exists. Callers must
+// therefore ensure that a target doesn't exist when its turn comes, and that no later move takes it away again.
+//
+// If a rename fails permanently, for example for lack of permission, the earlier renames are rolled back.
 import { access, constants, lstat, readdir, readFile, rm } from 'node:fs/promises';
 import { dirname, join, relative } from 'node:path';
 import { systemErrorCode, unlessMissing } from '@grp/core';
@@ -10,23 +16,27 @@ import { renameFile } from './file-names.ts';
 import { syncFolder } from './open-files.ts';
 import { replaceFile } from './replace-file.ts';
 
-/** A rename within one file system. If `from` does not exist, it is left out. */
+/** A rename within one file system. It is skipped if `from` does not exist when the journal is written. */
 export type Move = readonly [from: string, to: string];
 
 const journalName = 'grp.moves';
-/** No repetition helps after these, so the journal would keep the directory from ever opening. */
-const refusals: readonly string[] = ['EACCES', 'EPERM', 'EXDEV', 'EBUSY'];
+/** Errors that a retry won't fix. They cause a rollback, or else the journal would block every later start. */
+const permanentErrors: readonly string[] = ['EACCES', 'EPERM', 'EXDEV', 'EBUSY'];
 
-/** The moves of these entries from one directory to another one. */
+/** Returns the moves that take the entries `names` from the directory `from` to the directory `to`. */
 export function movesOf(names: readonly string[], from: string, to: string): readonly Move[] {
   return names.map((name) => [join(from, name), join(to, name)]);
 }
 
-/** Writes the journal into `folder`. Call `finishMoves` next. After an error, nothing moves. */
+/**
+ * Commits to the moves by writing the journal into `folder`. Call `finishMoves` next. If the write fails, the journal
+ * is removed, so that nothing moves.
+ */
 export async function decideMoves(folder: string, moves: readonly Move[]): Promise<void> {
   for (const parent of new Set(moves.flat().map((path) => dirname(path)))) await access(parent, constants.W_OK);
 
-  // A later move may create a missing source, which a repetition would then take away.
+  // Leave out missing sources now, instead of skipping them later. Suppose the moves are `a` to `old/a` and `new/a` to
+  // `a`, and there is no `a` yet. A replay after a crash would find the new `a` and move it to `old/a`.
   const needed: string[][] = [];
   for (const move of moves) if (await exists(move[0])) needed.push(move.map((path) => relative(folder, path)));
 
@@ -39,8 +49,9 @@ export async function decideMoves(folder: string, moves: readonly Move[]): Promi
   }
 }
 
-/** Does the remaining renames of the journal in `folder`, if there is one. */
+/** Performs the remaining renames of the journal in `folder`, if there is one, and then deletes the journal. */
 export async function finishMoves(folder: string): Promise<void> {
+  // Remove the temporary files of a `decideMoves` that was interrupted.
   const drafts = (await readdir(folder)).filter((name) => name.startsWith(`${journalName}.`));
   for (const name of drafts) await rm(join(folder, name));
 
@@ -52,11 +63,11 @@ export async function finishMoves(folder: string): Promise<void> {
   for (const [at, [from, to]] of moves.entries()) {
     if (!(await exists(to))) {
       await renameFile(from, to).catch(async (cause: unknown) => {
-        if (refusals.includes(systemErrorCode(cause) ?? '')) await undoMoves(folder, moves.slice(0, at));
+        if (permanentErrors.includes(systemErrorCode(cause) ?? '')) await undoMoves(folder, moves.slice(0, at));
         throw cause;
       });
     }
-    // Moves between the same two directories share their syncs.
+    // Sync only once for consecutive moves between the same two directories.
     const [nextFrom = '', nextTo = ''] = moves[at + 1] ?? [];
     if (dirname(nextFrom) === dirname(from) && dirname(nextTo) === dirname(to)) continue;
     for (const path of [to, from]) await syncFolder(dirname(path));
@@ -66,7 +77,7 @@ export async function finishMoves(folder: string): Promise<void> {
   await syncFolder(folder);
 }
 
-/** In reverse order, so that the journal stays valid if this is interrupted. */
+/** Rolls back completed moves. Goes in reverse order, so that the journal can still be replayed after a crash. */
 async function undoMoves(folder: string, done: readonly Move[]): Promise<void> {
   for (const [from, to] of done.toReversed()) {
     await renameFile(to, from);
@@ -77,7 +88,7 @@ async function undoMoves(folder: string, done: readonly Move[]): Promise<void> {
   await syncFolder(folder);
 }
 
-/** Unlike `existsSync`, it takes no error of the disk for a missing file. */
+/** Whether a path exists. Unlike `existsSync`, it throws on a disk error instead of reporting the path as missing. */
 export async function exists(path: string): Promise<boolean> {
   return (await lstat(path).catch(unlessMissing)) !== undefined;
 }

@@ -1,3 +1,10 @@
+// Implements the `Disk` interface of @grp/core on a real directory. Logs and snapshots do their I/O through that
+// interface, so that the simulator can substitute its own disk.
+//
+// `createDisk` implements the operations, and `nodeDisk` adds argument checks on top. Files stay open between
+// operations (open-files.ts), and system errors are translated into DISK_* errors. By default, reads, writes and syncs
+// run on Node's thread pool, so that a hanging disk doesn't block the event loop and the process can still report the
+// problem.
 import fs from 'node:fs';
 import { dirname, join, posix, resolve } from 'node:path';
 import { promisify } from 'node:util';
@@ -13,8 +20,8 @@ import { isFolder, isReservedName } from './volumes.ts';
 /** The options of `nodeDisk`. */
 export interface NodeDiskOptions {
   /**
-   * `background` (default): syncs run on another thread. `inline`: this thread waits for the sync. This is about 20 µs
-   * faster, but a slow disk blocks the whole process.
+   * Where syncs run. With `background` (the default), they run on another thread. With `inline`, syncs and small writes
+   * run on the calling thread. That is about 20 µs faster, but a slow disk then blocks the event loop.
    */
   readonly sync?: 'background' | 'inline';
 }
@@ -25,44 +32,48 @@ export interface NodeDisk extends Disk {
   close(): void;
 }
 
-/**
- * With `sync: 'inline'`, smaller writes run on this thread, which is faster. Otherwise none does, because the disk may
- * hang.
- */
+/** With `sync: 'inline'`, writes of up to this size to an open file run synchronously, which is faster. */
 const inlineBytesMax = 262_144;
-/** Never written to, so it needs no memory. New arrays would make V8 collect the whole heap. */
+/**
+ * The buffer from which `preallocate` writes. It is never modified, so it takes no physical memory. It is shared
+ * because allocating large arrays repeatedly would trigger full garbage collections.
+ */
 const zeros = new Uint8Array(1_048_576);
-/** Zeros are synced in portions of this size, so that other syncs do not wait too long. */
+/** `preallocate` syncs each time it has written this much, so that other syncs don't wait behind a large backlog. */
 const zerosSyncBytes = 4_194_304;
 
-// Functions for descriptors are faster than those of `fs.promises`.
+// The functions that take a file descriptor are faster than their counterparts in `fs.promises`.
 const fstat = promisify(fs.fstat);
 const ftruncate = promisify(fs.ftruncate);
 const fdatasync = promisify(fs.fdatasync);
 const readSome = promisify(fs.read);
 const writeSome = promisify(fs.write);
 
-/** Creates a `Disk` in a directory. The directory is created at the first write. Only the owner can read its files. */
+/**
+ * Returns a `Disk` that stores its files in the directory `path`, which is created when it is first needed. Only their
+ * owner can read the files.
+ */
 export function nodeDisk(path: string, options?: NodeDiskOptions): NodeDisk {
-  const disk = createDisk(path, checked(path, options));
+  const disk = createDisk(path, checkArguments(path, options));
   const writeDurably = disk.writeDurably?.bind(disk);
   return {
     ...disk,
     read: (file, offset, length) =>
-      refusal('read', 'offset', offset, wholeCheck) ??
-      refusal('read', 'lengthBytes', length, sizeCheck) ??
+      rejectIfInvalid('read', 'offset', offset, wholeCheck) ??
+      rejectIfInvalid('read', 'lengthBytes', length, sizeCheck) ??
       disk.read(file, offset, length),
-    write: (file, offset, bytes) => refusalOfWrite(offset, bytes) ?? disk.write(file, offset, bytes),
+    write: (file, offset, bytes) => rejectInvalidWrite(offset, bytes) ?? disk.write(file, offset, bytes),
     ...(writeDurably && {
-      writeDurably: (file, offset, bytes) => refusalOfWrite(offset, bytes) ?? writeDurably(file, offset, bytes),
+      writeDurably: (file, offset, bytes) => rejectInvalidWrite(offset, bytes) ?? writeDurably(file, offset, bytes),
     }),
-    append: (file, bytes) => refusal('append', 'bytes', bytes, is.bytes) ?? disk.append(file, bytes),
-    preallocate: (file, size) => refusal('preallocate', 'size', size, fileSizeCheck) ?? disk.preallocate(file, size),
-    truncate: (file, size) => refusal('truncate', 'size', size, wholeCheck) ?? disk.truncate(file, size),
+    append: (file, bytes) => rejectIfInvalid('append', 'bytes', bytes, is.bytes) ?? disk.append(file, bytes),
+    preallocate: (file, size) =>
+      rejectIfInvalid('preallocate', 'size', size, fileSizeCheck) ?? disk.preallocate(file, size),
+    truncate: (file, size) => rejectIfInvalid('truncate', 'size', size, wholeCheck) ?? disk.truncate(file, size),
   };
 }
 
-/** A `Disk` for `inspectLog`, which needs no permission to write. */
+/** Returns a `Disk` that opens files read-only, so that `inspectLog` works without write permission. */
 export function readOnlyDisk(path: string): NodeDisk {
   return createDisk(path, {}, fs.constants.O_RDONLY);
 }
@@ -70,49 +81,52 @@ export function readOnlyDisk(path: string): NodeDisk {
 function createDisk(path: string, { sync = 'background' }: NodeDiskOptions, access = fs.constants.O_RDWR): NodeDisk {
   const folder = resolve(path);
   const files = new OpenFiles(folder, access);
+  // `writeDurably` uses a second set of descriptors. O_DSYNC makes each write sync itself, in a single system call.
   const durable = new OpenFiles(folder, access | fs.constants.O_DSYNC);
-  // On other systems, the flag is weaker than a sync. On macOS, the bytes may stay in the drive's memory.
-  const isOneRequest = sync === 'background' && process.platform === 'linux';
-  const does = async <Result>(operation: string, file: string, action: () => Promise<Result>): Promise<Result> => {
-    check(file);
+  // Outside Linux, O_DSYNC is weaker than a sync. On macOS, for example, the bytes may stay in the drive's cache.
+  const canWriteDurably = sync === 'background' && process.platform === 'linux';
+  // Validates the file name, runs the action, and translates system errors.
+  const perform = async <Result>(operation: string, file: string, action: () => Promise<Result>): Promise<Result> => {
+    checkFileName(file);
     try {
       return await action();
     } catch (cause) {
       throw cause instanceof GrpError || cause instanceof InvariantError ? cause : translated(cause, operation, file);
     }
   };
-  const using = <Result>(
+  // Like `perform`, but passes the open file to the action.
+  const withFile = <Result>(
     operation: string,
     file: string,
     action: (file: OpenFile) => Promise<Result>,
-    create = false,
-  ): Promise<Result> => does(operation, file, () => files.use(file, create, action));
+    { create = false } = {},
+  ): Promise<Result> => perform(operation, file, () => files.use(file, { create }, action));
   return {
     folder,
     close: () => [files, durable].forEach((opened) => opened.closeAll()),
-    read: (file, offset, length) => using('read', file, (opened) => read(opened, offset, length)),
+    read: (file, offset, length) => withFile('read', file, (opened) => read(opened, offset, length)),
     write(file, offset, bytes) {
       const opened = sync === 'inline' && bytes.length <= inlineBytesMax ? files.peek(file) : undefined;
-      if (opened === undefined) return using('write', file, (found) => write(found, offset, bytes), true);
-      return does('write', file, async () => writeInline(opened, offset, bytes));
+      if (opened === undefined) {
+        return withFile('write', file, (found) => write(found, offset, bytes), { create: true });
+      }
+      return perform('write', file, async () => writeInline(opened, offset, bytes));
     },
-    // The whole operation runs on another thread. If the disk does not respond, this thread continues and can report
-    // it.
-    ...(isOneRequest && {
+    ...(canWriteDurably && {
       writeDurably: (file: string, offset: number, bytes: Uint8Array) =>
-        does('write', file, () => durable.use(file, true, (opened) => write(opened, offset, bytes))),
+        perform('write', file, () => durable.use(file, { create: true }, (opened) => write(opened, offset, bytes))),
     }),
-    append: (file, bytes) => using('append', file, (opened) => append(opened, bytes), true),
-    preallocate: (file, size) => using('preallocate', file, (opened) => preallocate(opened, size), true),
-    truncate: (file, size) => using('truncate', file, ({ descriptor }) => ftruncate(descriptor, size)),
+    append: (file, bytes) => withFile('append', file, (opened) => append(opened, bytes), { create: true }),
+    preallocate: (file, size) => withFile('preallocate', file, (opened) => preallocate(opened, size), { create: true }),
+    truncate: (file, size) => withFile('truncate', file, ({ descriptor }) => ftruncate(descriptor, size)),
     sync: (file) =>
-      using('sync', file, async ({ descriptor }) =>
+      withFile('sync', file, async ({ descriptor }) =>
         sync === 'inline' ? fs.fdatasyncSync(descriptor) : fdatasync(descriptor),
       ),
-    syncDirectory: (prefix) => does('syncDirectory', prefix, () => syncFolders(join(folder, prefix))),
+    syncDirectory: (prefix) => perform('syncDirectory', prefix, () => syncFolders(join(folder, prefix))),
     rename: (from, to) =>
-      does('rename', from, async () => {
-        check(to);
+      perform('rename', from, async () => {
+        checkFileName(to);
         const target = join(folder, to);
         await makeFolder(dirname(target));
         // Windows refuses to replace a file that is open.
@@ -124,22 +138,22 @@ function createDisk(path: string, { sync = 'background' }: NodeDiskOptions, acce
         }
       }),
     remove: (file) =>
-      does('remove', file, async () => {
+      perform('remove', file, async () => {
         const unlink = (): Promise<void> => fs.promises.unlink(join(folder, file));
         await whenReleased(unlink).finally(() => [files, durable].forEach((one) => one.drop(file)));
       }),
-    size: (file) => does('size', file, () => size(folder, file, [files, durable])),
-    list: (prefix) => does('list', prefix, () => list(folder, prefix)),
+    size: (file) => perform('size', file, () => size(folder, file, [files, durable])),
+    list: (prefix) => perform('list', prefix, () => list(folder, prefix)),
     freeBytes: () =>
-      does('freeBytes', '', async () => {
+      perform('freeBytes', '', async () => {
         await makeFolder(folder);
         return (await diskSpace(folder)).freeBytes;
       }),
-    lock: () => does('lock', '', () => lockFolder(folder)),
+    lock: () => perform('lock', '', () => lockFolder(folder)),
   };
 }
 
-function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOptions {
+function checkArguments(path: string, options: NodeDiskOptions | undefined): NodeDiskOptions {
   checkValue('nodeDisk', 'path', path, is.string);
   return checkOptions('nodeDisk', options, { sync: is.oneOf('background', 'inline') });
 }
@@ -147,21 +161,28 @@ function checked(path: string, options: NodeDiskOptions | undefined): NodeDiskOp
 const sizeCheck = is.numeric(is.number({ min: -Infinity, max: Infinity }));
 const fileSizeCheck = is.numeric(wholeCheck);
 
-/** The rejection for a wrong argument, before a file is created. */
-function refusal(operation: string, name: string, value: unknown, wanted: Check): Promise<never> | undefined {
+/**
+ * Returns a rejected promise if an argument is invalid, and otherwise undefined. Callers put it before the operation
+ * with `??`, so that an invalid call doesn't create a file.
+ */
+function rejectIfInvalid(operation: string, name: string, value: unknown, wanted: Check): Promise<never> | undefined {
   return wanted.holds(value) ? undefined : new Promise(() => checkValue(`disk.${operation}`, name, value, wanted));
 }
 
-function refusalOfWrite(offset: number, bytes: Uint8Array): Promise<never> | undefined {
-  return refusal('write', 'offset', offset, wholeCheck) ?? refusal('write', 'bytes', bytes, is.bytes);
+function rejectInvalidWrite(offset: number, bytes: Uint8Array): Promise<never> | undefined {
+  return rejectIfInvalid('write', 'offset', offset, wholeCheck) ?? rejectIfInvalid('write', 'bytes', bytes, is.bytes);
 }
 
-function check(file: string): void {
+function checkFileName(file: string): void {
   checkValue('disk', 'the name of a file', file, is.string);
   const isInside = !file.startsWith('/') && !file.split('/').includes('..') && !file.includes('\0');
   invariant(isInside && !isLockFile(file), 'a file lies below the directory');
 }
 
+/**
+ * Returns the size of a file. Throws if another program has removed or replaced the file (ENOENT) or the whole
+ * directory (ESTALE) while we had the file open. Reads and writes would not notice that.
+ */
 async function size(folder: string, file: string, caches: readonly OpenFiles[]): Promise<number> {
   for (const opened of caches) {
     const lost = await opened.lost(file);
@@ -179,7 +200,7 @@ async function read({ descriptor }: OpenFile, offset: number, lengthBytes: numbe
   let done = 0;
   while (done < bytes.length) {
     const { bytesRead } = await readSome(descriptor, bytes, done, bytes.length - done, offset + done);
-    if (bytesRead === 0) break; // the file was shortened meanwhile
+    if (bytesRead === 0) break; // The file was truncated after the `fstat`.
     done += bytesRead;
   }
   return bytes.subarray(0, done);
@@ -192,7 +213,7 @@ function writeInline({ descriptor }: OpenFile, offset: number, bytes: Uint8Array
   }
 }
 
-/** Throws if a write has no effect and no error, because further attempts would never end. */
+/** Throws if a write succeeded but wrote no bytes, because the caller's loop could otherwise spin forever. */
 function requireProgress(count: number): number {
   if (count > 0) return count;
   throw Object.assign(new Error('nothing was written'), { code: 'EIO' });
@@ -205,14 +226,17 @@ async function write({ descriptor }: OpenFile, offset: number, bytes: Uint8Array
   }
 }
 
+/** Appends to a file. Waits for earlier appends, because concurrent ones would read the same size and overlap. */
 function append(opened: OpenFile, bytes: Uint8Array): Promise<void> {
   const next = opened.appending.then(async () => write(opened, (await fstat(opened.descriptor)).size, bytes));
   opened.appending = next.catch(() => {});
   return next;
 }
 
-// Writes zeros instead of only reserving space. The first write into reserved blocks changes file system data, so its
-// sync takes twice as long.
+/**
+ * Extends a file with zeros, and tries to restore its old size if that fails. Merely reserving the space is not enough:
+ * the first write to a reserved block changes file system metadata, so its sync takes twice as long.
+ */
 async function preallocate(opened: OpenFile, sizeBytes: number): Promise<void> {
   const { descriptor } = opened;
   const { size: before } = await fstat(descriptor);
@@ -231,11 +255,12 @@ async function preallocate(opened: OpenFile, sizeBytes: number): Promise<void> {
   }
 }
 
-/** Undefined: the directory does not exist. */
+/** Returns undefined if the directory does not exist. */
 async function listEntries(folder: string): Promise<fs.Dirent[] | undefined> {
   return fs.promises.readdir(folder, { withFileTypes: true }).catch(unlessMissing);
 }
 
+/** Syncs a directory and all its subdirectories, except reserved ones such as `lost+found`. */
 async function syncFolders(folder: string): Promise<void> {
   const entries = await listEntries(folder);
   for (const entry of entries ?? []) {
@@ -244,7 +269,10 @@ async function syncFolders(folder: string): Promise<void> {
   if (entries !== undefined) await syncFolder(folder);
 }
 
-/** The names begin with the prefix as it is written. Example: `./log/` lists `./log/state`. */
+/**
+ * Lists the files whose names start with `prefix`. The names keep the caller's spelling of the directory: `./log/`
+ * yields `./log/state`, not `log/state`.
+ */
 async function list(root: string, prefix: string): Promise<readonly string[]> {
   const written = prefix.slice(0, prefix.lastIndexOf('/') + 1);
   const plain = posix.normalize(`/${written}`).slice(1);
@@ -252,12 +280,13 @@ async function list(root: string, prefix: string): Promise<readonly string[]> {
   return written === plain ? names : names.map((name) => written + name.slice(plain.length));
 }
 
+/** Like `list`, for a normalized prefix. */
 async function listPlain(root: string, prefix: string): Promise<readonly string[]> {
   const found: string[] = [];
   const visit = async (below: string): Promise<void> => {
     for (const entry of (await listEntries(join(root, below))) ?? []) {
       const name = below === '' ? entry.name : `${below}/${entry.name}`;
-      // Only a link that the prefix names is followed. Others may lead anywhere, also in a circle.
+      // Follow a symbolic link only if it is part of the prefix. Other links could lead anywhere, or form a cycle.
       if (prefix.startsWith(`${name}/`)) {
         if (entry.isDirectory() || (await isFolder(join(root, name)))) await visit(name);
       } else if (entry.isDirectory()) {

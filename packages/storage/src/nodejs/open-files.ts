@@ -1,3 +1,8 @@
+// A cache of open file descriptors, which saves node-disk.ts from opening a file for each operation. This file also has
+// the helpers that create and sync directories.
+//
+// Descriptors are reference-counted. When a file is renamed, removed or evicted, its entry is "dropped": it leaves the
+// cache immediately, but its descriptor is closed only after the operations in flight have finished.
 import { checkOptions, checkValue, is } from '@grp/core/edge';
 import fs from 'node:fs';
 import { dirname, join } from 'node:path';
@@ -6,42 +11,52 @@ import { systemErrorCode, unlessMissing } from '@grp/core';
 
 const open = promisify(fs.open);
 const fstat = promisify(fs.fstat);
-/** Most open files. If there are more, the oldest unused ones are closed. */
+/** When more files than this are open, idle ones are closed, starting with the file that was opened first. */
 const openMax = 64;
 
-/** An open file. */
+/** An entry in the cache. */
 export interface OpenFile {
   readonly descriptor: number;
   /** The inode that the root directory had when this file was opened. */
   readonly rootInode: bigint | undefined;
+  /** The number of operations in flight on the descriptor. */
   users: number;
+  /** Whether the entry has left the cache. New operations must then open the file again. */
   isDropped: boolean;
-  /** Appends of one file follow each other. */
+  /** Resolves when the latest append has finished. The next append waits for it. */
   appending: Promise<unknown>;
 }
 
-/** Opens each file once and keeps it open. */
+/** The open files below one root directory, by their names relative to it. */
 export class OpenFiles {
   readonly #root: string;
   readonly #flags: number;
   readonly #open = new Map<string, OpenFile>();
+  /** The opens in flight, which concurrent callers share. */
   readonly #opening = new Map<string, Promise<OpenFile>>();
 
-  /** `flags`: those of open(2). */
+  /** @param flags the open(2) flags for all files */
   constructor(root: string, flags: number) {
     this.#root = root;
     this.#flags = flags;
   }
 
-  /** Returns a file if it is open. */
+  /** Returns a file if it is already open. It is not marked as in use, so the caller must use it synchronously. */
   peek(file: string): OpenFile | undefined {
     return this.#open.get(file);
   }
 
-  /** Calls a function with a file. The file stays open until it ends. */
-  async use<Result>(file: string, create: boolean, action: (file: OpenFile) => Promise<Result>): Promise<Result> {
+  /**
+   * Calls `action` with the open file, and keeps the descriptor open until the action has settled. With `create`, a
+   * missing file is created along with its directories.
+   */
+  async use<Result>(
+    file: string,
+    { create }: { readonly create: boolean },
+    action: (file: OpenFile) => Promise<Result>,
+  ): Promise<Result> {
     let opened = this.#open.get(file);
-    // It may have been closed again before this continues.
+    // This is a loop because the file can be dropped again before the `await` resumes.
     while (opened === undefined || opened.isDropped) opened = await this.#get(file, create);
     opened.users++;
     try {
@@ -54,19 +69,21 @@ export class OpenFiles {
   }
 
   /**
-   * What somebody else has removed or replaced since this file was opened. Reads and writes do not notice it, because they
-   * still reach the old file.
+   * Checks whether another program has removed or replaced an open file. Reads and writes don't notice that, because
+   * the descriptor still refers to the old file.
+   * @returns `root` if the whole root directory is affected, `file` if only this file is, and undefined if the file is
+   * still in place or is not open
    */
   async lost(file: string): Promise<'file' | 'root' | undefined> {
     if (!this.#open.has(file)) return undefined;
-    return this.use(file, false, async (opened) => {
+    return this.use(file, { create: false }, async (opened) => {
       const [own, named] = [await fstat(opened.descriptor, { bigint: true }), await readInode(join(this.#root, file))];
       if (own.ino === named || opened.isDropped) return undefined;
       return (await readInode(this.#root)) === opened.rootInode ? 'file' : 'root';
     });
   }
 
-  /** The name now belongs to another file, or to none. */
+  /** Removes a file from the cache, and closes it as soon as it is idle. */
   drop(file: string): void {
     const opened = this.#open.get(file);
     if (opened === undefined) return;
@@ -124,32 +141,37 @@ export class OpenFiles {
   }
 }
 
-/** Undefined: nothing has this path. */
+/** Returns undefined if the path does not exist. */
 async function readInode(path: string): Promise<bigint | undefined> {
   return (await fs.promises.stat(path, { bigint: true }).catch(unlessMissing))?.ino;
 }
 
-/** Creates a directory and its parents for their owner alone, and syncs their names. */
+/**
+ * Creates a directory and any missing parents. Only their owner can access the new directories, and they are synced so
+ * that they survive a power failure. Does nothing if the directory exists.
+ */
 export async function makeFolder(
   folder: string,
   options?: {
-    /** For directories without data of a server: they get the usual permissions, and no sync (default false). */
+    /** Uses the normal permissions and skips the sync, for directories that hold no server data (default false). */
     readonly isPlain?: boolean | undefined;
   },
 ): Promise<void> {
   checkValue('makeFolder', 'folder', folder, is.string);
   const { isPlain = false } = checkOptions('makeFolder', options, { isPlain: is.boolean });
-  // The option `recursive` of Node.js never returns if an existing parent returns ENOENT, as /proc does.
-  const make = async (path: string, hasParent: boolean): Promise<void> => {
+  // Avoid the `recursive` option of `mkdir`. It never returns if `mkdir` fails with ENOENT although the parent exists,
+  // as happens in /proc. Here, `hasParent` limits each directory to one retry.
+  const make = async (path: string, { hasParent = false } = {}): Promise<void> => {
     try {
       await fs.promises.mkdir(path, isPlain ? 0o777 : 0o700);
     } catch (cause) {
       const code = systemErrorCode(cause);
       if (code === 'ENOENT' && !hasParent && dirname(path) !== path) {
-        await make(dirname(path), false);
-        return make(path, true);
+        await make(dirname(path));
+        return make(path, { hasParent: true });
       }
-      // A link to a disk that is not mounted exists, and `stat` says that its target does not.
+      // The error doesn't matter if the directory exists. For a link to an unmounted disk, `mkdir` says EEXIST while
+      // `stat` says ENOENT. Throw the latter, because it describes the real problem.
       const found = await fs.promises.stat(path).catch((missing: unknown) => {
         throw code === 'EEXIST' ? missing : cause;
       });
@@ -158,24 +180,24 @@ export async function makeFolder(
     }
     if (!isPlain) await syncFolder(dirname(path));
   };
-  await make(folder, false);
+  await make(folder);
 }
 
-/** Syncs the names in a directory. */
+/** Syncs a directory, so that the creation, renaming and removal of its entries survive a power failure. */
 export async function syncFolder(folder: string): Promise<void> {
   checkValue('syncFolder', 'folder', folder, is.string);
   const handle = await fs.promises.open(folder, 'r');
   try {
     await handle.sync();
   } catch (cause) {
-    // Windows cannot sync directories. It need not, because it stores names in a journal.
+    // Windows cannot sync directories. It doesn't need to, because it journals changes to directory entries.
     if (!['EPERM', 'EISDIR', 'EINVAL'].includes(systemErrorCode(cause) ?? '')) throw cause;
   } finally {
     await handle.close();
   }
 }
 
-// Errors do not matter, because important data was synced before.
+// Errors are ignored, because any data that matters has already been synced.
 function close({ descriptor }: OpenFile): void {
   fs.close(descriptor, () => {});
 }

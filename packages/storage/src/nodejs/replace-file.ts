@@ -4,7 +4,10 @@ import { dirname } from 'node:path';
 import { renameFile } from './file-names.ts';
 import { syncFolder } from './open-files.ts';
 
-/** Replaces the content of a file. A reader sees the old or the new content, never a part, even after a power failure. */
+/**
+ * Replaces the content of a file atomically and durably. A reader sees either the old or the new content in full, even
+ * after a power failure.
+ */
 export async function replaceFile(
   file: string,
   content: string | Uint8Array | AsyncIterable<Uint8Array>,

@@ -1,25 +1,40 @@
-// Reads what is intact in a backup with corrupt places.
+// Reads the intact parts of a damaged backup, and reports the gaps between them.
+//
+// A backup (see backup-file.ts) is a preamble followed by "parts". Each part has a 12-byte "head" and a body of up to 1
+// MiB:
+//
+//   kind (4 bytes) | body length (4 bytes) | CRC-32 (4 bytes) | body
+//
+// Parts are numbered from 0. The number is not stored, but it is the seed of the part's CRC.
+//
+// The hard problem is to find the next part after a corrupt one, since the corrupt part's length may be wrong and the
+// format has no sync markers. `skipCorrupt` scans for bytes that look like a head, recovers the candidate's number from
+// its CRC (`numberOf`), and accepts the candidate only if a later part confirms that number (`followHeads`).
 import { crc32 } from 'node:zlib';
 import { parseRecord } from '@grp/core';
 import { BackupDecoder, backupLayout, backupPartBytesMax, type BackupPart } from '../backup-file.ts';
 import { storageError } from '../errors.ts';
 
-/** Parts of a backup that cannot be read. */
+/** A damaged stretch of a backup, which covers one or more parts. */
 export interface BackupGap {
   readonly type: 'gap';
-  /** Its offset in the file. */
+  /** The offset in the file at which the gap starts. */
   readonly at: number;
-  /** The length of the lost facts and content. Infinity: the rest of the file. */
+  /** The total length of the lost parts' bodies, or Infinity if the rest of the file is lost. */
   readonly lostBytes: number;
 }
 
 const { preambleBytes, headBytes, endBytes, kinds } = backupLayout;
 const partBytesMax = headBytes + backupPartBytesMax;
-/** What `followHeads` needs to see. */
+/**
+ * The lookahead that `followHeads` needs. The part at which it stops ends at most three maximum-size parts after its
+ * starting point. The extra byte shows whether the file ends there.
+ */
 const aheadBytes = 3 * partBytesMax + 1;
 
 /**
- * As `backupParts`, but it continues after a corrupt place. The first part says what the backup is, so it must be intact.
+ * Like `backupParts`, but yields a `BackupGap` for corrupt parts and continues after them. The first part must be
+ * intact, because it says what the backup contains.
  * @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */
 export async function* salvagedParts(
@@ -32,11 +47,13 @@ export async function* salvagedParts(
     storageError('STORAGE_BACKUP_DAMAGED', { context: { file, at, problem } });
 
   try {
+    // The normal decoder only validates the preamble. If the file is too short to have one, `finish` throws.
     const decoder = new BackupDecoder(file);
     decoder.push((await input.peek(preambleBytes)).subarray(0, preambleBytes));
     if (input.isEnded) decoder.finish();
     input.skip(preambleBytes);
 
+    // `number` is the number of the next part. It becomes undefined when no intact part is left.
     for (let number: number | undefined = 0; number !== undefined;) {
       const at = input.offset;
       const size = sizeAt(await input.peek(headBytes), 0) ?? headBytes;
@@ -66,7 +83,7 @@ export async function* salvagedParts(
   }
 }
 
-/** The length of a part with its head. Undefined: there is no possible head at this offset. */
+/** Returns the length of the part at `at`, including its head, or undefined if there is no plausible head there. */
 function sizeAt(bytes: Buffer, at: number): number | undefined {
   if (at + headBytes > bytes.length) return undefined;
   const [kind, length] = [bytes.readUInt32LE(at), bytes.readUInt32LE(at + 4)];
@@ -76,7 +93,7 @@ function sizeAt(bytes: Buffer, at: number): number | undefined {
     : undefined;
 }
 
-/** Whether the bytes begin with the part of this number. */
+/** Whether `bytes` starts with a complete part whose checksum is correct for the given part number. */
 function isIntact(bytes: Buffer, number: number): boolean {
   const size = sizeAt(bytes, 0) ?? Infinity;
   if (size > bytes.length) return false;
@@ -84,16 +101,18 @@ function isIntact(bytes: Buffer, number: number): boolean {
   return bytes.readUInt32LE(8) === (size === headBytes ? seed : crc32(bytes.subarray(headBytes, size), seed));
 }
 
-/** Moves from a corrupt part to the next intact one, and returns its number. Undefined: there is none. */
+/** Advances `input` from a corrupt part to the next intact one. Returns its number, or undefined if there is none. */
 async function skipCorrupt(input: Lookahead, corruptNumber: number): Promise<number | undefined> {
   const from = input.offset;
   const first = await input.peek(aheadBytes);
   const size = sizeAt(first, 0);
+  // If the damage has spared the length field, the next part is where the head says.
   if (size !== undefined && isIntact(first.subarray(size), corruptNumber + 1)) {
     input.skip(size);
     return corruptNumber + 1;
   }
 
+  // Otherwise try every offset, in windows of one maximum-size part.
   for (;;) {
     const bytes = await input.peek(partBytesMax + aheadBytes);
     if (bytes.length === 0) return undefined;
@@ -103,7 +122,9 @@ async function skipCorrupt(input: Lookahead, corruptNumber: number): Promise<num
       const last = sizeAt(bytes, at) === undefined ? undefined : followHeads(bytes, at, refuted);
       if (last === undefined) continue;
       const number = numberOf(bytes.subarray(at));
-      if (number <= corruptNumber || (number - corruptNumber) * headBytes > input.offset + at - from) continue;
+      // The candidate must come after the corrupt part, and the gap must have room for a head for each lost part.
+      const gapBytes = input.offset + at - from;
+      if (number <= corruptNumber || (number - corruptNumber) * headBytes > gapBytes) continue;
       if (!isIntact(bytes.subarray(last.at), number + last.steps)) continue;
       input.skip(at);
       return number;
@@ -113,11 +134,14 @@ async function skipCorrupt(input: Lookahead, corruptNumber: number): Promise<num
 }
 
 /**
- * Goes from head to head, to a part that is more than 1 MiB away, or ends the file. Undefined: the heads end before it.
+ * Follows the chain of heads that starts at `from`, until it reaches a part that is more than one maximum-size part
+ * away or that ends the file. Returns the offset of that part and the number of steps to it, or undefined if the chain
+ * breaks earlier.
  *
- * Invariant: content is never taken for parts. Example: a stored file is a backup itself. Its parts have good checksums, but
- * within 1 MiB, a head of the outer backup interrupts them. So they lead to no such part with the right number.
- * @param refuted offsets that earlier calls have passed in vain, which keeps the search linear
+ * Going this far prevents content from being mistaken for parts. Suppose that a file in the backup is itself a backup.
+ * Its inner parts have valid checksums, but a head of the outer backup interrupts them within 1 MiB. So their chain
+ * does not reach a distant part with the expected number.
+ * @param refuted offsets from which the chain is already known to break. Remembering them keeps the scan linear.
  */
 function followHeads(bytes: Buffer, from: number, refuted: Set<number>) {
   const passed: number[] = [];
@@ -132,7 +156,10 @@ function followHeads(bytes: Buffer, from: number, refuted: Set<number>) {
   return undefined;
 }
 
-/** The number of a part is the seed of its CRC-32, so this computes the CRC backwards. A corrupt part gets any number. */
+/**
+ * Recovers the number of a part, which is the seed of its CRC-32, by running the CRC backwards over the part. A corrupt
+ * part yields an arbitrary number.
+ */
 function numberOf(part: Buffer): number {
   let crc = ~part.readUInt32LE(8);
   for (const bytes of [part.subarray(headBytes, sizeAt(part, 0)), part.subarray(0, 8)]) {
@@ -144,21 +171,25 @@ function numberOf(part: Buffer): number {
   return ~crc >>> 0;
 }
 
-/** The next bytes of a stream, in one piece. */
+/** Buffers a stream, so that its upcoming bytes can be inspected as one contiguous buffer. */
 class Lookahead {
   readonly #source: AsyncIterator<Uint8Array>;
   #memory = Buffer.alloc(0);
+  /** The unconsumed bytes are those in `#memory` from `#from` up to, but excluding, `#to`. */
   #from = 0;
   #to = 0;
-  /** The offset of the next byte in the stream. */
+  /** The position in the stream of the first unconsumed byte. */
   offset = 0;
+  /** Whether the source is exhausted. The buffer may still hold unconsumed bytes. */
   isEnded = false;
 
   constructor(source: AsyncIterator<Uint8Array>) {
     this.#source = source;
   }
 
-  /** At least `count` bytes, or all that are left. They are valid until the next call. */
+  /**
+   * Returns at least `count` bytes, or all that are left, without consuming them. The next `peek` may overwrite them.
+   */
   async peek(count: number): Promise<Buffer> {
     while (this.#to - this.#from < count && !this.isEnded) {
       const { done, value } = await this.#source.next();

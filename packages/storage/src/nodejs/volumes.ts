@@ -1,7 +1,12 @@
-// A volume is a directory inside a data directory that is a symbolic link or a mount point.
+// Handles data directories that span several disks. A "volume" is a directory inside a data directory that is a
+// symbolic link or a mount point. For example, an operator may put `dfs` on a large disk and `raft` on a fast one.
 //
-// Invariant: a volume stays in place, and its data stays on its file system. Example: `dfs` is a large disk. To set its
-// files aside, they move to `dfs/grp.set-aside`, and the data directory gets a link to them.
+// Volumes need three precautions:
+// - A volume must stay in place, and its data must stay on its file system. When a recovery "sets data aside" (keeps
+//   the old files instead of deleting them), the files of `dfs` move to `dfs/grp.set-aside`, and the data directory
+//   gets a link to them. See `keptPlace`.
+// - Two data directories must not share a volume, as they would after a copy that preserves links. See `claimVolumes`.
+// - A server must not mistake an unmounted disk for an empty one. See `checkMounts`.
 import { lstat, readdir, readFile, readlink, realpath, stat, symlink } from 'node:fs/promises';
 import { dirname, join, relative, sep } from 'node:path';
 import { defineErrors, parseRecord, systemErrorCode, unlessMissing, type Logger } from '@grp/core';
@@ -10,10 +15,11 @@ import { lockByKernel } from './kernel-lock.ts';
 import { makeFolder, syncFolder } from './open-files.ts';
 import { replaceFile } from './replace-file.ts';
 
-/** The directory in a volume for data that is set aside. */
+/** The directory in a volume that holds the data that was set aside. */
 export const keptName = 'grp.set-aside';
-/** The directory in a volume for data that a restore or a recovery is writing. */
+/** The directory in a volume where a restore or recovery writes new data before moving it into place. */
 export const volumeDraftName = 'grp.draft';
+/** The file in a volume that names the data directory to which the volume belongs. */
 const ownerName = 'grp.owner';
 /** The file in a data directory that lists its mount points. */
 const mountsName = 'grp.mounts';
@@ -22,24 +28,27 @@ const volumeNames = /^disk-check$|^grp\.(?:set-aside|draft|owner|lock|moves|moun
 const systemNames =
   /^(?:lost\+found|\.DS_Store|\.fseventsd|\.Spotlight-V100|\.Trash(?:es|-\d+)|\.snapshots?|\.zfs|@eaDir|\$RECYCLE\.BIN|System Volume Information)$/;
 
-/** Whether an entry of a directory belongs to the file system or to the volume itself, and so is no data. */
+/** Whether a directory entry is bookkeeping of grp (`grp.owner`) or of the system (`lost+found`), and so not data. */
 export function isReservedName(name: string): boolean {
   return volumeNames.test(name) || systemNames.test(name);
 }
 
-/** The entries of a directory without the reserved ones; none if it does not exist. */
+/** Returns the sorted entries of a directory, without reserved names. A missing directory has no entries. */
 export async function dataNames(folder: string): Promise<readonly string[]> {
   const names = (await readdir(folder).catch(unlessMissing)) ?? [];
   return names.filter((name) => !isReservedName(name)).toSorted();
 }
 
-/** The files of a log in its directory. On a volume, other files may lie beside them. */
+/** Returns the names of the log's files in `folder`. If the folder is a volume, it may also hold unrelated files. */
 export async function logFiles(folder: string): Promise<readonly string[]> {
   const pattern = /^(?:state|lost-end|\d{12}\.(?:seg|spare)|\d{16}-\d+\.snapshot(?:[.\d]*\.tmp)?)$/;
   return (await dataNames(folder)).filter((name) => pattern.test(name));
 }
 
-/** Whether a path leads to a directory, also through a link. @throws GrpError DISK_LINK_DANGLING */
+/**
+ * Whether a path is a directory or a link to one. Throws for a dangling link, which may point to an unmounted disk.
+ * @throws GrpError DISK_LINK_DANGLING
+ */
 export async function isFolder(path: string): Promise<boolean> {
   try {
     return (await stat(path)).isDirectory();
@@ -65,27 +74,35 @@ async function isMounted(path: string): Promise<boolean> {
   return own.dev !== parent.dev || (await mountPoints()).includes(real);
 }
 
-/** A bind mount can have the device of its parent, but no rename crosses it. See proc_pid_mountinfo(5). */
+/**
+ * Returns the mount points that Linux lists, see proc_pid_mountinfo(5). Comparing devices is not enough to detect a
+ * mount: a bind mount can have the same device as its parent, yet a rename cannot cross it.
+ */
 async function mountPoints(): Promise<readonly string[]> {
   const table = await readFile('/proc/self/mountinfo', 'utf8').catch(() => '');
   const unescaped = (_: string, octal: string): string => String.fromCodePoint(Number.parseInt(octal, 8));
   return table.split('\n').map((line) => (line.split(' ')[4] ?? '').replaceAll(/\\([0-7]{3})/g, unescaped));
 }
 
-/** Whether `path` is `folder` or lies below it, by their names alone. */
+/** Whether `path` is `folder` or lies below it. Compares only the names, without resolving links. */
 export function isWithin(path: string, folder: string): boolean {
   return join(path, sep).startsWith(join(folder, sep));
 }
 
 /**
- * Returns the path to which the data of `from` can be renamed or hard-linked, so that it appears at `wanted`. If a volume
- * lies between the two, that path is on the disk of `from`, and `wanted` becomes a link to it.
- * @param wanted an absolute path below `set-aside` in the data directory of `from`
+ * Prepares a place for setting the data of `from` aside, and returns the path to rename or hard-link the data to.
+ *
+ * That path is normally `wanted`. Renames and hard links cannot cross file systems, though. So if there is a volume
+ * between the two paths, the result is on the same disk as `from`, and `wanted` becomes a symbolic link to it. For
+ * example, if `dfs` is a volume, `set-aside/TIME/dfs` becomes a link to `dfs/grp.set-aside/TIME/dfs`.
+ * @param wanted an absolute path below `set-aside` in the data directory that contains `from`
  */
 export async function keptPlace(from: string, wanted: string): Promise<string> {
+  // Walk up from `from` until `root` is the data directory, and remember the innermost volume on the way.
   let [root, volume]: [string, string | undefined] = [from, undefined];
   for (; !isWithin(wanted, root); root = dirname(root)) volume ??= (await isVolume(root)) ? root : undefined;
   const setAside = join(root, 'set-aside');
+  // If `set-aside` is itself a volume, data from the data directory's own disk cannot move there either.
   if (await isVolume(setAside)) volume ??= root;
 
   await makeFolder(dirname(wanted));
@@ -94,18 +111,21 @@ export async function keptPlace(from: string, wanted: string): Promise<string> {
   const below = join(keptName, relative(setAside, wanted));
   await makeFolder(dirname(join(volume, below)));
   await symlink(join(await realpath(volume), below), wanted, 'junction').catch((cause: unknown) => {
-    if (systemErrorCode(cause) !== 'EEXIST') throw cause; // otherwise, an interrupted command is repeated
+    // The link already exists if an interrupted command is being run again.
+    if (systemErrorCode(cause) !== 'EEXIST') throw cause;
   });
   await syncFolder(dirname(wanted));
   return join(volume, below);
 }
 
 /**
- * Locks the volumes of a data directory, and records it as their owner. Resolves with the function that unlocks them.
- * A copy of a data directory has the same links as its original, so the lock at its top does not protect them.
+ * Locks the volumes of a data directory, and records the directory as their owner. Resolves with a function that
+ * unlocks them. The data directory's own lock is not enough, because a copy of the directory has a separate lock but
+ * links to the same volumes.
  * @throws GrpError DISK_SHARED
  */
 export async function claimVolumes(dataDir: string, volumes: readonly string[]): Promise<() => Promise<void>> {
+  // Several links can lead to the same directory, which must be locked only once.
   const byInode = new Map<string | undefined, string>();
   for (const volume of volumes) {
     await refuseOtherOwner(dataDir, volume);
@@ -128,7 +148,10 @@ export async function claimVolumes(dataDir: string, volumes: readonly string[]):
   }
 }
 
-/** The recorded owner counts while it exists and still leads to this volume. So a moved data directory opens. */
+/**
+ * Throws if the volume at `path` belongs to a different data directory. The recorded owner is ignored unless it still
+ * exists and still leads to this volume, so a data directory that was moved can be opened.
+ */
 async function refuseOtherOwner(dataDir: string, path: string): Promise<void> {
   const { owner, name } = parseRecord(await readOwner(path)) ?? {};
   if (typeof owner !== 'string' || typeof name !== 'string') return;
@@ -146,7 +169,8 @@ async function recordOwner(dataDir: string, volume: string): Promise<void> {
 
 async function replaceUnlessFull(file: string, text: string): Promise<void> {
   await replaceFile(file, text).catch((cause: unknown) => {
-    if (!isDiskFull(cause)) throw cause; // otherwise, the server reports its disk, and the next start tries again
+    // A full disk must not prevent the start. The running server reports it, and the next start retries the write.
+    if (!isDiskFull(cause)) throw cause;
   });
 }
 
@@ -155,11 +179,15 @@ async function readOwner(volume: string): Promise<string> {
 }
 
 /**
- * Compares the mounts of a locked data directory with those of its last start, and records them.
+ * Compares the mount points in a data directory with those at its last start, and records the current ones. The caller
+ * must hold the directory's lock.
  *
- * Invariant: no server begins an empty log where a disk is only missing. Example: `raft` was a mount point, and is now an
- * empty directory. Writes would be acknowledged there, and the mount would hide them later. A directory with data is a copy,
- * so it opens. So does an empty mount: it may be a new disk, or the volume of a container whose host lacks the disk.
+ * This prevents a server from starting an empty log when its disk is merely not mounted. It would acknowledge writes
+ * there, and mounting the disk later would hide them. If `raft` was a mount point at the last start, and is now:
+ * - a plain directory without data, the disk is missing, so this throws.
+ * - a plain directory with data, the data was copied there, which is fine.
+ * - an empty mount, this only logs a warning. The mount may be a new disk, but it may also be a container's volume
+ *   whose disk is missing on the host.
  * @throws GrpError DISK_NOT_MOUNTED
  */
 export async function checkMounts(dataDir: string, volumes: readonly string[], logger?: Logger): Promise<void> {
@@ -172,7 +200,7 @@ export async function checkMounts(dataDir: string, volumes: readonly string[], l
     if (!(await isMounted(path))) continue;
 
     mounts.push(name);
-    // A directory that this user may not read belongs to another program.
+    // Don't warn about a directory that this user cannot read, since it belongs to another program.
     if (recorded.includes(name) && !(await hasData(path).catch(() => true))) {
       const message = `The mount at ${path} was in use at the last start, and is empty now. Unless this is a new disk, stop the server and check the disk behind the mount. When that disk returns, it hides all writes from now on.`;
       logger?.log('warn', 'node.mount-empty', { path, message });
@@ -181,7 +209,10 @@ export async function checkMounts(dataDir: string, volumes: readonly string[], l
   if (mounts.join('\n') !== recorded.join('\n')) await replaceUnlessFull(file, `${JSON.stringify({ mounts })}\n`);
 }
 
-/** The part of `checkMounts` that needs no lock, and changes nothing. @throws GrpError DISK_NOT_MOUNTED, DISK_LINK_DANGLING */
+/**
+ * Throws if a recorded mount is missing. This is the read-only part of `checkMounts`, and needs no lock.
+ * @throws GrpError DISK_NOT_MOUNTED, DISK_LINK_DANGLING
+ */
 export async function refuseMissingMounts(dataDir: string): Promise<void> {
   const file = join(dataDir, mountsName);
   const missing: string[] = [];
@@ -197,7 +228,10 @@ async function readMounts(file: string): Promise<readonly string[]> {
   return Array.isArray(mounts) ? mounts.filter((name) => typeof name === 'string') : [];
 }
 
-/** Empty directories are no data, because they may be further mount points. The copy of an unused disk has only its owner. */
+/**
+ * Whether a directory contains data at any depth. Empty subdirectories are not data, because they may be mount points
+ * themselves. The owner file is treated as data, because it is all that the copy of an unused volume contains.
+ */
 async function hasData(folder: string): Promise<boolean> {
   for (const entry of (await readdir(folder, { withFileTypes: true }).catch(unlessMissing)) ?? []) {
     if (entry.name === ownerName) return true;
@@ -207,7 +241,7 @@ async function hasData(folder: string): Promise<boolean> {
   return false;
 }
 
-/** Undefined: this process sees nothing at this path. */
+/** Returns the device and inode of a path, following links, or undefined if the path is missing or inaccessible. */
 async function inodeOf(path: string): Promise<string | undefined> {
   const found = await stat(path, { bigint: true }).catch(() => undefined);
   return found && `${found.dev}:${found.ino}`;
