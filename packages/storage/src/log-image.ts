@@ -136,7 +136,7 @@ export class LogImage {
 
     const { index, compacted } = this;
     if (index.first <= compacted.index + 1) return;
-    // The index can only grow at its end, so rebuild it with the holes first.
+    // An `EntryIndex` can only grow at its end, so rebuild it, starting with the holes.
     const kept: { term: number; position: Position }[] = [];
     for (let at = index.first; at <= index.last; at++) {
       kept.push({ term: index.term(at), position: index.position(at) });
@@ -156,7 +156,7 @@ export class LogImage {
   }
 
   #repair({ index, term }: LogPoint, position: Position): void {
-    // The segment that held the corrupt entry may be gone, so that the entry comes before the first known one.
+    // If the segment that held the corrupt entry is gone, the repaired entry can come before the first known entry.
     if (index > this.compacted.index && index < this.index.first) this.completeFront();
     if (this.index.has(index)) this.index.replace(index, term, position);
   }

@@ -344,7 +344,7 @@ export class LogWriter {
     return this.#openBatch as Batch;
   }
 
-  // If the batch ends with frames that are not committed yet, a later batch will carry their ticket.
+  // If frames were added to the batch since the last call to `commit`, a later batch will carry their ticket.
   #closeBatch(): void {
     const batch = this.#openBatch as Batch;
     batch.lastIndex = this.#parts.image.index.last;
@@ -449,7 +449,7 @@ class Batch {
   usedBytes = 0;
   /** The offset in the segment after the batch's last frame that changes entries, or 0 if there is no such frame. */
   changesEnd = 0;
-  /** The last ticket that was committed in this batch, or 0 if there is none. */
+  /** The last ticket that was issued while this batch was open, or 0 if there is none. */
   ticket: Ticket = 0;
   /** The last entry in the log after this batch. */
   lastIndex = 0;

@@ -78,7 +78,7 @@ export interface Log extends Listenable<LogEvent>, Closable {
   readonly damageSites?: DamageSites;
   /**
    * The last entry that is known to have been synced, if the end of the log is lost or unreadable. The log records this
-   * only once a second, so entries from the last second before a crash may have followed it.
+   * with a delay of about a second, so entries from the last second before a crash may have followed it.
    */
   readonly lostLast?: LogPoint | undefined;
   readonly entries: LogEntries;
@@ -159,7 +159,7 @@ export class OpenLog implements Log, LogOwner {
   readonly snapshots: SnapshotStore;
   readonly entryBytesMax: number;
   readonly #ended = withResolvers<Error | undefined>();
-  /** Resolves as soon as the disk fails, if it does. `close` must still be called then, to release the directory. */
+  /** If the disk fails, this resolves immediately, but `close` must still be called to release the directory. */
   readonly closed = this.#ended.promise;
   readonly #ground: LogGround;
   readonly #retrying: RetryingDisk;
@@ -224,10 +224,10 @@ export class OpenLog implements Log, LogOwner {
     const copies = await readLastBatch(found, this.#reader);
     const first = await pool.makeFirst(openingBytesOf(copies));
     await this.#writer.begin(first, previous, copies);
-    // If that batch was the only one in its segment, the new segment supersedes the old one, which can be recycled.
+    // If the copied batch was the only one in its segment, that segment is now superseded and can be recycled.
     const isSuperseded = (id: number): boolean => id > previous.id && id === tail.segment;
     const kept = found.segments.filter(({ id }) => !isSuperseded(id));
-    // If the log is damaged, don't shorten its segments, so that the corrupt data stays on disk.
+    // Don't shorten the segments of a damaged log. Its corrupt bytes stay on disk until a compaction removes them.
     const isSound = this.recovered.damage === undefined;
     this.#segments = [...(isSound ? await releaseUnusedSpace(this.#ground.disk, kept, found.ends) : kept), first];
     for (const old of found.segments) if (isSuperseded(old.id)) await pool.recycle(old);
@@ -513,9 +513,9 @@ export class OpenLog implements Log, LogOwner {
     writer.add({ type: frameTypes.mark, ...image.last, payload: numbers(hint) });
   }
 
-  // Schedules the oldest segments that hold no entries any more to be dropped once `ticket` is durable. The active
-  // segment always stays. So does an empty segment that follows one in use, because it may contain a truncation of the
-  // older segment's entries.
+  // Plans to drop the leading segments that no longer hold any entries, once `ticket` is durable. The active
+  // segment always stays. So does a segment without entries that follows one with entries, because it may record a
+  // truncation of the older segment's entries.
   #planDrop(ticket: Ticket): void {
     const { index } = this.#image;
     const kept = this.#segments.findIndex(({ id }, at) => index.liveCount(id) > 0 || at === this.#segments.length - 1);
@@ -523,7 +523,7 @@ export class OpenLog implements Log, LogOwner {
     if (last !== undefined) this.#plannedDrops.push({ ticket, id: last.id });
   }
 
-  // Hands the segments whose drop is due to the pool, oldest first, each after its reads have finished.
+  // Carries out the drops planned for tickets up to `durable`. Each segment is recycled once its reads have finished.
   async #drop(durable: Ticket): Promise<void> {
     let id = 0;
     while ((this.#plannedDrops[0]?.ticket ?? Infinity) <= durable) id = this.#plannedDrops.shift()?.id ?? id;

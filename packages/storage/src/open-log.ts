@@ -50,8 +50,8 @@ const optionChecks: OptionChecks<OpenLogOptions> = {
 };
 
 /**
- * Opens or creates a log. `recovered` describes the state that was found. If `recovered.damage` is set, the corrupt
- * data has been neither repaired nor removed.
+ * Opens or creates a log. `recovered` describes the state that was found. If `recovered.damage` is set, the log is
+ * corrupt, and it is up to the caller to repair it. See `Damage`.
  *
  * Before it resolves, the call writes the newest entries again, into a new segment, and syncs them. It does so because
  * after a failed sync, the operating system may return bytes that never reached the disk (Rebello et al. 2020, "Can
@@ -87,7 +87,7 @@ async function open(options: OpenLogOptions): Promise<Log> {
   }
 }
 
-// Creates or removes the marker file, so that it exists exactly if the end of the log is lost. See `lostEndFile`.
+// Creates or removes the marker file, depending on whether the end of the log is lost. See `lostEndFile`.
 async function updateLostEndMarker(disk: Disk, folder: string, { sites, isEndMarked }: RecoveredLog): Promise<void> {
   if (sites.isEndLost === isEndMarked) return;
   await (isEndMarked ? disk.remove(lostEndFile(folder)) : disk.append(lostEndFile(folder), new Uint8Array(0)));

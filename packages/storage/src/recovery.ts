@@ -304,8 +304,8 @@ function partitionByUse(
 }
 
 // Whether the newest segment ends before the offset up to which the state file says that it was synced. A record about
-// an older segment is ignored, because a later run of the program, perhaps of an older release that doesn't know this
-// offset, has already decided where that segment ends.
+// an older segment is ignored, because the next segment's start frame has already fixed where that segment ends. That
+// frame may have been written by an older release that doesn't know about this offset.
 function endsEarly(tail: ScanTail, used: readonly Candidate[], { record }: StateFound, lastIndex: number): boolean {
   if (record === undefined || record.activeId !== used.at(-1)?.id) return false;
   if (tail.segment === record.activeId) return tail.end < record.syncedEnd;
@@ -328,7 +328,8 @@ function lacksSuccessor({ used, unused, isSealed, found }: Ending): boolean {
   // A later segment has a start frame but an incomplete opening. Without an intact state file, we cannot tell whether
   // the opening was torn by a crash, or was synced and then corrupted.
   if (!found.isWhole && later.some(({ isPristine, start }) => !isPristine && start !== undefined)) return true;
-  // A segment is sealed only when its successor exists. Unless the successor is still empty, its frames are missing.
+  // A segment is sealed only after its successor has been created. If the successor is now missing, or is unreadable
+  // rather than still empty, it may have held entries.
   return isSealed && later[0]?.isPristine !== true;
 }
 
@@ -376,7 +377,7 @@ function needsSnapshot(image: LogImage, snapshot: SnapshotInfo): boolean {
   return isDamagedBelow || (term !== 0 && term !== snapshot.term);
 }
 
-// Marks the end as uncertain. If an earlier recovery left damage unsettled, the lower of the two indexes is kept.
+// Marks the end as uncertain. If earlier damage is still unsettled, `uncertainFrom` and `certainTo` can only decrease.
 function noteUncertainEnd(image: LogImage): void {
   const { unsettled, commitHint, index } = image;
   const from = index.last + 1;

@@ -140,8 +140,8 @@ export class Scan {
   }
 
   // Applies a valid frame, unless it may belong to a torn batch. A pending gap must have been synced if this frame is
-  // in a later segment or batch, or if a later segment links to this one. A frame in the same batch proves nothing,
-  // because the sectors of one write can reach the disk in any order.
+  // in a later segment or batch, or if a later segment links to the frame's segment. A frame in the same batch proves
+  // nothing, because the sectors of one write can reach the disk in any order.
   #onValidFrame(source: ScanSource, frame: WholeFrame): void {
     const [gap] = this.#pending as [Gap | undefined];
     const isProof =

@@ -1,7 +1,7 @@
 // Prepares the log's segment files in the background, and recycles the files that the log no longer needs.
 //
-// A prepared segment already has its full size, its header and a synced name. So the writer can switch to it with a
-// single write, and a full disk is noticed while the active segment still has space. The pool holds:
+// A prepared segment already has its full size, its header and a synced directory entry. So the writer can switch to it
+// with a single write, and a full disk is noticed while the active segment still has space. The pool holds:
 // - `next`: the prepared segment, which the writer takes when the active one is full.
 // - `#spares`: old files that can become the next segment by a rename, which avoids filling a new file with zeros.
 // - `#reserve`: files set aside for restarts. Opening the log always begins a new segment, and must succeed even if the
@@ -152,7 +152,10 @@ export class SegmentPool {
     return made;
   }
 
-  /** Starts to prepare the next segment or, if that is ready, a missing reserve file. Does nothing while busy. */
+  /**
+   * Starts to prepare the next segment or, if that is ready, a missing reserve file. Does nothing if a file is already
+   * being prepared.
+   */
   prepare(): void {
     if (this.#isClosed || this.#making !== undefined) return;
     const needsNext = this.next === undefined || this.next.sizeBytes < this.#neededBytes;

@@ -1,6 +1,6 @@
 // Keeps the newest entries of the log in memory. Besides saving disk reads, the cache is the only place from which an
-// entry can be read until it has been written. Such an entry is therefore never evicted, even if the cache is too
-// large.
+// entry can be read until it has been written. Such an entry is therefore never evicted, even if the cache exceeds
+// its size limit.
 import type { Entry } from './types.ts';
 
 /** The size limit while `isSmall` is set. */

@@ -83,7 +83,7 @@ export interface Recovered {
   readonly lastIndex: number;
   /** The position of the last compacted entry. */
   readonly compacted: LogPoint;
-  /** The latest hard state, or undefined if none was ever stored. */
+  /** The latest hard state, or undefined if none was found. */
   readonly hardState: Uint8Array | undefined;
   /** The last index stored with `hintCommit`, or 0 if there is none. It may be stale, but never exceeds `lastIndex`. */
   readonly commitHint: number;
