@@ -59,7 +59,7 @@ export interface CallOptions {
   readonly inTurn: (unpack: () => Promise<Buffer>) => Promise<Buffer>;
   /** Runs `work` immediately if the client has time left in its turn, and otherwise in a later turn. */
   readonly later: (work: () => void) => void;
-  /** Whether the client's turn is over, so that its remaining messages must wait. */
+  /** Whether the connection has been processing input for `turnMs`, so that its remaining messages must wait. */
   readonly isLate: () => boolean;
   readonly errorOf: (cause: unknown, path: string, peer?: string) => GrpcStatus;
 }
@@ -177,7 +177,7 @@ export class GrpcCall implements StreamHandlers {
     });
   }
 
-  /** Returns how many bytes were consumed. The connection offers the rest again in the client's next turn. */
+  /** Returns how many bytes were consumed. The connection offers the rest again the next time that it is scheduled. */
   onData(bytes: Buffer): number {
     let taken = bytes.length;
     if (this.isOver) return taken;
@@ -278,7 +278,7 @@ const messageHeadBytes = 5;
  * each separate buffer costs an object.
  */
 const smallResponseBytes = 512;
-/** `MessageReader` checks whether the client's turn is over each time it has delivered this many messages. */
+/** `MessageReader` calls `isLate` each time it has delivered this many messages. */
 const messagesPerClockCheck = 16;
 
 const decompressors = new Map([
@@ -304,7 +304,7 @@ class MessageReader {
 
   /**
    * Calls `take` for each complete message, with a view into a larger buffer, and buffers an incomplete message at the
-   * end. Returns how many of `bytes` were consumed, which is all of them unless the client's turn has ended.
+   * end. Returns how many of `bytes` were consumed, which is all of them unless `isLate` has cut the loop short.
    * @throws StatusError if a message is too large or the client's memory is exhausted
    */
   push(bytes: Buffer, take: (message: Buffer, isCompressed: boolean) => void): number {

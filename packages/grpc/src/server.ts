@@ -51,7 +51,7 @@ export type GrpcMethods = ReadonlyMap<string, GrpcMethod>;
 export interface GrpcServerOptions {
   readonly clock: Clock;
   readonly tls?: GrpcServerTls | undefined;
-  /** The client listener of a grp node. If set, it opens the port and handles TLS instead of this server. */
+  /** The client listener of a grp node. If set, the server leaves opening the port and handling TLS to it. */
   readonly listener?: ClientListener<Socket> | undefined;
   /** The size of the largest message that a client may send, both before and after decompression. */
   readonly requestBytesMax: number;
@@ -478,7 +478,7 @@ class GrpcConnection {
     this.#http2.endStuck();
   }
 
-  /** Processes received frames for one time slice. Returns true if no frames are left. */
+  /** Processes received frames for up to about `turnMs`. Returns true if no frames are left. */
   readonly #proceed = (): boolean => {
     const isDone = this.#http2.proceed();
     const { frames, isOver } = this.#http2;
@@ -511,7 +511,7 @@ class GrpcConnection {
     if (isFirst) this.#turns.run(this.#socket.remoteAddress ?? '', this.#makeLateResponses);
   };
 
-  /** Builds queued responses for one time slice. Returns true if none are left. */
+  /** Builds queued responses for up to about `turnMs`. Returns true if none are left. */
   readonly #makeLateResponses = (): boolean => {
     const { clock } = this.#options;
     const until = clock.now() + turnMs;
@@ -549,8 +549,7 @@ class GrpcConnection {
     const { output, isOver } = this.#http2;
     if (socket.destroyed || socket.writableEnded) return;
     if (output.length > 0) socket.write(output.take());
-    // If the socket has buffered nothing, the kernel has copied all the bytes, and the output buffer can be
-    // overwritten.
+    // If the socket has buffered nothing, the kernel has copied all the bytes, so the output buffer is free again.
     if (socket.writableLength === 0) output.reuse();
     if (isOver) socket.end();
     else if (socket.writableLength > unreadBytesMax) {

@@ -41,7 +41,7 @@ export class StatusError extends Error {
 
 const succeeded = literalHeader('grpc-status', '0');
 
-/** Clients reject very long headers, so the details are truncated, both before and after percent-encoding. */
+/** Clients reject very long headers, so the details have a length limit both before and after percent-encoding. */
 const detailsMax = 4_000;
 const escapedBytesMax = 6_000;
 

@@ -104,7 +104,7 @@ export async function* raftBackup(
 
 /**
  * Decodes a backup and yields its parts, each after verifying its checksum. The last part is held back until the backup
- * is known to be complete, so a reader never gets all the content of a truncated file.
+ * is known to be complete, so a truncated file throws instead of yielding that part.
  * @param file the name of the backup in error messages
  * @throws GrpError STORAGE_NO_BACKUP, STORAGE_NEWER, STORAGE_BACKUP_INCOMPLETE, STORAGE_BACKUP_DAMAGED
  */

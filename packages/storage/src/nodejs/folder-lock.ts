@@ -35,9 +35,9 @@ export function isLockFile(file: string): boolean {
  * Locks a directory for this process, creating the directory if necessary. Resolves with a function that releases the
  * lock. Rejects if the directory is already locked, even by this process.
  *
- * A lock left behind by a crashed process is taken over automatically. The exception is a holder that used no operating
- * system lock (Node.js 20, or an earlier release of grp) and may still be running, for example on another host. The
- * error then names the file to delete.
+ * A lock left behind by a crashed process is normally taken over automatically. But if either process has no operating
+ * system lock (Node.js 20, or an earlier release of grp), it may be impossible to tell whether the holder is still
+ * running, for example if it is on another host. The call then rejects, and the error names the file to delete.
  * @param name the name of the lock file (default `.lock`)
  * @throws GrpError DISK_LOCKED, with `file`, `pid` and `host` in its context
  */
@@ -125,7 +125,7 @@ async function claimRecord(
   );
   const holder = await claim(record, { lock: record, mine, hasKernelLock });
   if (holder !== undefined) return { holder };
-  // Only the winner writes the twin. Until now, a leftover twin has still described the previous holder.
+  // Only the winner writes the twin. Until it does, any leftover twin still describes the previous holder.
   await renameFile(await writeDraft(record, mine), twinOf(record));
   return {
     async release() {
@@ -153,7 +153,7 @@ interface Claimant {
 
 /**
  * Creates the file `record` for this process, replacing a stale record if necessary. Returns undefined on success, and
- * otherwise the process that is in the way. An empty object means that this process is unknown.
+ * otherwise the process that is in the way, or an empty object if that process cannot be identified.
  */
 async function claim(record: string, claimant: Claimant): Promise<Partial<Holder> | undefined> {
   const { lock, mine } = claimant;

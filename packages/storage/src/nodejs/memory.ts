@@ -4,7 +4,7 @@
 // systemd limit memory through control groups (cgroups). Node.js reports a cgroup's limit and usage, but its figures
 // are misleading in several cases, so this file also reads /sys/fs/cgroup itself. It supports cgroup v1 and v2.
 //
-// The `read` parameters return a file's text, or '' if the file cannot be read. Tests pass fake files through them.
+// Each `read` parameter is a function that returns a file's text, or '' if it is unreadable. Tests pass in a fake.
 import { readFileSync } from 'node:fs';
 import { freemem, totalmem } from 'node:os';
 import { getHeapStatistics } from 'node:v8';

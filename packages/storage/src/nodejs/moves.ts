@@ -1,5 +1,6 @@
-// Performs several renames as one all-or-nothing step, even if the process crashes or they are on different file
-// systems. Restores and recoveries use this to swap the files of a data directory.
+// Performs several renames as one all-or-nothing step, even if the process crashes. Each rename stays within one file
+// system, but different renames may use different file systems. Restores and recoveries use this to swap the files of a
+// data directory.
 //
 // 1. `decideMoves` writes the list of renames to a journal file. This is the commit point, and nothing moves before it.
 // 2. `finishMoves` performs the renames and deletes the journal. After a crash, the next process that locks the
@@ -20,7 +21,7 @@ import { replaceFile } from './replace-file.ts';
 export type Move = readonly [from: string, to: string];
 
 const journalName = 'grp.moves';
-/** Errors that a retry won't fix. They cause a rollback, or else the journal would block every later start. */
+/** Errors that a retry won't fix. Without a rollback after these, the journal would block every later start. */
 const permanentErrors: readonly string[] = ['EACCES', 'EPERM', 'EXDEV', 'EBUSY'];
 
 /** Returns the moves that take the entries `names` from the directory `from` to the directory `to`. */

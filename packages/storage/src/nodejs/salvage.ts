@@ -1,7 +1,7 @@
 // Reads the intact parts of a damaged backup, and reports the gaps between them.
 //
-// A backup (see backup-file.ts) is a preamble followed by "parts". Each part has a 12-byte "head" and a body of up to 1
-// MiB:
+// A backup (see backup-file.ts) is a preamble followed by "parts". Each part has a 12-byte "head" and a body of up to
+// 1 MiB:
 //
 //   kind (4 bytes) | body length (4 bytes) | CRC-32 (4 bytes) | body
 //
@@ -47,7 +47,7 @@ export async function* salvagedParts(
     storageError('STORAGE_BACKUP_DAMAGED', { context: { file, at, problem } });
 
   try {
-    // The normal decoder only validates the preamble. If the file is too short to have one, `finish` throws.
+    // Use the normal decoder just to validate the preamble. If the file is too short to have one, `finish` throws.
     const decoder = new BackupDecoder(file);
     decoder.push((await input.peek(preambleBytes)).subarray(0, preambleBytes));
     if (input.isEnded) decoder.finish();

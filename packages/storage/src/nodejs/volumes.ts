@@ -28,7 +28,7 @@ const volumeNames = /^disk-check$|^grp\.(?:set-aside|draft|owner|lock|moves|moun
 const systemNames =
   /^(?:lost\+found|\.DS_Store|\.fseventsd|\.Spotlight-V100|\.Trash(?:es|-\d+)|\.snapshots?|\.zfs|@eaDir|\$RECYCLE\.BIN|System Volume Information)$/;
 
-/** Whether a directory entry is bookkeeping of grp (`grp.owner`) or of the system (`lost+found`), and so not data. */
+/** Whether a directory entry is used for bookkeeping, by grp (`grp.owner`) or by the system (`lost+found`). */
 export function isReservedName(name: string): boolean {
   return volumeNames.test(name) || systemNames.test(name);
 }
@@ -183,11 +183,11 @@ async function readOwner(volume: string): Promise<string> {
  * must hold the directory's lock.
  *
  * This prevents a server from starting an empty log when its disk is merely not mounted. It would acknowledge writes
- * there, and mounting the disk later would hide them. If `raft` was a mount point at the last start, and is now:
- * - a plain directory without data, the disk is missing, so this throws.
- * - a plain directory with data, the data was copied there, which is fine.
- * - an empty mount, this only logs a warning. The mount may be a new disk, but it may also be a container's volume
- *   whose disk is missing on the host.
+ * there, and mounting the disk later would hide them. Suppose that `raft` was a mount point at the last start:
+ * - If it is now a plain directory without data, the disk is missing, so this throws.
+ * - If it is now a plain directory with data, the data was copied there, which is fine.
+ * - If it is now an empty mount, this only logs a warning. The mount may be a new disk, but it may also be a
+ *   container's volume whose disk is missing on the host.
  * @throws GrpError DISK_NOT_MOUNTED
  */
 export async function checkMounts(dataDir: string, volumes: readonly string[], logger?: Logger): Promise<void> {
