@@ -1,3 +1,21 @@
+// Buckets, access keys, permissions and quotas. The S3 operations use `Access` to look these up, and the routes behind
+// `grp dfs bucket` and `grp dfs keys` use it to manage them.
+//
+// The S3 server has no database of its own, and keeps everything as files in the `ObjectStore`:
+//
+//   BUCKET/KEY       an object
+//   /s3/bucket/NAME  a bucket's settings
+//   /s3/key/ID       an access key and its secret
+//   /s3/upload/...   an unfinished multipart upload
+//
+// The file for a bucket or an access key is called a "record". It has no content, and holds JSON in its attributes.
+// Several servers may share a store, so records are written with compare-and-swap on their version. Almost every
+// request looks up records, so lookups use the local replica and can briefly miss a change made through another server.
+// destination.ts explains how writes cope with that.
+//
+// A user can get access in three ways: by owning the bucket, through the bucket's `rights`, or through a canned ACL
+// (one of S3's predefined access control lists) on the bucket or the object. The empty user name stands for an
+// anonymous request.
 import { randomBytes } from 'node:crypto';
 import { defineErrors, defined, isGranted, type Clock, type Right } from '@grp/core';
 import { callNow, checkOptions, checkValue, is } from '@grp/core/edge';
@@ -17,7 +35,7 @@ import {
 export const bucketNameRule =
   'It has 3 to 63 lower-case letters, digits, hyphens and dots, begins and ends with a letter or digit, and is no IP address.';
 
-/** Errors of buckets, keys and rights. */
+/** Creates the errors that `Access` throws for an invalid name, an unknown bucket or an unknown access key. */
 export const s3Error = defineErrors({
   S3_BUCKET_NAME: {
     kind: 'usage',
@@ -37,42 +55,51 @@ export const s3Error = defineErrors({
   },
 });
 
-/** Lets pages of these origins send requests from a browser. In origins and headers, one `*` stands for any text. */
+/**
+ * A CORS rule, which lets web pages from `origins` send requests to a bucket. Each entry of `origins` and `headers` may
+ * contain one `*`, which matches any text.
+ */
 export interface CorsRule {
-  /** A name that the client has given it. */
+  /** An optional label that the client has given the rule. */
   readonly id?: string | undefined;
   readonly origins: readonly string[];
   readonly methods: readonly string[];
+  /** The request headers that the page may send. */
   readonly headers?: readonly string[] | undefined;
-  /** Headers of the response that the page may read. */
+  /** The response headers that the page may read. */
   readonly exposed?: readonly string[] | undefined;
+  /** How long a browser may cache the response to a preflight request. */
   readonly seconds?: number | undefined;
 }
 
-/** A bucket, its owner, and who else may use it. `createdAt`: Unix ms. */
+/** A bucket's settings, including its owner and who else may use it. */
 export interface Bucket {
   readonly name: string;
   readonly owner: string;
+  /** The creation time in Unix ms. It also distinguishes the bucket from an earlier bucket with the same name. */
   readonly createdAt: number;
-  /** Undefined: only the newest version of an object is kept. */
+  /** Undefined if versioning has never been enabled, in which case only the newest version of an object is kept. */
   readonly versioning?: 'Enabled' | 'Suspended' | undefined;
-  /** By the names of people and programs; `*`: everybody, also without a key. */
+  /** The rights of other users, by user name. The name `*` stands for everybody, including anonymous clients. */
   readonly rights?: Readonly<Record<string, Right>> | undefined;
   readonly acl?: CannedAcl | undefined;
   readonly cors?: readonly CorsRule[] | undefined;
-  /** The region that the client has named. It has no effect. */
+  /** The region that the client named when it created the bucket. It is reported back, and has no other effect. */
   readonly location?: string | undefined;
-  /** Limit for the bytes of all versions and unfinished uploads, without replicas. Undefined: none. */
+  /** The limit in bytes for all versions and unfinished uploads, not counting replicas. Undefined means no limit. */
   readonly quota?: number | undefined;
-  /** The bucket comes from a backup. The ids of versions that are stored afterwards end with this text. */
+  /**
+   * Set if the bucket was restored from a backup. This random text is appended to the ids of new versions, so that they
+   * cannot collide with ids that clients saw before the restore.
+   */
   readonly restored?: string | undefined;
 }
 
-/** What a key must not do, whichever rights its user has. */
+/** Restrictions on an access key, which apply whatever rights its user has. */
 export interface KeyLimits {
-  /** True: it changes nothing, and creates no buckets. */
+  /** If true, the key cannot change anything or create buckets. Default: false. */
   readonly readOnly?: boolean | undefined;
-  /** False: it only uses buckets that exist. */
+  /** If false, the key can only use existing buckets. Default: true, unless the key is read-only. */
   readonly createsBuckets?: boolean | undefined;
 }
 
@@ -87,18 +114,22 @@ interface SecretKey extends AccessKey {
   readonly secret: string;
 }
 
-/** A key in the store. */
+/** The stored form of an access key. */
 interface KeyRecord extends Omit<SecretKey, 'id' | keyof KeyLimits> {
-  /** Servers that do not know limits must not accept the key. So its secret is here, and `secret` is one that nobody knows. */
+  /**
+   * The limits of a restricted key, and its real secret. The outer `secret` is then a random decoy, so that a server of
+   * an older release, which would ignore the limits, rejects the key instead of giving it full rights.
+   */
   readonly limited?: KeyLimits & { readonly secret: string };
 }
 
 const keyPrefix = '/s3/key/';
 export const bucketPrefix = '/s3/bucket/';
-/** Each multipart upload is a file with this prefix, its bucket, and its key. */
+/** Each multipart upload has a file whose name starts with this prefix, followed by its bucket and its object key. */
 export const uploadPrefix = '/s3/upload/';
+/** The maximum number of records in `Access.#changed`. */
 const changesMax = 1_000;
-/** Of those who change a bucket at once, one succeeds each time. */
+/** How many times `changeBucket` tries. It is high because only one of several concurrent changes wins each round. */
 const triesMax = 100;
 
 /** Whether S3 allows this name for a bucket. */
@@ -110,26 +141,32 @@ export function isBucketName(name: string): boolean {
   );
 }
 
-/** What a canned ACL of a bucket gives to others. Objects have their own. */
-const openedBy: Readonly<Record<CannedAcl, readonly (Right | 'list')[]>> = {
+/**
+ * What a bucket's canned ACL grants to other users. None of them grants `read`, because as in S3, that depends on each
+ * object's own ACL.
+ */
+const grantsByAcl: Readonly<Record<CannedAcl, readonly (Right | 'list')[]>> = {
   private: [],
   'public-read': ['list'],
   'public-read-write': ['list', 'write'],
   'authenticated-read': ['list'],
 };
 
-/** Whether somebody has this right to a bucket, or a higher one. `user` is empty without a key. */
+/**
+ * Whether `user` has this right to the bucket, as its owner, through its `rights` or through its ACL. In `rights`,
+ * `owner` includes `write`, which includes `read`, which includes `list`. Pass an empty `user` for an anonymous client.
+ */
 export function hasRight(bucket: Bucket, user: string, right: Right | 'list'): boolean {
   checkValue('hasRight', 'bucket', bucket, isBucket);
   checkValue('hasRight', 'user', user, is.string);
   checkValue('hasRight', 'right', right, isRightOrList);
   const { owner, rights = {}, acl = 'private' } = bucket;
-  if (openedBy[acl].includes(right) && (acl !== 'authenticated-read' || user !== '')) return true;
+  if (grantsByAcl[acl].includes(right) && (acl !== 'authenticated-read' || user !== '')) return true;
   const person = user === '' ? undefined : user === owner ? 'owner' : rights[user];
   return isGranted(right === 'list' ? 'read' : right, { everybody: rights['*'], person });
 }
 
-/** Whether somebody may read an object: because of the bucket, or because the object itself is open. */
+/** Whether `user` may read this version of an object, either through its own ACL or through a right to the bucket. */
 export function mayRead(bucket: Bucket, user: string, version: StoredVersion): boolean {
   const { acl = 'private' } = parseInfo(version);
   return (
@@ -137,13 +174,15 @@ export function mayRead(bucket: Bucket, user: string, version: StoredVersion): b
   );
 }
 
-/** Keys and buckets. Each is an empty file of the store, whose attributes say what it is. */
+/** Manages the access keys and buckets of a store. It keeps them in the store itself, so all servers share them. */
 export class Access {
   readonly #store: ObjectStore;
   readonly #clock: Clock;
-  /** The versions of the last records that were changed here. */
+  /**
+   * The version that this instance last wrote, for each recently changed record. `#find` uses it to spot stale reads.
+   */
   readonly #changed = new Map<string, number>();
-  /** The bytes that this server is storing, by the names of buckets with a quota. */
+  /** The total size of the puts that this instance has in flight, for each bucket with a quota. */
   readonly #storing = new Map<string, number>();
 
   constructor(store: ObjectStore, clock: Clock) {
@@ -153,14 +192,17 @@ export class Access {
     this.#clock = clock;
   }
 
-  /** Creates a key with a new secret. It is not shown again. @throws GrpError S3_USER_NAME */
+  /**
+   * Creates an access key for `user`, and returns it with its secret, which `keys` does not list.
+   * @throws GrpError S3_USER_NAME
+   */
   async createKey(user: string, given?: KeyLimits): Promise<SecretKey> {
     checkValue('createKey', 'user', user, is.string);
     const { readOnly = false, createsBuckets = !readOnly } = checkOptions('createKey', given, limitChecks);
     if (!/^[\w.@-]{1,64}$/.test(user)) throw s3Error('S3_USER_NAME', { context: { user } });
-    // The same forms as those of AWS, because some clients check them.
+    // The id has 20 characters and the secret 40, like those of AWS, because some clients check their format.
     const id = `GRP${randomBytes(11).toString('hex').slice(0, 17).toUpperCase()}`;
-    // Without a hyphen, which some programs take for the beginning of an option.
+    // The secret is hexadecimal so that it cannot start with a hyphen, which some programs would parse as an option.
     const newSecret = (): string => randomBytes(20).toString('hex');
     const secret = newSecret();
     const createdAt = this.#clock.wallMs();
@@ -170,13 +212,13 @@ export class Access {
     return { id, user, secret, createdAt, ...limits };
   }
 
-  /** @throws GrpError S3_KEY_UNKNOWN */
+  /** Revokes an access key. @throws GrpError S3_KEY_UNKNOWN */
   async removeKey(id: string): Promise<void> {
     checkValue('removeKey', 'id', id, is.string);
     if (!(await this.#remove(keyPrefix + id))) throw s3Error('S3_KEY_UNKNOWN', { context: { id } });
   }
 
-  /** Without their secrets. */
+  /** Lists all access keys, without their secrets. */
   async keys(): Promise<readonly AccessKey[]> {
     const found = await filesWith(this.#store, keyPrefix);
     return found.map((file) => {
@@ -185,12 +227,17 @@ export class Access {
     });
   }
 
+  /**
+   * Returns an access key with its secret, or undefined if there is none. A key that was just revoked through another
+   * server may still be returned.
+   */
   async key(id: string): Promise<SecretKey | undefined> {
     checkValue('key', 'id', id, is.string);
     const file = /^[\w-]{1,128}$/.test(id) ? await this.#find(keyPrefix + id) : undefined;
     return file && keyOf(file);
   }
 
+  /** Returns a bucket, or undefined if there is none. A very recent change through another server may be missing. */
   async bucket(name: string): Promise<Bucket | undefined> {
     checkValue('bucket', 'name', name, is.string);
     const file = isBucketName(name) ? await this.#find(bucketPrefix + name) : undefined;
@@ -202,8 +249,9 @@ export class Access {
   }
 
   /**
-   * Whether somebody may use a file, by the rules for S3 clients. Files that are in no bucket are open to everybody.
-   * @param version to read (default: the newest)
+   * Whether `user` has this right to the file `name`, by the rules that apply to S3 clients. A file that is not in a
+   * bucket is open to everybody.
+   * @param version the version to be read, whose own ACL may allow the read (default: the newest)
    */
   async allows(user: string, name: string, right: Right, version?: number): Promise<boolean> {
     checkValue('allows', 'user', user, is.string);
@@ -218,8 +266,9 @@ export class Access {
   }
 
   /**
-   * Creates a bucket. Undefined: there is one, or the store has other files in the directory with this name.
-   * @param adopts files that are already in the directory become objects of the bucket
+   * Creates a bucket and returns it. Returns undefined if the bucket already exists or, without `adopts`, if the store
+   * already has files or old versions in the directory of that name.
+   * @param adopts whether files that are already in the directory become objects of the bucket
    * @throws GrpError S3_BUCKET_NAME
    */
   async createBucket(bucket: Omit<Bucket, 'createdAt'>, adopts: boolean): Promise<Bucket | undefined> {
@@ -228,7 +277,7 @@ export class Access {
     checkValue('createBucket', 'owner', record.owner, is.string);
     if (adopts !== undefined) checkValue('createBucket', 'adopts', adopts, is.boolean);
     const created = { ...record, createdAt: this.#clock.wallMs() };
-    if (!adopts && !(await this.isEmpty(name, true))) return undefined;
+    if (!adopts && !(await this.isEmpty(name, /* history */ true))) return undefined;
     try {
       await this.#write(bucketPrefix + name, created, 0);
       return { name, ...created };
@@ -238,7 +287,11 @@ export class Access {
     }
   }
 
-  /** Changes a bucket. @throws GrpError S3_BUCKET_UNKNOWN */
+  /**
+   * Updates a bucket and returns the result. `change` receives the current settings and returns the fields to replace.
+   * It is called again if a concurrent change gets in first.
+   * @throws GrpError S3_BUCKET_UNKNOWN
+   */
   async changeBucket(name: string, change: (bucket: Bucket) => Partial<Bucket>): Promise<Bucket> {
     checkValue('changeBucket', 'name', name, is.string);
     checkValue('changeBucket', 'change', change, is.function);
@@ -249,9 +302,11 @@ export class Access {
       const { name: _name, ...changed } = { ...bucketOf(file), ...checkOptions('changeBucket', wanted, bucketChecks) };
       checkValue('changeBucket', 'owner', changed.owner, is.string);
       try {
-        // The store records the point of a suspension with each write. Older releases have left none.
+        // Skip a write that changes nothing, unless versioning is suspended. The file store records the log position of
+        // the suspension when the record is written, and a record from an older release does not have that position
+        // yet.
         const isSame = changed.versioning !== 'Suspended' && JSON.stringify(changed) === file.attributes;
-        if (isSame) this.#note(file.name, file.version);
+        if (isSame) this.#rememberChange(file.name, file.version);
         else await this.#write(file.name, changed, file.version);
         return { ...changed, name };
       } catch (cause) {
@@ -260,9 +315,10 @@ export class Access {
     }
   }
 
+  /** Returns how many objects a bucket has and how many bytes it uses. The most recent changes may be missing. */
   async space(bucket: string): Promise<BucketSpace> {
     checkValue('space', 'bucket', bucket, is.string);
-    if (this.#store.space !== undefined) return this.#store.space(bucket, true);
+    if (this.#store.space !== undefined) return this.#store.space(bucket, /* mayLag */ true);
 
     let objects = 0;
     let bytes = 0;
@@ -270,6 +326,7 @@ export class Access {
     let uploadBytes = 0;
     let last = '';
     for await (const version of versionsWith(this.#store, `${bucket}/`)) {
+      // The versions of each file are listed together, newest first.
       if (version.name === last) olderBytes += version.bytes;
       else {
         bytes += version.bytes;
@@ -286,9 +343,10 @@ export class Access {
   }
 
   /**
-   * Stores content if the quota of the bucket has room for it. Puts that other servers have not finished do not count.
-   * @param put its length, and the file whose versions it deletes
-   * @throws S3Error QuotaExceeded, MissingContentLength
+   * Calls `store` and returns its result, provided that the bucket's quota has room for the put. Puts in flight on this
+   * server count against the quota. Those on other servers do not, so concurrent puts can exceed it.
+   * @param put `bytes` is the size of the new content, and `replaced` is the file that it overwrites, if any
+   * @throws S3Error QuotaExceeded, or MissingContentLength if the bucket has a quota and `bytes` is undefined
    */
   async withinQuota<Result>(
     bucket: Bucket,
@@ -303,12 +361,14 @@ export class Access {
     if (bytes === undefined) {
       throw new S3Error('MissingContentLength', `The bucket ${name} has a quota, so a put must say its length.`);
     }
+    // Reserve the bytes before the first `await`, so that concurrent puts cannot all claim the same free space.
     const others = this.#storing.get(name) ?? 0;
     this.#storing.set(name, others + bytes);
     try {
       const used = others + (await this.#usedBytes(name));
       if (used + bytes > quota) {
         const freed = (replaced === undefined ? undefined : await this.#store.find(replaced))?.bytes ?? 0;
+        // An overwrite that does not grow the object is allowed even if the bucket is already over its quota.
         if (bytes > freed && used - freed + bytes > quota) {
           const problem = `The bucket ${name} has ${used} bytes, and its quota of ${quota} has no room for ${bytes} more.`;
           throw new S3Error('QuotaExceeded', `${problem} Delete objects, or: grp dfs bucket ${name} --quota SIZE`);
@@ -322,9 +382,11 @@ export class Access {
     }
   }
 
-  /** The length of all versions and unfinished uploads of a bucket. */
+  /**
+   * Returns the total size of a bucket's versions and unfinished uploads. Unlike `space`, it sees the latest writes.
+   */
   async #usedBytes(bucket: string): Promise<number> {
-    const space = await this.#store.space?.(bucket, false);
+    const space = await this.#store.space?.(bucket, /* mayLag */ false);
     if (space !== undefined) return space.bytes + space.olderBytes + space.uploadBytes;
 
     let bytes = await sumBytes(this.#store, `${bucket}/`);
@@ -334,14 +396,18 @@ export class Access {
     return bytes;
   }
 
-  /** Its objects become ordinary files; S3 only deletes buckets without objects. */
+  /**
+   * Removes a bucket, but not its objects, which remain in the store as ordinary files. The S3 operation DeleteBucket
+   * passes a `condition` that requires the bucket to be empty.
+   * @throws GrpError S3_BUCKET_UNKNOWN
+   */
   async removeBucket(name: string, condition?: Pick<StoreCondition, 'ifBucket'>): Promise<void> {
     checkValue('removeBucket', 'name', name, is.string);
     const checked = checkOptions('removeBucket', condition, { ifBucket: is.recordOf(is.anything) });
     if (!(await this.#remove(bucketPrefix + name, checked))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
   }
 
-  /** Whether the bucket has no object; with `history`, also no older version of one. */
+  /** Whether the bucket has no objects. With `history`, it must not have old versions or deletion markers either. */
   async isEmpty(name: string, history: boolean): Promise<boolean> {
     checkValue('isEmpty', 'name', name, is.string);
     checkValue('isEmpty', 'history', history ?? false, is.flag);
@@ -350,8 +416,9 @@ export class Access {
   }
 
   /**
-   * Reads a record in this node's replica of the store, which has almost all changes. The last change that was made here must be
-   * in it; otherwise, and for what is not there, the store is asked.
+   * Reads a record from the local replica, which may lag. Falls back to an up-to-date read if the replica does not have
+   * the record, or has not yet applied this instance's last change to it. So a new key or bucket works immediately on
+   * every server, and each server sees its own writes.
    */
   async #find(name: string): Promise<StoredVersion | undefined> {
     const found = await this.#store.find(name, { mayLag: true });
@@ -359,26 +426,27 @@ export class Access {
     return this.#store.find(name);
   }
 
+  /** Writes a record if its current version is `ifVersion`, where 0 means that it must not exist yet. */
   async #write(name: string, record: object, ifVersion: number): Promise<void> {
     const attributes = JSON.stringify(defined(record));
     const { version } = await this.#store.put(name, new Uint8Array(0), { attributes, ifVersion });
-    this.#note(name, version);
+    this.#rememberChange(name, version);
   }
 
-  /** False: there is no such record. */
+  /** Erases a record with all its versions. Returns false if it does not exist. */
   async #remove(name: string, condition: StoreCondition = {}): Promise<boolean> {
     const removed = await this.#store.remove(name, { ...condition, erase: 0 });
-    if (removed !== undefined) this.#note(name, removed.version);
+    if (removed !== undefined) this.#rememberChange(name, removed.version);
     return removed !== undefined;
   }
 
-  #note(name: string, version: number): void {
+  #rememberChange(name: string, version: number): void {
     this.#changed.set(name, version);
     if (this.#changed.size > changesMax) this.#changed.delete(this.#changed.keys().next().value as string);
   }
 }
 
-/** A bucket with all changes that were acknowledged, on whichever server. */
+/** Reads a bucket's current settings. Unlike `Access.bucket`, it sees every change that any server has acknowledged. */
 export async function findBucket(store: ObjectStore, name: string): Promise<Bucket | undefined> {
   const file = await store.find(bucketPrefix + name);
   return file && bucketOf(file);
@@ -389,7 +457,7 @@ function keyOf(file: StoredVersion): SecretKey {
   return { id: file.name.slice(keyPrefix.length), ...key, ...limited };
 }
 
-/** Undefined: the condition of the change did not hold. */
+/** Returns the result of a conditional write, or undefined if its condition did not hold. */
 export async function orConflict<Result>(change: Promise<Result>): Promise<Result | undefined> {
   try {
     return await change;
@@ -400,7 +468,7 @@ export async function orConflict<Result>(change: Promise<Result>): Promise<Resul
 }
 
 function bucketOf(file: StoredVersion): Bucket {
-  // `suspended` belongs to the file store.
+  // The file store adds `suspended` for its own use (see `withSuspensionPosition` in dfs). It is not a bucket setting.
   const { suspended: _, ...bucket } = parseAccessRecord(file) as Bucket & { readonly suspended?: unknown };
   return { ...bucket, name: file.name.slice(bucketPrefix.length) };
 }

@@ -1,16 +1,19 @@
-// The stored form of what S3 knows about a version: JSON in the version's attributes. Its fields have one letter,
-// because every node keeps them in memory. No other file knows these letters.
+// Encodes and decodes an object's S3 metadata, such as its ETag, content type and tags. The store knows nothing about
+// S3, but keeps an opaque string, the "attributes", with each version of a file. The metadata is stored there as JSON.
+//
+// Every node keeps all attributes in memory, so the stored field names are only a letter or two long. Other files work
+// with the readable `ObjectInfo`, and do not know the stored names.
 import { isRecord } from '@grp/core';
 import type { ChecksumAlgorithm } from './checksums.ts';
 import type { StoredVersion } from './ports.ts';
 
 export type Tags = readonly (readonly [key: string, value: string])[];
 
-/** Who else may use a bucket or an object, in the words of S3. Only the anonymous reading of objects is supported beside them. */
+/** The supported canned ACLs. These are S3's predefined access control lists for a bucket or an object. */
 export const cannedAcls = ['private', 'public-read', 'public-read-write', 'authenticated-read'] as const;
 export type CannedAcl = (typeof cannedAcls)[number];
 
-/** A composite checksum is made of the checksums of the parts. */
+/** A `FULL_OBJECT` checksum covers the content itself. A `COMPOSITE` checksum is a checksum of the parts' checksums. */
 export const checksumTypes = ['COMPOSITE', 'FULL_OBJECT'] as const;
 export type ChecksumType = (typeof checksumTypes)[number];
 
@@ -20,38 +23,46 @@ export interface ObjectChecksum {
   readonly type: ChecksumType;
 }
 
-/** What S3 keeps with a version of an object, a part, or a multipart upload. */
+/** The S3 metadata of an object version, a multipart upload, or one of its parts. */
 export interface ObjectInfo {
-  /** Without its quotes. */
+  /** The ETag, without the surrounding quotes. */
   readonly etag?: string | undefined;
   readonly contentType?: string | undefined;
-  /** Further headers, by their names in lower case. */
+  /** Other headers to return with the object, such as `cache-control`. The names are in lower case. */
   readonly headers?: Readonly<Record<string, string>> | undefined;
-  /** Metadata of the user, without `x-amz-meta-`. */
+  /** The user-defined metadata. The names do not include the prefix `x-amz-meta-`. */
   readonly metadata?: Readonly<Record<string, string>> | undefined;
-  /** In the order in which they were set. */
+  /** The tags, in the order in which the client gave them. */
   readonly tags?: Tags | undefined;
   readonly checksum?: ObjectChecksum | undefined;
-  /** True: the version has an id of its own, because versioning was enabled. */
+  /** Whether the version has an id of its own, because versioning was enabled. Otherwise an object's id is `null`. */
   readonly isVersioned?: boolean | undefined;
-  /** The id of the version, if it is not made of its number: it was restored, or was named before it was stored. */
+  /**
+   * Overrides the id that is normally derived from the store's version number. It is set for a version that was
+   * restored from a backup, and for a slow copy that had to announce its id before it was stored (see copies.ts).
+   */
   readonly versionId?: string | undefined;
+  /** The number of parts, if the object was created by a multipart upload. */
   readonly partCount?: number | undefined;
-  /** The lengths of the parts of an object that was restored in one piece. Equal ones that follow each other are counted. */
+  /**
+   * The original part sizes of a multipart object that was restored as a single file. They are run-length encoded:
+   * `[[5, 2], [3, 1]]` means parts of 5, 5 and 3 bytes.
+   */
   readonly partBytes?: readonly (readonly [bytes: number, count: number])[] | undefined;
   readonly acl?: CannedAcl | undefined;
-  /** Of an upload: the user who began it. */
+  /** For a multipart upload: the user who started it. */
   readonly initiator?: string | undefined;
-  /** Of an upload: the checksum that the client wants for the object. */
+  /** For a multipart upload: the kind of checksum that the client has requested for the finished object. */
   readonly wantedChecksum?: Omit<ObjectChecksum, 'value'> | undefined;
 }
 
+/** The stored form of `ObjectInfo`. `storedNames` says which field is which. */
 interface Stored {
   readonly e?: ObjectInfo['etag'];
   readonly t?: ObjectInfo['contentType'];
   readonly h?: ObjectInfo['headers'];
   readonly m?: ObjectInfo['metadata'];
-  /** Before tags had an order, they were stored as an object. */
+  /** Older releases stored the tags as an object, which does not preserve their order. */
   readonly g?: Tags | Readonly<Record<string, string>>;
   readonly c?: readonly [algorithm: ChecksumAlgorithm, value: string, composite?: 1];
   readonly v?: 1;
@@ -79,7 +90,10 @@ const storedNames: Readonly<Record<keyof ObjectInfo, keyof Stored>> = {
   wantedChecksum: 's',
 };
 
-/** Never throws: files that `grp dfs` has stored have no attributes, and other programs can give their files any. */
+/**
+ * Decodes a version's attributes. Never throws, because not every file comes from an S3 client: `grp dfs` stores files
+ * without attributes, and other programs can store arbitrary text.
+ */
 export function parseInfo({ attributes }: Pick<StoredVersion, 'attributes'>): ObjectInfo {
   const stored: Stored = parseAttributes(attributes);
   const { g: tags, c: checksum, s: wanted } = stored;
@@ -103,8 +117,9 @@ export function parseInfo({ attributes }: Pick<StoredVersion, 'attributes'>): Ob
 }
 
 /**
- * The attributes that store `info`.
- * @param before attributes to change. A field that `info` sets to undefined is removed. The others stay, also unknown ones.
+ * Encodes `info` as attributes.
+ * @param before existing attributes to update. A field that `info` explicitly sets to undefined is removed. Fields that
+ *   `info` does not mention are kept, even if this release does not know them.
  */
 export function encodeAttributes(info: ObjectInfo, before?: string): string {
   const { checksum, isVersioned, wantedChecksum } = info;
@@ -119,7 +134,7 @@ export function encodeAttributes(info: ObjectInfo, before?: string): string {
   return JSON.stringify(stored);
 }
 
-/** The fields of attributes. There are none if the text is no JSON object. */
+/** Parses attributes as JSON. Returns an empty object if they are missing or are not a JSON object. */
 export function parseAttributes(attributes: string | undefined): Record<string, unknown> {
   if (attributes === undefined) return {};
   try {

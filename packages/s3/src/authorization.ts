@@ -1,4 +1,5 @@
-// Whether the user of a request may do it, and which ACL it asks for. `access.ts` keeps the rights.
+// The permission checks with which the S3 operations begin, and the parser for the header `x-amz-acl`. The rules
+// themselves are in access.ts. This file applies them to a request, and turns a refusal into an S3 error.
 import type { Right } from '@grp/core';
 import { mayRead, hasRight, type Bucket } from './access.ts';
 import { cannedAcls, type CannedAcl } from './attributes.ts';
@@ -15,7 +16,10 @@ function denied({ name }: Bucket, user: string, right: Right | 'list'): S3Error 
   return new S3Error('AccessDenied', problem);
 }
 
-/** The bucket of a request, whoever asks. @throws S3Error NoSuchBucket, AccessDenied */
+/**
+ * Returns the request's bucket, without checking the user's rights.
+ * @throws S3Error NoSuchBucket, or AccessDenied if `x-amz-expected-bucket-owner` does not name its owner
+ */
 export async function requireBucket({ access }: S3, call: Pick<Call, 'bucket' | 'headers'>): Promise<Bucket> {
   const bucket = await access.bucket(call.bucket);
   if (bucket === undefined) throw new S3Error('NoSuchBucket', `There is no bucket ${call.bucket}.`);
@@ -26,32 +30,40 @@ export async function requireBucket({ access }: S3, call: Pick<Call, 'bucket' | 
   return bucket;
 }
 
-/** The bucket, if the user has this right. @throws S3Error NoSuchBucket, AccessDenied */
+/** Returns the request's bucket, provided that the user has this right. @throws S3Error NoSuchBucket, AccessDenied */
 export async function bucketFor(s3: S3, call: Call, right: Right | 'list'): Promise<Bucket> {
   const bucket = await requireBucket(s3, call);
   if (hasRight(bucket, call.user, right)) return bucket;
   throw denied(bucket, call.user, right);
 }
 
-/** Only those who may list the bucket learn that an object does not exist. @throws S3Error AccessDenied */
+/**
+ * Call this before reporting that an object is missing. Only a user who may list the bucket may learn which keys exist.
+ * @throws S3Error AccessDenied
+ */
 export function checkListable(bucket: Bucket, user: string): void {
   if (!hasRight(bucket, user, 'list')) throw denied(bucket, user, 'list');
 }
 
-/** Whether somebody may read an object. @throws S3Error AccessDenied */
+/** @throws S3Error AccessDenied unless the user may read this version of an object */
 export function checkReadable(bucket: Bucket, user: string, version: StoredVersion): void {
   if (!mayRead(bucket, user, version)) throw denied(bucket, user, 'read');
 }
 
+/** Returns the error for an ACL that cannot be expressed as one of the supported canned ACLs. */
 export function onlyCanned({ bucket }: Pick<Call, 'bucket'>): S3Error {
   const how = `grp dfs bucket ${bucket} --allow USER=read`;
   return new S3Error('NotImplemented', `An ACL cannot name single people. Give them rights to the bucket: ${how}`);
 }
 
-/** @throws S3Error InvalidArgument; NotImplemented for the ACLs of S3 that name a service of AWS */
+/**
+ * Returns the canned ACL in the header `x-amz-acl`, or undefined if the request has no such header.
+ * @throws S3Error InvalidArgument, or NotImplemented for an ACL that grants access to an AWS service
+ */
 export function parseAcl(call: Call): CannedAcl | undefined {
   const acl = header(call, 'x-amz-acl');
   if (acl === undefined) return undefined;
+  // Objects have no owner of their own here, so the bucket's owner already has the access that these ACLs grant.
   if (acl === 'bucket-owner-full-control' || acl === 'bucket-owner-read') return 'private';
   if (cannedAcls.includes(acl as CannedAcl)) return acl as CannedAcl;
   if (acl === 'aws-exec-read' || acl === 'log-delivery-write') throw onlyCanned(call);

@@ -1,3 +1,10 @@
+// The S3 operations on buckets: creating, deleting and listing them, their versioning and ACL settings, and listing
+// their objects and versions. operations.ts routes requests to these functions. They check the user's rights, call
+// `Access` or the store, and build the XML response. Capitalized names such as `Prefix` are the names of XML elements.
+//
+// The object KEY of a bucket is the file `BUCKET/KEY` in the store, so listing objects means browsing the store by
+// prefix. Listings are paginated without any state on the server: the client sends back the position at which the last
+// page ended.
 import { defined } from '@grp/core';
 import { bucketNameRule, isBucketName, hasRight, orConflict, type Bucket } from './access.ts';
 import { parseInfo, type CannedAcl } from './attributes.ts';
@@ -14,14 +21,14 @@ import { textIn, texts, xmlDocument, type XmlFields } from './xml.ts';
 
 const pageMax = 1_000;
 const bucketsMax = 10_000;
-/** For clients that sign with a region: all are accepted. */
+/** The region that HeadBucket reports. Clients need one to sign their requests, but the server accepts any region. */
 const region = 'us-east-1';
 
 function person(user: string): XmlFields {
   return { ID: user, DisplayName: user };
 }
 
-/** The buckets that somebody may read. */
+/** Lists the buckets that the user may read. An anonymous client gets an empty list. */
 export async function listBuckets({ access }: S3, { user, query }: Call): Promise<S3Response> {
   const limit = parseNumber(query.get('max-buckets'), 'max-buckets', bucketsMax, [1, bucketsMax]);
   const Prefix = query.get('prefix');
@@ -36,29 +43,32 @@ export async function listBuckets({ access }: S3, { user, query }: Call): Promis
   return { body: xmlDocument('ListAllMyBucketsResult', body) };
 }
 
-/** Headers of CreateBucket, and their values that need no other kind of bucket. */
-const bucketsAre = {
+/** The headers of CreateBucket that select a special kind of bucket, each with the values that this server accepts. */
+const supportedBucketHeaders = {
   'x-amz-bucket-object-lock-enabled': ['false'],
   'x-amz-object-ownership': ['BucketOwnerEnforced', 'BucketOwnerPreferred', 'ObjectWriter'],
   'x-amz-bucket-namespace': ['global'],
 };
 
-/** To create an own bucket again only sets the ACL that the request names, because many clients do it before each upload. */
+/**
+ * Creates a bucket. Many clients do this before every upload, so it is not an error if the user already owns the
+ * bucket, even with an access key that cannot create buckets. The request then only sets the ACL, if it names one.
+ */
 export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
   const { bucket: name, user } = call;
   if (user === '') throw new S3Error('AccessDenied', 'Sign the request to create a bucket.');
   if (!isBucketName(name)) {
     throw new S3Error('InvalidBucketName', `${name} is not a valid name for a bucket. ${bucketNameRule}`);
   }
-  for (const [setting, values] of Object.entries(bucketsAre)) {
+  for (const [setting, values] of Object.entries(supportedBucketHeaders)) {
     const value = header(call, setting)?.toLowerCase();
     if (value !== undefined && !values.some((one) => one.toLowerCase() === value)) {
       throw new S3Error('NotImplemented', `${setting} can only be ${values.join(' or ')}.`);
     }
   }
-  const isConfigured = (await readContent(call)).length > 0;
+  const hasBody = (await readContent(call)).length > 0;
   const shape = texts('LocationConstraint', 'Tags');
-  const configuration = isConfigured ? await readDocument(call, 'CreateBucketConfiguration', shape) : undefined;
+  const configuration = hasBody ? await readDocument(call, 'CreateBucketConfiguration', shape) : undefined;
   const location = configuration && textIn(configuration, 'LocationConstraint');
   if (!call.createsBuckets && (await s3.access.bucket(name)) === undefined) {
     throw new S3Error(
@@ -68,7 +78,7 @@ export async function createBucket(s3: S3, call: Call): Promise<S3Response> {
   }
   const acl = parseAcl(call);
   const wanted = { name, owner: user, ...defined({ acl, location }) };
-  const created = call.createsBuckets ? await s3.access.createBucket(wanted, false) : undefined;
+  const created = call.createsBuckets ? await s3.access.createBucket(wanted, /* adopts */ false) : undefined;
   const known = created ?? (await s3.access.bucket(name));
   if (known === undefined) {
     throw new S3Error(
@@ -85,7 +95,10 @@ function checkOwner({ owner }: Bucket, user: string): void {
   if (owner !== user) throw new S3Error('BucketAlreadyExists', 'Somebody else has a bucket with this name.');
 }
 
-/** The change to a bucket that is created again with an ACL. An ACL cannot take back what an operator has given. */
+/**
+ * Returns the change to make when an existing bucket is created again with an ACL. An ACL cannot revoke a right that an
+ * operator has granted to `*`, so a request for a non-public ACL fails rather than leave the bucket silently open.
+ */
 function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> {
   checkOwner(bucket, user);
   if (!acl.startsWith('public-') && bucket.rights?.['*'] !== undefined) {
@@ -97,6 +110,7 @@ function withAcl(bucket: Bucket, user: string, acl: CannedAcl): Partial<Bucket> 
   return acl === (bucket.acl ?? 'private') ? {} : { acl };
 }
 
+/** Deletes a bucket that has no objects, and aborts its unfinished multipart uploads. */
 export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
   const to = { bucket: await bucketFor(s3, call, 'owner') };
   const notEmpty = new S3Error('BucketNotEmpty', 'The bucket still has objects or old versions.');
@@ -104,13 +118,15 @@ export async function deleteBucket(s3: S3, call: Call): Promise<S3Response> {
   await writeTo(s3, to, async (ifBucket) => {
     const { name, versioning } = to.bucket;
     if (!(await s3.access.isEmpty(name, versioning !== undefined))) throw notEmpty;
-    // Files that `grp dfs rm` has removed keep their versions for a while. They would keep the name of the bucket taken.
+    // Even without versioning, a file removed by `grp dfs rm` keeps its old versions for a while. Erase them, because
+    // they would prevent a new bucket with this name from being created.
     if (versioning === undefined) {
-      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, false)) {
+      for await (const { name: file, version, isDeleted } of versionsWith(s3.store, `${name}/`, /* mayLag */ false)) {
         if (isDeleted) await orConflict(s3.store.remove(file, { erase: 0, ifVersion: version, ifBucket }));
       }
     }
     await expireUploads(s3, Infinity, name);
+    // The store checks again, atomically, that the bucket is empty, because a put may have finished in the meantime.
     await s3.access.removeBucket(name, { ifBucket: { ...ifBucket, isEmpty: true } });
   }).catch((cause: unknown) => {
     throw isConflict(cause) ? notEmpty : cause;
@@ -128,6 +144,7 @@ export async function bucketLocation(s3: S3, call: Call): Promise<S3Response> {
   return { body: xmlDocument('LocationConstraint', location) };
 }
 
+/** Serves GetBucketVersioning and PutBucketVersioning. */
 export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> {
   if (call.method === 'GET') {
     const { versioning } = await bucketFor(s3, call, 'list');
@@ -146,6 +163,7 @@ export async function bucketVersioning(s3: S3, call: Call): Promise<S3Response> 
   return { status: 200 };
 }
 
+/** Serves GetBucketAcl and PutBucketAcl. */
 export async function bucketAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') return { body: aclDocument(bucket, bucket.acl) };
@@ -154,8 +172,13 @@ export async function bucketAcl(s3: S3, call: Call): Promise<S3Response> {
   return { status: 200 };
 }
 
-/** What all lists of objects have: names without the bucket, encoded if the client wants it. */
-function listing(call: Call, isFirst = false) {
+/**
+ * Parses the parameters that the listings of objects and of versions share. In the result:
+ * - `text` encodes a name for the response, as the parameter `encoding-type` requests.
+ * - `keyOf` turns the name of a file in the store into an object key.
+ * - `request` holds the arguments for `browse`, and `head` holds the first elements of the response.
+ */
+function parseListing(call: Call, isV1 = false) {
   const { query, bucket } = call;
   const text = parseEncoding(call);
   const limit = parseNumber(query.get('max-keys'), 'max-keys', pageMax);
@@ -168,8 +191,8 @@ function listing(call: Call, isFirst = false) {
     request: { prefix: `${bucket}/${prefix}`, delimiter },
     head: {
       Name: bucket,
-      // In version 1, clients do not decode the prefix.
-      Prefix: isFirst ? prefix : text(prefix),
+      // Clients of ListObjects version 1 do not decode the prefix, so it is sent unencoded.
+      Prefix: isV1 ? prefix : text(prefix),
       Delimiter: delimiter === '' ? undefined : text(delimiter),
       MaxKeys: limit,
       EncodingType: query.get('encoding-type'),
@@ -191,27 +214,30 @@ function entryOf(version: StoredVersion, key: string, owner: string | undefined)
   };
 }
 
-/** Versions 1 and 2 of the list of objects. */
+/**
+ * Serves ListObjects and ListObjectsV2. Version 1 continues after the key in `marker`. Version 2 continues after
+ * `start-after` or, in preference, after a continuation token, which is the last key of the previous page in base64url.
+ */
 export async function listObjects(s3: S3, call: Call): Promise<S3Response> {
   const { owner } = await bucketFor(s3, call, 'list');
   const { query, bucket } = call;
-  const isSecond = query.has('list-type');
-  if (isSecond && query.get('list-type') !== '2') throw new S3Error('InvalidArgument', 'list-type must be 2.');
-  const { text, limit, keyOf, request, head } = listing(call, !isSecond);
+  const isV2 = query.has('list-type');
+  if (isV2 && query.get('list-type') !== '2') throw new S3Error('InvalidArgument', 'list-type must be 2.');
+  const { text, limit, keyOf, request, head } = parseListing(call, !isV2);
   const token = query.get('continuation-token');
-  const marker = isSecond ? query.get('start-after') : query.get('marker');
+  const marker = isV2 ? query.get('start-after') : query.get('marker');
   const after = !token ? marker : Buffer.from(token, 'base64url').toString('utf8');
   const from = after ? { after: `${bucket}/${after}` } : {};
   const page = await browse(s3, { ...request, ...from, limit });
   const { versions, prefixes, more } = page;
   const last = keyOf(lastOf(page));
-  const isOwned = !isSecond || query.get('fetch-owner') === 'true';
+  const includesOwner = !isV2 || query.get('fetch-owner') === 'true';
   const entries = {
     IsTruncated: more,
-    Contents: versions.map((version) => entryOf(version, text(keyOf(version.name)), isOwned ? owner : undefined)),
+    Contents: versions.map((version) => entryOf(version, text(keyOf(version.name)), includesOwner ? owner : undefined)),
     CommonPrefixes: prefixes.map((name) => ({ Prefix: text(keyOf(name)) })),
   };
-  const position = isSecond
+  const position = isV2
     ? {
         KeyCount: versions.length + prefixes.length,
         ContinuationToken: token,
@@ -222,12 +248,15 @@ export async function listObjects(s3: S3, call: Call): Promise<S3Response> {
   return { body: xmlDocument('ListBucketResult', { ...head, ...position, ...entries }) };
 }
 
-/** All versions and deletion markers. A bucket without versions has one of each object, with the id `null`. */
+/**
+ * Serves ListObjectVersions, which lists all versions and deletion markers. A bucket without versioning lists only the
+ * current version of each object, with the id `null`.
+ */
 export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   const record = await bucketFor(s3, call, 'list');
   const { owner, versioning } = record;
   const { query, bucket } = call;
-  const { text, limit, keyOf, request, head } = listing(call);
+  const { text, limit, keyOf, request, head } = parseListing(call);
   const keyMarker = query.get('key-marker');
   const idMarker = query.get('version-id-marker');
   if (idMarker && !keyMarker) throw new S3Error('InvalidArgument', 'version-id-marker needs a key-marker.');
@@ -239,9 +268,10 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   const page = await browse(s3, asked);
   const { versions, prefixes, more } = page;
   const idOf = (version: StoredVersion): string => (hasHistory ? versionIdOf(version, record) : 'null');
+  // Each key's versions are listed newest first, so the first on the page is the latest.
   const newest = new Map<string, number>();
   for (const { name, version } of versions) if (!newest.has(name)) newest.set(name, version);
-  // The first versions of this name were on the page before.
+  // The exception is a key that continues from the previous page, where its latest version was already listed.
   if (afterVersion !== undefined && afterVersion !== fromNewest && after !== undefined) newest.set(after, Infinity);
   const entries = versions.map((version) => {
     const { ETag, Size, StorageClass, ...common } = entryOf(version, text(keyOf(version.name)), owner);
@@ -256,14 +286,21 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   };
   const position = { KeyMarker: text(keyMarker ?? ''), VersionIdMarker: idMarker ?? '', IsTruncated: more };
   const CommonPrefixes = prefixes.map((name) => ({ Prefix: text(keyOf(name)) }));
-  // Versions and deletion markers have one order, by which clients tell which of them was the newest at some time.
+  // Keep versions and deletion markers interleaved. Clients use their order to tell which was current at a given time.
   const body = [{ ...head, ...position, ...(more && next) }, ...entries, { CommonPrefixes }];
   return { body: xmlDocument('ListVersionsResult', body) };
 }
 
+/**
+ * A value for `afterVersion` that is above every version number, so the listing restarts at the key's newest version.
+ */
 const fromNewest = Number.MAX_SAFE_INTEGER;
 
-/** The number of a version in the store. If it was deleted and its id does not tell, the list repeats the newer ones. */
+/**
+ * Converts a `version-id-marker` into the store's version number. The version may have been deleted since the previous
+ * page. If its number cannot be derived from its id either, returns `fromNewest`, which repeats versions rather than
+ * skip any.
+ */
 async function findVersionNumber(s3: S3, bucket: Bucket, key: string, versionId: string): Promise<number> {
   return (await lookUp(s3, bucket, { key, versionId }))?.version ?? numberOfId(versionId, bucket) ?? fromNewest;
 }

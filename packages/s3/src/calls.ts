@@ -1,4 +1,6 @@
-// A request and its response, as the operations see them, and the readers of its headers and parameters.
+// The types that every S3 operation works with, and helpers that parse a request's headers and parameters. server.ts
+// turns an HTTP request into a `Call`, passes it to an operation, and sends the `S3Response` that the operation
+// returns.
 import type { IncomingHttpHeaders } from 'node:http';
 import type { Readable } from 'node:stream';
 import type { Clock } from '@grp/core';
@@ -7,49 +9,51 @@ import { S3Error } from './errors.ts';
 import type { Payload } from './payload.ts';
 import type { ObjectStore } from './ports.ts';
 
-/** What all requests share. */
+/** The dependencies that all requests of one server share. */
 export interface S3 {
   readonly store: ObjectStore;
   readonly access: Access;
   readonly clock: Clock;
-  /** During a copy, the client gets a byte after this time. */
+  /** How long a copy may keep the client waiting before the server sends some bytes to prevent a timeout. */
   readonly silenceMsMax: number;
 }
 
-/** One request, after its signature was checked. */
+/** One request. If it was signed, its signature has already been verified. */
 export interface Call {
   readonly method: string;
-  /** Empty: the request is about all buckets. */
+  /** The bucket's name, or empty if the request does not concern one bucket, as in ListBuckets. */
   readonly bucket: string;
-  /** Empty: the request is about the bucket. */
+  /** The object's key, or empty if the request does not concern one object. */
   readonly key: string;
-  /** As the client has named it, without parameters. */
+  /** The URL that the client used, without the query string. */
   readonly url: string;
-  /** Without those of a signature. */
+  /** The query parameters, except those that belong to the signature of a presigned URL. */
   readonly query: ReadonlyMap<string, string>;
   readonly headers: IncomingHttpHeaders;
   readonly payload: Payload;
-  /** Empty: the request is not signed. */
+  /** The user whose access key signed the request, or empty for an anonymous request. */
   readonly user: string;
-  /** False: the key of the request must not create buckets. */
+  /** False if the request's access key is not allowed to create buckets. */
   readonly createsBuckets: boolean;
-  /** When it arrived, in Unix ms. */
+  /** When the request arrived, in Unix ms. */
   readonly nowMs: number;
-  /** Aborted when the client is gone. */
+  /** Aborted if the client disconnects before the response is complete. */
   readonly signal: AbortSignal;
 }
 
 export interface S3Response {
-  /** Default: 200, or 204 without a body. */
+  /** The HTTP status. Default: 200. */
   readonly status?: number;
   readonly headers?: Readonly<Record<string, string>>;
-  /** A text is XML. */
+  /** A string is sent with the content type `application/xml`. */
   readonly body?: string | Uint8Array | Readable;
-  /** Instead of `body`: XML that is sent when the work has ended. */
+  /**
+   * Replaces `body` for slow work. The server sends the headers immediately, and then spaces until this XML is ready.
+   */
   readonly lateBody?: Promise<string>;
 }
 
-/** The name of an object in the store. */
+/** Returns the name of the file that holds an object in the store. */
 export function nameOf({ bucket, key }: Pick<Call, 'bucket' | 'key'>): string {
   return `${bucket}/${key}`;
 }
@@ -68,7 +72,10 @@ export function header(call: Pick<Call, 'headers'>, name: string): string | unde
   return value === undefined ? undefined : String(value);
 }
 
-/** The value of a header that takes some words, in any case. @throws S3Error InvalidArgument */
+/**
+ * Returns which of the upper-case `words` a header contains, ignoring case, or undefined if the header is absent.
+ * @throws S3Error InvalidArgument for any other value
+ */
 export function parseChoice<Word extends string>(call: Call, name: string, words: readonly Word[]): Word | undefined {
   const text = header(call, name)?.toUpperCase();
   const word = words.find((one) => one === text);
@@ -79,8 +86,9 @@ export function parseChoice<Word extends string>(call: Call, name: string, words
 const numberMax = 2_147_483_647;
 
 /**
- * The number in a parameter of a list.
- * @param otherwise if the client has not given it
+ * Parses a whole number in a parameter or header, such as `max-keys`.
+ * @param name the parameter's name, for the error message
+ * @param otherwise the result if the text is missing or empty
  * @throws S3Error InvalidArgument
  */
 export function parseNumber(

@@ -1,9 +1,10 @@
-// What a program must give to the server and to `Access`. A wrong record would be stored, and fail each later request.
+// Run-time checks for the arguments of the public API, mainly `S3Server` and `Access`. They matter most for buckets,
+// because an invalid setting would be stored and would then make later requests to that bucket fail.
 import { is, required, secret } from '@grp/core/edge';
 import { cannedAcls } from './attributes.ts';
 
 export const isClock = is.objectWith('wallMs');
-/** A store for `Access` alone, or one that is only read, needs fewer functions than `ObjectStore` has. */
+/** Requires only `find`, because a store that is used just for `Access` or for reading may omit other methods. */
 export const isStore = is.objectWith('find');
 export const isRight = is.oneOf('read', 'write', 'owner');
 export const isRightOrList = is.oneOf('read', 'write', 'owner', 'list');
@@ -18,7 +19,9 @@ export const isVersion = is.such(
   (value) => typeof (value as { readonly version?: unknown } | null | undefined)?.version === 'number',
 );
 
-/** A misspelt limit would give a key all rights, so it is refused. */
+/**
+ * `secret` makes a misspelling of these options an error. Ignoring it would create a key without the intended limit.
+ */
 export const limitChecks = { readOnly: secret(is.boolean), createsBuckets: secret(is.boolean) };
 
 const texts = is.listOf(is.string);

@@ -1,3 +1,8 @@
+// The checksum algorithms of S3's `x-amz-checksum-*` headers. payload.ts uses them to verify content as it arrives, and
+// multipart.ts to compute an object's checksum from the checksums of its parts.
+//
+// Node.js provides the hashes and CRC-32. CRC-32C and CRC-64/NVME are implemented here, with the usual lookup table
+// that processes one byte at a time.
 import { createHash } from 'node:crypto';
 import { crc32 } from 'node:zlib';
 import { S3Error } from './errors.ts';
@@ -6,7 +11,10 @@ import { S3Error } from './errors.ts';
 export const checksumAlgorithms = ['crc32', 'crc32c', 'crc64nvme', 'sha1', 'sha256', 'sha512', 'md5'] as const;
 export type ChecksumAlgorithm = (typeof checksumAlgorithms)[number];
 
-/** The algorithm with this name, in any case. @throws S3Error NotImplemented */
+/**
+ * Returns the algorithm with this name, ignoring case, or undefined if no name is given.
+ * @throws S3Error NotImplemented for an unknown name
+ */
 export function algorithmNamed(name: string | undefined): ChecksumAlgorithm | undefined {
   const algorithm = checksumAlgorithms.find((one) => one === name?.trim().toLowerCase());
   if (name === undefined || algorithm !== undefined) return algorithm;
@@ -14,10 +22,10 @@ export function algorithmNamed(name: string | undefined): ChecksumAlgorithm | un
   throw new S3Error('NotImplemented', `The checksum ${name.slice(0, 40)} is not supported. Use one of ${known}.`);
 }
 
-/** Computes a checksum while the content passes. */
+/** Computes a checksum incrementally. */
 export interface Checksum {
   update(bytes: Uint8Array): void;
-  /** In base64, as headers have it. Call it once. */
+  /** Returns the checksum in base64, as it appears in headers. Call it only once. */
   digest(): string;
 }
 
@@ -41,18 +49,19 @@ export function createChecksum(algorithm: ChecksumAlgorithm): Checksum {
   };
 }
 
-// Reflected polynomials: the lowest bit is that of the highest power.
+// The generator polynomials of CRC-32C and CRC-64/NVME, in reflected form: the lowest bit is the highest power of x.
 const castagnoli = 0x82f6_3b78;
 const nvme = 0x9a6c_9329_ac4b_c9b5n;
 
 let tableOf32c: Uint32Array | undefined;
 
 function crc32c(bytes: Uint8Array, before: number): number {
-  const table = (tableOf32c ??= Uint32Array.from({ length: 256 }, (_, byte) => {
+  tableOf32c ??= Uint32Array.from({ length: 256 }, (_, byte) => {
     let crc = byte;
     for (let bit = 0; bit < 8; bit++) crc = crc & 1 ? (crc >>> 1) ^ castagnoli : crc >>> 1;
     return crc;
-  }));
+  });
+  const table = tableOf32c;
   let crc = ~before;
   for (let at = 0; at < bytes.length; at++) crc = (crc >>> 8) ^ (table[(crc ^ (bytes[at] as number)) & 0xff] as number);
   return ~crc >>> 0;
@@ -60,7 +69,9 @@ function crc32c(bytes: Uint8Array, before: number): number {
 
 let tableOf64: readonly [low: Int32Array, high: Int32Array] | undefined;
 
-/** In two halves, because numbers of 64 bits are slow in JavaScript. */
+/**
+ * Computes CRC-64/NVME. The state and the table are split into two 32-bit halves, because BigInt arithmetic is slow.
+ */
 function crc64(): Checksum {
   tableOf64 ??= tablesOf64();
   const [lows, highs] = tableOf64;
@@ -95,18 +106,24 @@ function tablesOf64(): readonly [Int32Array, Int32Array] {
   return [lows, highs];
 }
 
+/** The width in bits and the reflected polynomial of each CRC. */
 const polynomials = {
   crc32: [32n, 0xedb8_8320n],
   crc32c: [32n, BigInt(castagnoli)],
   crc64nvme: [64n, nvme],
 } as const;
 
-/** Whether the checksum of an object can be computed from those of its parts. */
+/** Whether the checksum of a whole object can be computed from the checksums of its parts, which holds for the CRCs. */
 export function isCombinable(algorithm: ChecksumAlgorithm): algorithm is keyof typeof polynomials {
   return algorithm in polynomials;
 }
 
-/** The CRC of parts that follow each other, from the CRC and length of each. */
+/**
+ * Returns the CRC of the concatenation of `parts`, given only the CRC and the length of each. All CRCs are in base64.
+ *
+ * Like zlib's `crc32_combine`, it uses crc(A followed by B) = crc(A) * x^n xor crc(B), modulo the CRC's polynomial,
+ * where n is the length of B in bits.
+ */
 export function combinedCrc(
   algorithm: keyof typeof polynomials,
   parts: readonly { readonly checksum: string; readonly bytes: number }[],
@@ -115,7 +132,7 @@ export function combinedCrc(
   let crc = 0n;
   for (const { checksum, bytes } of parts) {
     const own = BigInt(`0x${Buffer.from(checksum, 'base64').toString('hex')}`);
-    // The bytes of the later part move the earlier CRC: it is multiplied by x to the power of their bits.
+    // Compute `factor` = x^n by repeated squaring. In reflected form, the top bit is 1 and the bit below it is x.
     let factor = 1n << (width - 1n);
     let square = 1n << (width - 2n);
     for (let power = BigInt(bytes) * 8n; power > 0n; power >>= 1n) {
@@ -127,7 +144,7 @@ export function combinedCrc(
   return Buffer.from(crc.toString(16).padStart(Number(width) / 4, '0'), 'hex').toString('base64');
 }
 
-/** The product of two polynomials modulo a third one. */
+/** Multiplies two polynomials over GF(2) modulo `polynomial`. All three are in reflected form. */
 function product(a: bigint, b: bigint, width: bigint, polynomial: bigint): bigint {
   let result = 0n;
   for (let bit = width - 1n; bit >= 0n; bit--) {

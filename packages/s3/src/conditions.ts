@@ -1,18 +1,23 @@
-// What S3 makes of ranges and conditions. `core/src/edge/http-conditions.ts` has the rules.
+// Range requests and conditional requests (`If-Match` and its relatives) for reads, writes, copies and deletions. The
+// general HTTP rules are in core/src/edge/http-conditions.ts. This file adds S3's special cases and error codes.
 import { evaluateConditions, ifRangeHolds, parseByteRange, wholeSeconds, type Validators } from '@grp/core/edge';
 import { header, nameOf, type Call, type S3 } from './calls.ts';
 import { isConflict, S3Error } from './errors.ts';
 import { etagOf } from './object-info.ts';
 import type { ByteRange, StoreCondition, StoredVersion } from './ports.ts';
 
-/** The bytes that a `Range` asks for. Undefined: all, also for an invalid header. @throws S3Error InvalidRange */
+/**
+ * Parses a `Range` header for an object of size `bytes`. Returns undefined, which means the whole object, if the header
+ * is missing or is not a single valid range.
+ * @throws S3Error InvalidRange if the range selects no byte of the object
+ */
 export function parseRange(text: string | undefined, bytes: number): ByteRange | undefined {
   const range = parseByteRange(/^bytes=(.*)$/.exec(text?.trim() ?? '')?.[1] ?? '', bytes);
   if (range !== 'outside') return range === 'invalid' ? undefined : range;
   throw new S3Error('InvalidRange', 'The range is outside of the object.', { 'content-range': `bytes */${bytes}` });
 }
 
-/** The range of a read, unless its `If-Range` names another version. */
+/** Returns the range to read, or undefined for the whole object. `Range` is ignored if `If-Range` does not match. */
 export function rangeFor({ method, headers, nowMs }: Call, version: StoredVersion): ByteRange | undefined {
   if (headers.range === undefined) return undefined;
   const holds = ifRangeHolds({ method, headers, nowMs, isLenient: true }, validatorsOf(version));
@@ -25,8 +30,11 @@ function validatorsOf(version: StoredVersion): Validators {
 
 const conditionHeaders = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since'];
 
-/** Evaluates the conditions as for a read. The headers about the source of a copy have a prefix. */
-function verdict(
+/**
+ * Evaluates the request's conditions by the rules for GET, whatever its real method. A deletion marker is treated as a
+ * missing object. `prefix` is `x-amz-copy-source-` for the conditions on the source of a copy, and otherwise empty.
+ */
+function evaluate(
   call: Call,
   version: StoredVersion | undefined,
   prefix: string,
@@ -41,9 +49,13 @@ function failed(): S3Error {
   return new S3Error('PreconditionFailed', 'At least one of the conditions does not hold.');
 }
 
-/** @returns whether the client has this version already @throws S3Error PreconditionFailed */
+/**
+ * Checks the conditions of a read, and returns true if the response should be 304 Not Modified. A copy, which passes a
+ * `prefix`, has no such response and fails instead.
+ * @throws S3Error PreconditionFailed
+ */
 export function checkRead(call: Call, version: StoredVersion, prefix = ''): boolean {
-  const found = verdict(call, version, prefix);
+  const found = evaluate(call, version, prefix);
   if (found === 'failed' || (found === 'not-modified' && prefix !== '')) throw failed();
   return found === 'not-modified';
 }
@@ -51,10 +63,12 @@ export function checkRead(call: Call, version: StoredVersion, prefix = ''): bool
 const triesMax = 10;
 
 /**
- * Changes an object under the conditions of the request. They are checked with the newest version, and the store executes
- * the change only if it is still the newest then.
- * @param isRepeatable the change can be tried again, because its content is in memory
- * @throws S3Error PreconditionFailed, NoSuchKey, ConditionalRequestConflict
+ * Writes or deletes an object if the request's conditions hold. They are evaluated against the newest version, and
+ * `change` receives a store condition that this version is still the newest, which makes the check and the change
+ * atomic. If another write gets in between, the conditions are evaluated again.
+ * @param isRepeatable whether `change` can be retried. It cannot if it streams the request's body.
+ * @throws S3Error PreconditionFailed, NoSuchKey, or the store's conflict error if it cannot retry any more. The client
+ *   sees that error as ConditionalRequestConflict.
  */
 export async function changeIf<Result>(
   { store }: S3,
@@ -66,11 +80,12 @@ export async function changeIf<Result>(
   if (!isConditional) return change({});
   for (let tries = 1; ; tries++) {
     const current = await store.find(nameOf(call));
+    // CompleteMultipartUpload is a POST with an `uploadId`, but it creates an object just as a PUT does.
     const isPut = call.method === 'PUT' || call.query.has('uploadId');
     if (isPut && (current === undefined || current.isDeleted) && call.headers['if-match'] !== undefined) {
       throw new S3Error('NoSuchKey', 'The object of the condition does not exist.');
     }
-    if (isPut && verdict(call, current, '') !== 'holds') throw failed();
+    if (isPut && evaluate(call, current, '') !== 'holds') throw failed();
     if (!isPut && current !== undefined) checkRemoval(call, current);
     try {
       return await change({ ifVersion: current?.version ?? 0 });
@@ -80,13 +95,20 @@ export async function changeIf<Result>(
   }
 }
 
-/** The conditions of a deletion. What does not exist need not be deleted. @throws S3Error PreconditionFailed */
+/**
+ * Checks the conditions of a deletion against the version to be deleted. They can name its ETag, size and modification
+ * time. A deletion marker fails all of these, but passes `If-Match: *`. Callers skip this check if there is no version
+ * at all, because deleting a missing object succeeds.
+ * @throws S3Error PreconditionFailed
+ */
 export function checkRemoval(call: Call, version: StoredVersion): void {
   const { at, bytes, isDeleted } = version;
   const time = header(call, 'x-amz-if-match-last-modified-time');
   const size = header(call, 'x-amz-if-match-size');
-  const isAny = ['*', undefined].includes(header(call, 'if-match')) && (time ?? size) === undefined;
+  const acceptsAnyVersion =
+    ['*', undefined].includes(header(call, 'if-match')) && time === undefined && size === undefined;
   const isSameTime = time === undefined || wholeSeconds(Date.parse(time)) === wholeSeconds(at);
-  const isSame = isSameTime && (size === undefined || Number(size) === bytes) && verdict(call, version, '') === 'holds';
-  if (!isAny && (isDeleted || !isSame)) throw failed();
+  const isSame =
+    isSameTime && (size === undefined || Number(size) === bytes) && evaluate(call, version, '') === 'holds';
+  if (!acceptsAnyVersion && (isDeleted || !isSame)) throw failed();
 }

@@ -1,3 +1,8 @@
+// The S3 operation CopyObject, and the helpers that it shares with UploadPartCopy in multipart.ts.
+//
+// A copy reads the source from the store and writes it again, so it can take longer than a client waits for a response.
+// Like S3, the server then sends status 200 early and keeps the connection alive until the body is ready. That body
+// holds either the result or an error.
 import { randomBytes } from 'node:crypto';
 import { defined, sleep } from '@grp/core';
 import { parseInfo, type ObjectInfo } from './attributes.ts';
@@ -14,7 +19,11 @@ import { copied } from './payload.ts';
 import type { StoreCondition, StoredVersion } from './ports.ts';
 import { xmlDocument } from './xml.ts';
 
-/** The object that a copy reads, and the header that names it. @throws S3Error AccessDenied, NoSuchKey, PreconditionFailed */
+/**
+ * Finds the version that `x-amz-copy-source` names, and checks that the user may read it and that the request's
+ * conditions on it hold. Returns it with the response header that reports its version id, if its bucket has versioning.
+ * @throws S3Error AccessDenied, NoSuchKey, PreconditionFailed
+ */
 export async function sourceFor(
   s3: S3,
   call: Call,
@@ -22,7 +31,7 @@ export async function sourceFor(
   const source = copySource(header(call, 'x-amz-copy-source') ?? '');
   const expected = { 'x-amz-expected-bucket-owner': header(call, 'x-amz-source-expected-bucket-owner') };
   const bucket = await requireBucket(s3, { bucket: source.bucket, headers: expected });
-  const version = await versionFor(s3, bucket, source, true).catch((cause: unknown) => {
+  const version = await versionFor(s3, bucket, source, /* isRead */ true).catch((cause: unknown) => {
     checkListable(bucket, call.user);
     throw cause;
   });
@@ -34,12 +43,16 @@ export async function sourceFor(
 
 const directives = ['COPY', 'REPLACE'] as const;
 
-/** What the copy keeps of its source, and what the request replaces. */
+/**
+ * Returns the metadata of the copy. The content type, headers and user metadata come from the request if `isReplaced`
+ * is set, and otherwise from the source. Tags have a directive of their own. The source's ACL is never copied.
+ */
 function infoOfCopy(call: Call, source: StoredVersion, isReplaced: boolean): ObjectInfo {
   const given = parseInfoHeaders(call.headers);
   const known = parseInfo(source);
-  const usual = given.tags === undefined ? 'COPY' : 'REPLACE';
-  const { tags } = (parseChoice(call, 'x-amz-tagging-directive', directives) ?? usual) === 'REPLACE' ? given : known;
+  const defaultDirective = given.tags === undefined ? 'COPY' : 'REPLACE';
+  const { tags } =
+    (parseChoice(call, 'x-amz-tagging-directive', directives) ?? defaultDirective) === 'REPLACE' ? given : known;
   const { contentType, headers, metadata } = isReplaced ? given : known;
   return { contentType, headers, metadata, tags, acl: parseAcl(call) };
 }
@@ -55,23 +68,23 @@ async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Respo
   const isReplaced = parseChoice(call, 'x-amz-metadata-directive', directives) === 'REPLACE';
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
   const { versionId } = copySource(header(call, 'x-amz-copy-source') ?? '');
-  if (
-    source.name === name &&
-    !isReplaced &&
-    (algorithm ?? versionId ?? header(call, 'x-amz-storage-class')) === undefined
-  ) {
+  const changesNothing = !isReplaced && (algorithm ?? versionId ?? header(call, 'x-amz-storage-class')) === undefined;
+  if (source.name === name && changesNothing) {
     throw new S3Error('InvalidRequest', 'To copy an object to itself, replace its metadata.');
   }
   const given = infoOfCopy(call, source, isReplaced);
-  // The number of a version is known only at the end. A response that begins earlier names an id that the version then gets.
+  // A version id is normally derived from the store's version number, which is known only after the write. If the
+  // response has to start earlier, `earlyHeaders` makes up an id, and `info` stores it with the version. The id starts
+  // with 0, which is never a version number. Once `info` has been called, it is too late to store an id, so an early
+  // response has none.
   let id: string | undefined;
-  let isFixed = false;
+  let isInfoFinal = false;
   const info = (): ObjectInfo => {
-    isFixed = true;
+    isInfoFinal = true;
     return { ...given, isVersioned: id !== undefined || givesIds(to.bucket), versionId: id };
   };
   const earlyHeaders = (): Record<string, string> => {
-    if (givesIds(to.bucket) && !isFixed) id = `0-${randomBytes(8).toString('hex')}`;
+    if (givesIds(to.bucket) && !isInfoFinal) id = `0-${randomBytes(8).toString('hex')}`;
     return { ...headers, ...defined({ 'x-amz-version-id': id }) };
   };
   const put = async (how: StoreCondition): Promise<Stored> => {
@@ -92,7 +105,8 @@ export interface CopyResponse extends S3Response {
 }
 
 /**
- * The response to a copy. If the copy takes long, the response begins before its end, so that the client keeps waiting.
+ * Returns the result of `copy` if it finishes within `silenceMsMax`. Otherwise returns a response with `earlyHeaders`
+ * whose body follows later, so that the client does not time out.
  */
 export async function respondInTime(
   { clock, silenceMsMax }: S3,
@@ -104,9 +118,10 @@ export async function respondInTime(
   return response ?? { headers: earlyHeaders(), lateBody: copy.then(({ body }) => body) };
 }
 
+/** Builds the XML body that reports a finished copy. `element` is the name of its root element. */
 export async function copyResult(s3: S3, element: string, name: string, { version, digests }: Stored): Promise<string> {
   const { etag, checksum } = digests;
-  // A newer version may have replaced it already.
+  // A newer write may already have replaced the copy. In that case, report the current time.
   const at = (await s3.store.find(name, { version }))?.at ?? s3.clock.wallMs();
   return xmlDocument(element, { LastModified: listedTime(at), ETag: `"${etag}"`, ...checksumXml(checksum) });
 }

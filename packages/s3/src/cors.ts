@@ -1,3 +1,6 @@
+// Cross-origin resource sharing (CORS), which lets web pages from other origins use a bucket. `bucketCors` serves the
+// S3 operations that manage a bucket's rules. server.ts calls `corsHeaders` to apply these rules to each request from a
+// browser, before it checks the signature. The rules only instruct the browser, and grant no rights to the bucket.
 import type { IncomingHttpHeaders } from 'node:http';
 import { defined } from '@grp/core';
 import type { Bucket, CorsRule } from './access.ts';
@@ -13,7 +16,7 @@ const shape = {
   CORSRule: texts('ID', 'AllowedOrigin', 'AllowedMethod', 'AllowedHeader', 'ExposeHeader', 'MaxAgeSeconds'),
 };
 
-/** `?cors` of a bucket. */
+/** Serves GetBucketCors, PutBucketCors and DeleteBucketCors. */
 export async function bucketCors(s3: S3, call: Call): Promise<S3Response> {
   const { name, cors } = await bucketFor(s3, call, 'owner');
   if (call.method === 'GET') {
@@ -44,8 +47,13 @@ function parseRule({ children }: XmlElement): CorsRule {
   const methods = all('AllowedMethod');
   const headers = all('AllowedHeader');
   const [age] = all('MaxAgeSeconds');
-  const isWrong = [...origins, ...headers].some((text) => text.split('*').length > 2);
-  if (origins.length === 0 || methods.length === 0 || isWrong || (age !== undefined && !/^\d{1,9}$/.test(age))) {
+  const hasSeveralWildcards = [...origins, ...headers].some((text) => text.split('*').length > 2);
+  if (
+    origins.length === 0 ||
+    methods.length === 0 ||
+    hasSeveralWildcards ||
+    (age !== undefined && !/^\d{1,9}$/.test(age))
+  ) {
     throw new S3Error('MalformedXML', 'A rule has origins and methods, and one * at most in each origin and header.');
   }
   const unknown = methods.find((method) => !methodsKnown.includes(method));
@@ -62,6 +70,7 @@ function parseRule({ children }: XmlElement): CorsRule {
   return { origins, methods, ...defined({ id, headers: orNone(headers), exposed: orNone(exposed), seconds }) };
 }
 
+/** Whether `text` matches a pattern that contains at most one `*` wildcard. */
 function matches(pattern: string, text: string): boolean {
   const [start = '', end] = pattern.split('*');
   if (end === undefined) return pattern === text;
@@ -69,8 +78,10 @@ function matches(pattern: string, text: string): boolean {
 }
 
 /**
- * The headers that let a browser continue with a request of a page. Before some requests, it asks with the method OPTIONS.
- * @throws S3Error AccessForbidden, BadRequest if it asks
+ * Returns the CORS response headers according to the bucket's first matching rule. If no rule matches, an ordinary
+ * request gets no such headers, and a preflight request fails. A preflight is the OPTIONS request with which a browser
+ * asks for permission before it sends the real request.
+ * @throws S3Error AccessForbidden or BadRequest, only for a preflight request
  */
 export function corsHeaders(
   bucket: Bucket | undefined,

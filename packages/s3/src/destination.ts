@@ -1,12 +1,16 @@
-// The bucket of a write. A server's view of it may lag, and an upload may take hours, so the store checks the view.
+// Protects a write against changes to its bucket. The settings with which a request starts may be stale, because they
+// come from a lagging replica or because the upload takes hours. Meanwhile, the bucket may have been deleted, or its
+// versioning enabled, and a write under the old settings could destroy versions that must be kept. So each write tells
+// the store which settings it assumes, and the store rejects it if they no longer hold.
 import { findBucket, type Bucket } from './access.ts';
 import { bucketFor } from './authorization.ts';
 import type { Call, S3 } from './calls.ts';
 import { isConflict, S3Error } from './errors.ts';
 import type { StoreCondition } from './ports.ts';
 
+/** The bucket that a request writes to. */
 export interface Destination {
-  /** As it was last read. After a write, its versioning is that under which the write took place. */
+  /** The settings as last read. After a successful write, `versioning` is the setting under which it took place. */
   bucket: Bucket;
 }
 
@@ -14,12 +18,15 @@ type BucketCondition = NonNullable<StoreCondition['ifBucket']>;
 
 const triesMax = 10;
 
-/** @throws S3Error NoSuchBucket, AccessDenied */
+/** Returns the request's bucket, provided that the user may write to it. @throws S3Error NoSuchBucket, AccessDenied */
 export async function destinationOf(s3: S3, call: Call): Promise<Destination> {
   return { bucket: await bucketFor(s3, call, 'write') };
 }
 
-/** Reads the bucket again. @throws S3Error NoSuchBucket, also if another bucket has its name by now */
+/**
+ * Updates `to.bucket` with the current settings.
+ * @throws S3Error NoSuchBucket if the bucket was deleted, even if a new bucket now has the same name
+ */
 export async function refresh({ store }: S3, to: Destination): Promise<void> {
   const { name, createdAt } = to.bucket;
   const now = await findBucket(store, name);
@@ -30,8 +37,9 @@ export async function refresh({ store }: S3, to: Destination): Promise<void> {
 }
 
 /**
- * Writes under the condition that the bucket is as in `to`, and again if its versioning has changed.
- * @param isRepeatable false: the content cannot be read again, so the client has to repeat its request
+ * Calls `write` with the store condition that the bucket still matches `to`. If the write fails because the bucket's
+ * versioning has changed, retries it with the new setting. Other conflicts are passed on to the caller.
+ * @param isRepeatable false if the content cannot be read again, in which case the client has to retry the request
  * @throws S3Error NoSuchBucket, ServiceUnavailable
  */
 export async function writeTo<Result>(
@@ -43,6 +51,7 @@ export async function writeTo<Result>(
   const ifBucket = {
     name: to.bucket.name,
     created: String(to.bucket.createdAt),
+    // This is a getter so that it follows `refresh`, which a streamed upload calls after reading its last byte.
     get versioning() {
       return to.bucket.versioning;
     },

@@ -1,6 +1,9 @@
+// The errors that S3 clients see. An operation throws an `S3Error` with one of S3's error codes, and server.ts sends it
+// as an XML document with the matching HTTP status. `s3ErrorOf` translates all other errors, such as those of the
+// store. The choice of code matters, because clients use it to decide whether to retry.
 import { GrpError, type ErrorKind } from '@grp/core';
 
-/** The codes of S3 that this server uses, with their HTTP status. */
+/** The S3 error codes that this server uses, each with its HTTP status. */
 const statuses = {
   AccessDenied: 403,
   AccessForbidden: 403,
@@ -49,12 +52,12 @@ const statuses = {
 
 export type S3Code = keyof typeof statuses;
 
-/** A response of S3 that says what is wrong. */
+/** An error that is sent to the client as an S3 error response. */
 export class S3Error extends Error {
   override readonly name = 'S3Error';
   readonly code: S3Code;
   readonly status: number;
-  /** Further headers of the response. */
+  /** Additional headers for the error response. */
   readonly headers: Readonly<Record<string, string>>;
 
   constructor(code: S3Code, message: string, headers: Readonly<Record<string, string>> = {}) {
@@ -73,13 +76,13 @@ const codesOfKinds: Readonly<Partial<Record<ErrorKind, S3Code>>> = {
   unreachable: 'ServiceUnavailable',
 };
 
-/** The response for any error. Clients repeat their request after `ServiceUnavailable` and `SlowDown`. */
+/** Converts any thrown value into an S3 error. Clients retry after `ServiceUnavailable` and `SlowDown`. */
 export function s3ErrorOf(cause: unknown): S3Error {
   if (cause instanceof S3Error) return cause;
   if (!(cause instanceof GrpError)) return new S3Error('InternalError', 'The server has a bug; its log says more.');
   if (cause.code === 'DFS_SOURCE_CHANGED') return new S3Error('XAmzContentSHA256Mismatch', cause.message);
   const { needed, running } = cause.context;
-  // If enough servers are running, their disks are full, and it does not help to repeat the request.
+  // If enough data servers are running but the store cannot use them, their disks are full, so a retry would not help.
   const isFull = cause.code === 'DFS_NO_SERVERS' && Number(running) >= Number(needed);
   if (isFull) {
     return new S3Error('QuotaExceeded', 'The disks of the nodes are full. Delete objects, or add disks or nodes.');
@@ -96,7 +99,7 @@ export function s3ErrorOf(cause: unknown): S3Error {
   return new S3Error(codesOfKinds[cause.kind] ?? 'InternalError', cause.message);
 }
 
-/** Whether the store has refused a change because its condition does not hold. */
+/** Whether the store has rejected a conditional write because its condition did not hold. */
 export function isConflict(cause: unknown): boolean {
   return cause instanceof GrpError && cause.kind === 'conflict';
 }

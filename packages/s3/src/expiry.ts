@@ -3,18 +3,22 @@ import { uploadPrefix } from './access.ts';
 import type { S3 } from './calls.ts';
 import { filesWith, type StoredVersion } from './ports.ts';
 
+/** What the previous sweep observed about an upload. */
 interface Seen {
-  /** The newest version of the upload and its parts. */
+  /** The highest version number among the upload's own file and its parts. A new part raises it. */
   readonly version: number;
-  /** Since when this server has seen no newer one, by its monotonic clock. */
+  /** When this server first saw that version, by its monotonic clock. */
   readonly since: Millis;
-  /** At the last sweep, it was too old by the wall clock. */
+  /** Whether the upload had already expired according to the wall clock. */
   readonly isOld: boolean;
 }
 
 /**
- * Deletes multipart uploads that have got no part for a long time. One reading of a clock never decides: an upload must be
- * too old at two sweeps in a row, or this server must have seen it unchanged for the whole time.
+ * Deletes abandoned multipart uploads, which have received no part for `keepMs`. A wall clock that briefly jumps ahead
+ * must not delete active uploads, and a timestamp in the future must not preserve an upload forever. So an upload is
+ * deleted in either of two cases:
+ * - Two consecutive sweeps find it unchanged and expired according to the wall clock.
+ * - This server has seen it unchanged for `keepMs` according to the monotonic clock.
  */
 export class UploadExpiry {
   readonly #s3: Pick<S3, 'store' | 'clock'>;
@@ -26,7 +30,7 @@ export class UploadExpiry {
     this.#keepMs = keepMs;
   }
 
-  /** Call it at intervals that are longer than a wrong clock usually lasts. */
+  /** Checks all uploads once. The interval between sweeps should be longer than a clock error usually lasts. */
   async sweep(): Promise<void> {
     const { store, clock } = this.#s3;
     const seen = new Map<string, Seen>();

@@ -1,16 +1,21 @@
+// Computes the MD5 of uploaded content, which S3 uses as an object's ETag. payload.ts hashes small content on the main
+// thread with `md5Here`, and large content on a worker thread with `Md5Thread`.
 import { createHash } from 'node:crypto';
 import type { Worker } from 'node:worker_threads';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
 
-/** The MD5 of content that comes in blocks. */
+/** An incremental MD5 computation. */
 export interface Md5 {
-  /** Takes the block, which must have its own memory. Resolves with the same bytes when they are counted. */
+  /**
+   * Hashes a block, and resolves with a buffer that holds the same bytes. Use only that buffer afterwards. The block's
+   * `ArrayBuffer` may be transferred to another thread, so nothing else may share it.
+   */
   update(block: Buffer): Promise<Buffer>;
-  /** Call it once, also if the content is not complete. */
+  /** Returns the hash. Call it exactly once, even if the content is incomplete, because it frees the worker's state. */
   digest(): Promise<Buffer>;
 }
 
-/** Computes it in this thread. */
+/** Starts an MD5 computation on the calling thread. */
 export function md5Here(): Md5 {
   const hash = createHash('md5');
   return {
@@ -22,7 +27,11 @@ export function md5Here(): Md5 {
   };
 }
 
-/** It responds to each message in turn. It has no file of its own, so that bundlers need not know of it. */
+/**
+ * The worker's source code. It is a string rather than a file, so that bundlers need no special configuration. The
+ * worker replies to every message, in order: a block is hashed and sent back, and a message without a block returns the
+ * digest.
+ */
 const program = `
 const { parentPort } = process.getBuiltinModule('node:worker_threads');
 const { createHash } = process.getBuiltinModule('node:crypto');
@@ -40,13 +49,14 @@ parentPort.on('message', ({ id, block }) => {
 
 interface Running {
   readonly worker: Worker;
-  /** Of the messages without a response, in order. */
+  /** One promise for each message that the worker has not answered yet, oldest first. */
   readonly waiting: Resolvers<Buffer>[];
 }
 
 /**
- * Computes the MD5 of large objects, which would take a quarter of the time of the server's thread. Blocks are moved there and
- * back, not copied. The thread starts with the first large object.
+ * Computes MD5 hashes on one worker thread that all uploads share. Hashing large objects would otherwise take a quarter
+ * of the main thread's time. Blocks are transferred to the worker and back without copying. The worker starts on first
+ * use, and again on the next use if it has exited.
  */
 export class Md5Thread {
   #running: Running | undefined;
@@ -55,15 +65,16 @@ export class Md5Thread {
   begin(): Md5 {
     let running: Running;
     try {
-      running = this.#running ??= this.#start();
+      this.#running ??= this.#start();
+      running = this.#running;
     } catch {
-      return md5Here(); // the permissions of the process allow no threads
+      return md5Here(); // Node's permission model may forbid worker threads
     }
     const id = ++this.#count;
     const ask = (block?: Buffer): Promise<Buffer> => {
       const result = withResolvers<Buffer>();
-      result.promise.catch(() => {}); // it may fail before it is awaited
-      // A new thread would not know the blocks before this one.
+      result.promise.catch(() => {}); // avoids an unhandled rejection if it fails before it is awaited
+      // The worker has exited. A new worker cannot continue this hash, because it has not seen the earlier blocks.
       if (running !== this.#running) result.reject(ended());
       else {
         running.worker.postMessage({ id, block }, block === undefined ? [] : [block.buffer as ArrayBuffer]);
@@ -85,7 +96,9 @@ export class Md5Thread {
     worker.on('message', ({ buffer, byteOffset, length }: Uint8Array) =>
       waiting.shift()?.resolve(Buffer.from(buffer, byteOffset, length)),
     );
-    worker.on('error', (error) => (cause = error));
+    worker.on('error', (error) => {
+      cause = error;
+    });
     worker.on('exit', () => {
       this.#running = undefined;
       for (const { reject } of waiting.splice(0)) reject(ended(cause));

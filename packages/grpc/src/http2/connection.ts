@@ -1,3 +1,25 @@
+// The server's side of one HTTP/2 connection (RFC 9113). It opens no socket and sets no timer: `GrpcConnection` in
+// ../server.ts feeds it the client's bytes and writes its output to the socket. It does not compress responses, and
+// supports neither server push nor priorities. docs/adr/0015-own-grpc-server.md explains why grp does not use
+// `node:http2`.
+//
+// Each call is a stream (stream.ts). A typical gRPC call looks like this:
+//
+//   client: HEADERS            opens the stream, and `options.accept` supplies its handlers
+//   client: DATA, END_STREAM   `onData`, then `onEnd`
+//   server: HEADERS, DATA      `stream.respond`, then `stream.write`
+//   server: HEADERS            `stream.end` sends the trailers, and the connection forgets the stream
+//
+// Flow control: a "window" is the number of DATA bytes that the receiver still permits. Each direction has one window
+// for the connection and one for each stream. Response data waits in its stream while either window is used up or the
+// socket is full. The server replenishes its own windows as data arrives, whether or not the handlers have consumed it.
+//
+// Fairness: all clients share one thread, so `proceed` yields after a time slice, which is called a "turn".
+// `FloodGuard` disconnects a client that floods the server with control frames, and `MemoryShare` limits a client's
+// memory.
+//
+// A connection ends in one of two ways. `shutDown` refuses new calls and lets the open calls finish. `close`, which
+// also follows an `Http2Error`, cancels them.
 import type { Millis } from '@grp/core';
 import {
   errorCodes,
@@ -24,66 +46,80 @@ import {
 
 export interface Http2ConnectionOptions {
   readonly now: () => Millis;
-  /** For the headers of open calls, and for data that waits. */
+  /** The memory budget, shared with other connections, for the headers of open calls and for buffered data. */
   readonly pool: MemoryPool;
-  /** The most calls at the same time. Further ones are refused, and clients repeat them later. */
+  /** The maximum number of concurrent calls. Further calls get REFUSED_STREAM, so the client can safely retry them. */
   readonly streamsMax: number;
-  /** Called for each request. */
+  /** Called when the headers of a request have arrived. Returns the handlers for the rest of the request. */
   readonly accept: (stream: Http2Stream) => StreamHandlers;
-  /** Called when there is output after there was none, or when there is enough for a write. */
+  /**
+   * Called just before a frame is added to `output`, if that is empty or already holds at least `outputBytes`. The
+   * caller should schedule a write in the first case, and write immediately in the second.
+   */
   readonly onOutput: () => void;
 }
 
-/** How much a client may send before the server allows more: on one stream, and on all streams together. */
+/** The windows that this server grants to a client: for each stream, and for the whole connection. */
 const streamWindowBytes = 4_194_304;
 const connectionWindowBytes = 16_777_216;
+/** The size with which every window starts, according to the RFC. */
 const defaultWindowBytes = 65_535;
 const windowMax = 2 ** 31 - 1;
-/** Smaller window updates count as frames without content, because normal clients increase a window by much more. */
+/** `FloodGuard` treats a window update below this size as an empty frame, because normal clients grant much more. */
 const smallGrantBytes = 1_024;
+/** The size limit for the headers of a request, both before and after decompression. */
 const headerBytesMax = 65_536;
-/** One write of the socket. */
+/** When this much output has accumulated, it is written to the socket without waiting for more. */
 export const outputBytes = 65_536;
-/** After this time, other clients have their turn. */
+/** The length of a turn: how long one connection may work before it yields to other clients. */
 export const turnMs: Millis = 0.5;
-/** The time is read after so many frames, or after a long one. */
+/** `proceed` reads the clock only once per this many frames, and after each frame longer than `longFrameBytes`. */
 const framesPerClockCheck = 8;
 const longFrameBytes = 1_024;
-/** A client that takes nothing of a response while `endStuck` is called so often does not get the rest. */
+/** A stream is reset when its waiting data has made no progress during more than this many calls of `endStuck`. */
 const stuckChecksMax = 6;
 const none = new Uint8Array(0);
-/** The start of a header block for a client that has made its table smaller: this server does not use the table. */
-const noTable = Buffer.of(0x20);
+/** The HPACK instruction that sets the size of the dynamic table to 0 (RFC 7541, section 6.3). */
+const zeroTableSize = Buffer.of(0x20);
 
-/**
- * The server's side of one HTTP/2 connection (RFC 9113): bytes in, bytes out. It opens no socket and sets no timer. Responses are
- * not compressed, and nothing is pushed.
- */
+/** One HTTP/2 connection. stream.ts documents the methods that implement `StreamHost`. */
 export class Http2Connection implements StreamHost {
   readonly output = new Output();
   readonly memory: MemoryShare;
-  /** The number of received frames. */
+  /** The number of frames received so far. The server watches it to detect a silent client. */
   frames = 0;
   readonly #options: Http2ConnectionOptions;
   readonly #reader = new FrameReader();
   readonly #headers = new HeaderDecoder(headerBytesMax);
   readonly #guard: FloodGuard;
   readonly #streams = new Map<number, Http2Stream>();
-  /** Streams whose data waits for the socket or for the connection's window, but not for their own windows. */
+  /**
+   * The streams that are waiting for the socket or for the connection's window. A stream whose own window is used up is
+   * not added, because the update of that window resumes it.
+   */
   readonly #waiting = new Queue<Http2Stream>();
-  /** Data that was received, but not taken. */
-  #rest: { readonly stream: Http2Stream; readonly data: Buffer; readonly isLast: boolean } | undefined;
-  /** When others have their turn. */
-  #until: Millis = 0;
-  /** Whether the next header block must say that the table is not used. */
+  /** The part of a DATA frame that `onData` did not consume. The next `proceed` delivers it before any other frame. */
+  #undelivered: { readonly stream: Http2Stream; readonly data: Buffer; readonly isLast: boolean } | undefined;
+  #turnEndsAt: Millis = 0;
+  /**
+   * Set when the client limits the HPACK table for responses to less than the default. HPACK then requires the next
+   * header block to begin with a size update, even though this server never uses that table.
+   */
   #mustDropTable = false;
-  /** The start of an incomplete header block. */
+  /**
+   * The header block that is being received. It spans a HEADERS frame and any number of CONTINUATION frames. `isLast`
+   * is the END_STREAM flag of the HEADERS frame.
+   */
   #block: { readonly stream: number; readonly isLast: boolean; readonly parts: Buffer[]; bytes: number } | undefined;
+  /** The highest stream id that the client has used. */
   #lastStream = 0;
+  /** How many more bytes of data the client accepts on the connection as a whole. */
   #window = defaultWindowBytes;
-  #streamWindow = defaultWindowBytes;
+  /** The client's initial window for each stream. `Http2Stream.window` is relative to this value. */
+  #initialWindow = defaultWindowBytes;
+  /** The bytes of data received since the server last replenished the connection's window. */
   #received = 0;
-  #isSettled = false;
+  #hasSettings = false;
   #isBlocked = false;
   #isClosing = false;
   #isOver = false;
@@ -103,38 +139,42 @@ export class Http2Connection implements StreamHost {
       content.writeUInt32BE(value, at * 6 + 2);
     }
     this.output.frame(frameTypes.settings, 0, 0, content);
-    this.#number(frameTypes.windowUpdate, 0, connectionWindowBytes - defaultWindowBytes);
+    this.#sendNumber(frameTypes.windowUpdate, 0, connectionWindowBytes - defaultWindowBytes);
   }
 
-  /** The connection has ended. Close the socket when the output is written. */
+  /** Whether the connection has ended. The caller should write the remaining output and then close the socket. */
   get isOver(): boolean {
     return this.#isOver || (this.#isClosing && this.#streams.size === 0);
   }
 
-  /** What serves the open streams. */
+  /** Returns the handlers of all open streams. */
   handlers(): readonly Http2Stream['handlers'][] {
     return Array.from(this.#streams.values(), ({ handlers }) => handlers);
   }
 
-  /** Takes bytes of the client, for `proceed`. */
+  /** Buffers bytes from the client. Call `proceed` to process them. */
   receive(bytes: Buffer): void {
     this.#reader.push(bytes);
   }
 
-  /** Whether other clients should have their turn. */
+  /** Whether the current turn is used up. */
   get isLate(): boolean {
-    return this.#options.now() >= this.#until;
+    return this.#options.now() >= this.#turnEndsAt;
   }
 
-  /** Handles received frames. False: not everything was handled. Call it again after other clients had their turn. */
+  /**
+   * Processes the buffered frames for one turn. Returns false if it stopped early, in which case the caller must call
+   * it again after other clients have had their turns. If the client violates the protocol, sends GOAWAY and closes the
+   * connection.
+   */
   proceed(): boolean {
-    this.#until = this.#options.now() + turnMs;
-    const rest = this.#rest;
-    this.#rest = undefined;
+    this.#turnEndsAt = this.#options.now() + turnMs;
+    const rest = this.#undelivered;
+    this.#undelivered = undefined;
     try {
-      if (rest !== undefined) this.#give(rest.stream, rest.data, rest.isLast);
+      if (rest !== undefined) this.#deliver(rest.stream, rest.data, rest.isLast);
       while (!this.#isOver) {
-        if (this.#rest !== undefined) return false;
+        if (this.#undelivered !== undefined) return false;
         const frame = this.#reader.next();
         if (frame === undefined) return true;
         this.frames++;
@@ -150,35 +190,39 @@ export class Http2Connection implements StreamHost {
     return true;
   }
 
-  /** Call this from time to time: it ends responses that the client does not take. */
+  /**
+   * Resets the streams whose responses the client has stopped reading, to free their memory. The server calls this
+   * every 10 seconds, so a stream is reset after about a minute without progress.
+   */
   endStuck(): void {
     for (const stream of this.#streams.values()) {
       if (stream.isStuck(stuckChecksMax)) this.reset(stream, errorCodes.enhanceYourCalm);
     }
   }
 
-  /** Says whether the socket accepts more output. */
+  /**
+   * Applies backpressure from the socket. While it is blocked, response data waits, but other frames are still sent.
+   */
   setBlocked(isBlocked: boolean): void {
     this.#isBlocked = isBlocked;
     if (!isBlocked) this.#pumpAll();
   }
 
-  /** Sends a ping to the client. */
   ping(): void {
-    this.#control(frameTypes.ping, 0, 0, new Uint8Array(8));
+    this.#sendFrame(frameTypes.ping, 0, 0, new Uint8Array(8));
   }
 
-  /** Accepts no new calls. Those in progress may end. */
+  /** Starts a graceful shutdown: sends GOAWAY and refuses new calls, but lets the open calls finish. */
   shutDown(): void {
     if (this.#isClosing || this.#isOver) return;
     this.#isClosing = true;
     this.#goAway(errorCodes.none, '');
   }
 
-  /** Ends all streams, because the socket has ended or must end. */
+  /** Cancels all streams, because the socket has closed or is about to be closed. */
   close(): void {
     this.#isOver = true;
-    this.#rest = undefined;
+    this.#undelivered = undefined;
     for (const stream of this.#streams.values()) {
       this.#forget(stream);
       stream.handlers?.onCancel();
@@ -186,28 +230,29 @@ export class Http2Connection implements StreamHost {
   }
 
   headers(stream: Http2Stream, given: Uint8Array, isLast: boolean): void {
-    if (given === noTrailers) this.#control(frameTypes.data, flags.endStream, stream.id);
+    if (given === noTrailers) this.#sendFrame(frameTypes.data, flags.endStream, stream.id);
     else this.#sendBlock(stream, given, isLast);
     if (!isLast) return;
     // The response is complete, so the client need not send the rest of its request.
-    if (!stream.isClientDone) this.#number(frameTypes.reset, stream.id, errorCodes.none);
+    if (!stream.isClientDone) this.#sendNumber(frameTypes.reset, stream.id, errorCodes.none);
     this.#forget(stream);
   }
 
+  /** Sends a header block as a HEADERS frame, followed by CONTINUATION frames if it does not fit into one frame. */
   #sendBlock(stream: Http2Stream, given: Uint8Array, isLast: boolean): void {
-    const block = this.#mustDropTable ? Buffer.concat([noTable, given]) : given;
+    const block = this.#mustDropTable ? Buffer.concat([zeroTableSize, given]) : given;
     this.#mustDropTable = false;
     for (let at = 0; at === 0 || at < block.length; at += frameBytesMax) {
       const type = at === 0 ? frameTypes.headers : frameTypes.continuation;
       const isWhole = at + frameBytesMax >= block.length;
       const ends = (isWhole ? flags.endHeaders : 0) | (at === 0 && isLast ? flags.endStream : 0);
-      this.#control(type, ends, stream.id, block.subarray(at, at + frameBytesMax));
+      this.#sendFrame(type, ends, stream.id, block.subarray(at, at + frameBytesMax));
     }
   }
 
   reset(stream: Http2Stream, code: number): void {
     if (stream.isOver) return;
-    this.#number(frameTypes.reset, stream.id, code);
+    this.#sendNumber(frameTypes.reset, stream.id, code);
     this.#forget(stream);
     stream.handlers?.onCancel();
   }
@@ -218,7 +263,7 @@ export class Http2Connection implements StreamHost {
     this.#window -= length;
     stream.window -= length;
     this.#guard.noteData();
-    this.#wake();
+    this.#notifyOutput();
     this.output.header(frameTypes.data, 0, stream.id, length);
     for (const part of parts) this.output.add(part);
     return true;
@@ -226,11 +271,11 @@ export class Http2Connection implements StreamHost {
 
   pump(stream: Http2Stream): void {
     while (stream.hasWaiting) {
-      const own = this.#windowOf(stream);
-      const room = Math.min(this.#window, own, frameBytesMax);
+      const streamWindow = this.#windowOf(stream);
+      const room = Math.min(this.#window, streamWindow, frameBytesMax);
       if (room <= 0 || this.#isBlocked) {
-        if (own > 0 && !stream.isQueued) this.#waiting.push(stream);
-        stream.isQueued ||= own > 0;
+        if (streamWindow > 0 && !stream.isQueued) this.#waiting.push(stream);
+        stream.isQueued ||= streamWindow > 0;
         return;
       }
       const parts = stream.takeWaiting(room);
@@ -238,15 +283,16 @@ export class Http2Connection implements StreamHost {
       this.#window -= length;
       stream.window -= length;
       this.#guard.noteData();
-      this.#control(frameTypes.data, 0, stream.id, ...parts);
+      this.#sendFrame(frameTypes.data, 0, stream.id, ...parts);
     }
     stream.drained();
   }
 
+  /** Resumes the waiting streams in order, until the socket is full or the connection's window is used up. */
   #pumpAll(): void {
     for (let { first } = this.#waiting; first !== undefined; { first } = this.#waiting) {
       if (this.#isBlocked || this.#window <= 0) return;
-      // The streams take turns, so this one is now the last.
+      // If the stream cannot send all its data, `pump` puts it at the back of the queue, so the streams take turns.
       this.#waiting.shift();
       first.isQueued = false;
       if (!first.isOver) this.pump(first);
@@ -254,7 +300,7 @@ export class Http2Connection implements StreamHost {
   }
 
   #windowOf(stream: Http2Stream): number {
-    return this.#streamWindow + stream.window;
+    return this.#initialWindow + stream.window;
   }
 
   #take(frame: Frame): void {
@@ -263,7 +309,7 @@ export class Http2Connection implements StreamHost {
     if (this.#block !== undefined && (type !== frameTypes.continuation || stream !== this.#block.stream)) {
       throw new Http2Error('protocol', 'a header block is interrupted');
     }
-    if (!this.#isSettled && type !== frameTypes.settings) throw new Http2Error('protocol', 'no settings came first');
+    if (!this.#hasSettings && type !== frameTypes.settings) throw new Http2Error('protocol', 'no settings came first');
     switch (type) {
       case frameTypes.data:
         return this.#takeData(frame);
@@ -289,98 +335,103 @@ export class Http2Connection implements StreamHost {
         if (stream !== 0) throw new Http2Error('protocol', 'a goodbye belongs to the connection');
         return this.#guard.noteEmptyFrame();
       default:
-        return this.#guard.noteEmptyFrame(); // unknown frames
+        return this.#guard.noteEmptyFrame(); // the RFC requires unknown frame types to be ignored
     }
   }
 
   #takeData(frame: Frame): void {
     const { stream: id, content } = frame;
-    this.#mustBeOpened(id);
+    this.#checkWasOpened(id);
     this.#received += content.length;
+    // Replenish a window once half of it is used, so that the client can keep sending while the update is in flight.
     if (this.#received * 2 > connectionWindowBytes) {
-      this.#number(frameTypes.windowUpdate, 0, this.#received);
+      this.#sendNumber(frameTypes.windowUpdate, 0, this.#received);
       this.#received = 0;
     }
     const isLast = (frame.flags & flags.endStream) !== 0;
     const data = unpadded(frame);
     if (data.length === 0 && !isLast) this.#guard.noteEmptyFrame();
     const stream = this.#streams.get(id);
-    // The frame may have been on its way when this server ended the stream.
+    // The frame may have been in flight when this server ended the stream, so this is not an error.
     if (stream === undefined) return;
     if (stream.isClientDone) throw new Http2Error('streamClosed', `data after the end of stream ${id}`);
     stream.received += content.length;
     if (stream.received > streamWindowBytes) throw new Http2Error('flowControl', `too much data on stream ${id}`);
     if (!isLast && stream.received * 2 > streamWindowBytes) {
-      this.#number(frameTypes.windowUpdate, id, stream.received);
+      this.#sendNumber(frameTypes.windowUpdate, id, stream.received);
       stream.received = 0;
     }
     if (!stream.fits(data.length)) return this.reset(stream, errorCodes.protocol);
-    this.#give(stream, data, isLast);
+    this.#deliver(stream, data, isLast);
   }
 
-  #give(stream: Http2Stream, data: Buffer, isLast: boolean): void {
+  /** Passes request data to the stream's handlers, and keeps whatever they do not consume for the next turn. */
+  #deliver(stream: Http2Stream, data: Buffer, isLast: boolean): void {
     if (stream.isOver) return;
     const taken = data.length > 0 ? stream.handlers?.onData(data) : 0;
-    if (taken !== undefined && taken < data.length) this.#rest = { stream, data: data.subarray(taken), isLast };
-    else if (isLast) this.#clientDone(stream);
+    if (taken !== undefined && taken < data.length) this.#undelivered = { stream, data: data.subarray(taken), isLast };
+    else if (isLast) this.#endRequest(stream);
   }
 
   #takeHeaders(frame: Frame): void {
-    const { stream, flags: given } = frame;
+    const { stream, flags: frameFlags } = frame;
     if (stream % 2 === 0) throw new Http2Error('protocol', `a client cannot open stream ${stream}`);
-    this.#block = { stream, isLast: (given & flags.endStream) !== 0, parts: [], bytes: 0 };
-    this.#takeBlock(unpadded(frame), given);
+    this.#block = { stream, isLast: (frameFlags & flags.endStream) !== 0, parts: [], bytes: 0 };
+    this.#takeBlock(unpadded(frame), frameFlags);
   }
 
-  #takeBlock(part: Buffer, given: number): void {
+  /** Adds a fragment to the current header block, and processes the block once it is complete. */
+  #takeBlock(part: Buffer, frameFlags: number): void {
     const block = this.#block;
     if (block === undefined) throw new Http2Error('protocol', 'the end of a header block without its beginning');
-    const isEnd = (given & flags.endHeaders) !== 0;
+    const isEnd = (frameFlags & flags.endHeaders) !== 0;
     if (part.length === 0 && !isEnd) this.#guard.noteEmptyFrame();
     block.bytes += part.length;
     if (block.bytes > headerBytesMax) throw new Http2Error('enhanceYourCalm', 'a header block is too long');
     if (isEnd && block.parts.length === 0) {
       this.#block = undefined;
-      return this.#open(block.stream, block.isLast, part);
+      return this.#takeWholeBlock(block.stream, block.isLast, part);
     }
     block.parts.push(Buffer.from(part));
     if (!isEnd) return undefined;
     this.#block = undefined;
-    return this.#open(block.stream, block.isLast, Buffer.concat(block.parts));
+    return this.#takeWholeBlock(block.stream, block.isLast, Buffer.concat(block.parts));
   }
 
-  #open(id: number, isLast: boolean, block: Buffer): void {
-    // Always decoded, because later blocks refer to it.
+  /** Handles a complete header block, which either opens a stream or holds the trailers of a request. */
+  #takeWholeBlock(id: number, isLast: boolean, block: Buffer): void {
+    // Decode the block even if the stream will be refused. It may add table entries that later blocks refer to.
     const headers = this.#headers.decode(block);
     const known = this.#streams.get(id);
     if (known !== undefined) {
+      // A second block must be the trailers, which end the request. Their values are ignored.
       if (!isLast || known.isClientDone) throw new Http2Error('protocol', `stream ${id} is opened twice`);
-      return this.#headers.isMalformed ? this.reset(known, errorCodes.protocol) : this.#clientDone(known);
+      return this.#headers.isMalformed ? this.reset(known, errorCodes.protocol) : this.#endRequest(known);
     }
     if (id <= this.#lastStream) {
       if (headers.has(':method')) throw new Http2Error('protocol', `stream ${id} is opened too late`);
       return undefined; // trailers of a stream that this server has ended
     }
     this.#lastStream = id;
-    if (this.#headers.isMalformed) return this.#number(frameTypes.reset, id, errorCodes.protocol);
+    if (this.#headers.isMalformed) return this.#sendNumber(frameTypes.reset, id, errorCodes.protocol);
     if (this.#isClosing || this.#streams.size >= this.#options.streamsMax || !this.memory.take(this.#headers.bytes)) {
-      return this.#number(frameTypes.reset, id, errorCodes.refusedStream);
+      return this.#sendNumber(frameTypes.reset, id, errorCodes.refusedStream);
     }
     const stream = new Http2Stream(id, headers, this.#headers.bytes, this);
     this.#streams.set(id, stream);
     stream.handlers = this.#options.accept(stream);
-    if (isLast) this.#clientDone(stream);
+    if (isLast) this.#endRequest(stream);
   }
 
-  #clientDone(stream: Http2Stream): void {
+  #endRequest(stream: Http2Stream): void {
     stream.isClientDone = true;
-    if (!stream.fits(0, true)) this.reset(stream, errorCodes.protocol);
+    if (!stream.fits(0, /* isLast */ true)) this.reset(stream, errorCodes.protocol);
     else if (!stream.isOver) stream.handlers?.onEnd();
   }
 
   #takeReset({ stream: id, content }: Frame): void {
     if (content.length !== 4) throw new Http2Error('frameSize', 'a reset has 4 bytes');
-    this.#mustBeOpened(id);
+    this.#checkWasOpened(id);
     this.#guard.noteReset();
     const stream = this.#streams.get(id);
     if (stream === undefined) return;
@@ -388,28 +439,29 @@ export class Http2Connection implements StreamHost {
     stream.handlers?.onCancel();
   }
 
-  #takeSettings({ flags: given, stream, content }: Frame): void {
+  #takeSettings({ flags: frameFlags, stream, content }: Frame): void {
     this.#guard.noteEmptyFrame();
-    this.#isSettled = true;
+    this.#hasSettings = true;
     if (stream !== 0) throw new Http2Error('protocol', 'settings belong to the connection');
-    const isAck = (given & flags.ack) !== 0;
+    const isAck = (frameFlags & flags.ack) !== 0;
     if (content.length % 6 !== 0 || (isAck && content.length > 0)) {
       throw new Http2Error('frameSize', `settings of ${content.length} bytes`);
     }
     if (isAck) return;
-    const before = this.#streamWindow;
+    const before = this.#initialWindow;
     for (let at = 0; at < content.length; at += 6) {
       this.#takeSetting(content.readUInt16BE(at), content.readUInt32BE(at + 2));
     }
-    this.#control(frameTypes.settings, flags.ack, 0, none);
-    if (this.#streamWindow <= before) return;
+    this.#sendFrame(frameTypes.settings, flags.ack, 0, none);
+    // A larger initial window also enlarges the windows of open streams, which may let their waiting data through.
+    if (this.#initialWindow <= before) return;
     for (const waiting of this.#streams.values()) if (waiting.hasWaiting) this.pump(waiting);
   }
 
   #takeSetting(name: number, value: number): void {
     if (name === settings.initialWindow) {
       if (value > windowMax) throw new Http2Error('flowControl', `a window of ${value} bytes`);
-      this.#streamWindow = value;
+      this.#initialWindow = value;
     } else if (name === settings.headerTable) this.#mustDropTable ||= value < tableBytesDefault;
     else if (name === settings.push && value > 1) throw new Http2Error('protocol', `ENABLE_PUSH is ${value}`);
     else if (name === settings.maxFrame && (value < frameBytesMax || value >= 2 ** 24)) {
@@ -417,18 +469,18 @@ export class Http2Connection implements StreamHost {
     }
   }
 
-  #takePing({ flags: given, stream, content }: Frame): void {
+  #takePing({ flags: frameFlags, stream, content }: Frame): void {
     this.#guard.noteEmptyFrame();
     if (stream !== 0) throw new Http2Error('protocol', 'pings belong to the connection');
     if (content.length !== 8) throw new Http2Error('frameSize', 'a ping has 8 bytes');
-    if ((given & flags.ack) === 0) this.#control(frameTypes.ping, flags.ack, 0, content);
+    if ((frameFlags & flags.ack) === 0) this.#sendFrame(frameTypes.ping, flags.ack, 0, content);
   }
 
   #takeWindow({ stream: id, content }: Frame): void {
     if (content.length !== 4) throw new Http2Error('frameSize', 'a window update has 4 bytes');
     const bytes = content.readUInt32BE(0) & windowMax;
     if (bytes < smallGrantBytes) this.#guard.noteEmptyFrame();
-    if (id !== 0) this.#mustBeOpened(id);
+    if (id !== 0) this.#checkWasOpened(id);
     const stream = this.#streams.get(id);
     const window = (id === 0 ? this.#window : stream === undefined ? 0 : this.#windowOf(stream)) + bytes;
     if (bytes === 0) throw new Http2Error('protocol', 'a window grows by 0 bytes');
@@ -442,7 +494,8 @@ export class Http2Connection implements StreamHost {
     }
   }
 
-  #mustBeOpened(id: number): void {
+  /** Throws unless the client has already used this stream id or a higher one. The stream may have ended since then. */
+  #checkWasOpened(id: number): void {
     if (id === 0 || id > this.#lastStream) throw new Http2Error('protocol', `stream ${id} is not open`);
   }
 
@@ -451,41 +504,48 @@ export class Http2Connection implements StreamHost {
     stream.close();
   }
 
-  /** Sends a frame whose content is a number: a window update or a reset. */
-  #number(type: number, stream: number, value: number): void {
+  /** Sends a frame whose payload is one 32-bit number: WINDOW_UPDATE or RST_STREAM. */
+  #sendNumber(type: number, stream: number, value: number): void {
     const content = Buffer.alloc(4);
     content.writeUInt32BE(value);
-    this.#control(type, 0, stream, content);
+    this.#sendFrame(type, 0, stream, content);
   }
 
   #goAway(code: number, reason: string): void {
     const content = Buffer.alloc(8);
     content.writeUInt32BE(this.#lastStream);
     content.writeUInt32BE(code, 4);
-    this.#control(frameTypes.goAway, 0, 0, content, Buffer.from(reason));
+    this.#sendFrame(frameTypes.goAway, 0, 0, content, Buffer.from(reason));
   }
 
-  #control(type: number, given: number, stream: number, ...parts: readonly Uint8Array[]): void {
-    this.#wake();
-    this.output.frame(type, given, stream, ...parts);
+  #sendFrame(type: number, frameFlags: number, stream: number, ...parts: readonly Uint8Array[]): void {
+    this.#notifyOutput();
+    this.output.frame(type, frameFlags, stream, ...parts);
   }
 
-  #wake(): void {
+  #notifyOutput(): void {
     const { length } = this.output;
     if (length === 0 || length >= outputBytes) this.#options.onOutput();
   }
 }
 
-const windowMs: Millis = 10_000;
-/** The most frames without content: pings, settings, priorities, empty data, and small window updates. */
+/** The limits below apply to each period of this length. */
+const floodPeriodMs: Millis = 10_000;
+/**
+ * The limit for "empty" frames, which carry no part of a request: pings, settings, priorities, small window updates,
+ * DATA frames without data, and so on.
+ */
 const emptyFramesMax = 20_000;
-/** The most calls that a client may cancel. It may cancel all of them when it stops, but not again and again. */
+/** The limit for cancelled calls. It lets a client cancel all its calls when it stops, but not again and again. */
 const resetsMax = 20_000;
 
-/** Counts frames that cost the server more than the client, and ends the connection if there are too many. */
+/**
+ * Protects against denial of service by frames that are cheap to send but cost the server work, such as ping floods and
+ * "rapid reset". Throws an `Http2Error`, which ends the connection, when a client exceeds a limit.
+ */
 class FloodGuard {
   readonly #now: () => Millis;
-  #from: Millis = -Infinity;
+  #periodStart: Millis = -Infinity;
   #emptyFrames = 0;
   #resets = 0;
 
@@ -495,37 +555,45 @@ class FloodGuard {
 
   /** @throws Http2Error */
   noteEmptyFrame(): void {
-    this.#renew();
+    this.#startPeriodIfDue();
     if (++this.#emptyFrames > emptyFramesMax) {
       throw new Http2Error('enhanceYourCalm', 'too many frames without content');
     }
   }
 
-  /** Data was sent to the client. To measure the network, grpc-go responds with a small window update and a ping. */
+  /**
+   * Records that a DATA frame was sent, which forgives two empty frames. grpc-go responds to data with a small window
+   * update and a ping to measure the network, so a busy client would otherwise look like a flood.
+   */
   noteData(): void {
     this.#emptyFrames = Math.max(0, this.#emptyFrames - 2);
   }
 
   /** @throws Http2Error */
   noteReset(): void {
-    this.#renew();
+    this.#startPeriodIfDue();
     if (++this.#resets > resetsMax) throw new Http2Error('enhanceYourCalm', 'too many cancelled calls');
   }
 
-  #renew(): void {
+  #startPeriodIfDue(): void {
     const now = this.#now();
-    if (now - this.#from < windowMs) return;
-    this.#from = now;
+    if (now - this.#periodStart < floodPeriodMs) return;
+    this.#periodStart = now;
     this.#emptyFrames = 0;
     this.#resets = 0;
   }
 }
 
-/** A connection starts with little memory, because there may be thousands of idle clients. */
+/** A connection starts with a small output buffer, because there may be thousands of idle clients. */
 const firstSlabBytes = 4_096;
+/** Each new buffer is twice as large as the last, up to this size. It is larger only if the pending frames need it. */
 const slabBytes = 65_536;
 
-/** Frames that wait to be written to the socket, one behind the other. */
+/**
+ * The frames that are waiting to be written to the socket. They are copied into one contiguous buffer, the "slab", so
+ * that many responses go out in a single write. The bytes before `#start` have been handed to the socket, which may
+ * still be using them. The bytes from `#start` to `#end` are pending.
+ */
 export class Output {
   #slab = Buffer.allocUnsafeSlow(firstSlabBytes);
   #start = 0;
@@ -535,7 +603,7 @@ export class Output {
     return this.#end - this.#start;
   }
 
-  /** Writes a frame with its content in parts. */
+  /** Appends a frame whose payload is the concatenation of `parts`. */
   frame(type: number, flags: number, stream: number, ...parts: readonly Uint8Array[]): void {
     let length = 0;
     for (const part of parts) length += part.length;
@@ -543,7 +611,9 @@ export class Output {
     for (const part of parts) this.add(part);
   }
 
-  /** Writes the header of a frame, and has room for its content, which follows with `add`. */
+  /**
+   * Appends a frame header and reserves `length` bytes for the payload, which the caller must then supply with `add`.
+   */
   header(type: number, flags: number, stream: number, length: number): void {
     this.#reserve(frameHeaderBytes + length);
     const [slab, at] = [this.#slab, this.#end];
@@ -561,20 +631,23 @@ export class Output {
     this.#end += bytes.length;
   }
 
-  /** Returns all waiting frames. The memory belongs to the socket until `reuse`. */
+  /** Removes and returns all pending frames, without copying them. The result stays valid until `reuse` is called. */
   take(): Buffer {
     const taken = this.#slab.subarray(this.#start, this.#end);
     this.#start = this.#end;
     return taken;
   }
 
-  /** The taken frames are no longer needed, so their memory can be used again. */
+  /** Call this when the socket has finished with all results of `take`. Rewinds the slab, unless frames are pending. */
   reuse(): void {
     if (this.length > 0) return;
     this.#start = 0;
     this.#end = 0;
   }
 
+  /**
+   * Makes room for `bytes` more. A full slab is replaced rather than compacted, because the socket may still use it.
+   */
   #reserve(bytes: number): void {
     if (this.#end + bytes <= this.#slab.length) return;
     const waiting = this.take();

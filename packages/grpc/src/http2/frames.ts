@@ -1,4 +1,9 @@
-/** The numbers of the types of frames. */
+// The framing layer of HTTP/2 (RFC 9113, sections 4 and 6): the protocol's constants, and the reader with which
+// connection.ts splits a client's bytes into frames. A client first sends a fixed preface, and then a sequence of
+// frames:
+//
+//   length (3 bytes) | type (1) | flags (1) | reserved bit and stream id (4) | payload (`length` bytes)
+/** The frame types. The RFC calls `reset` RST_STREAM. */
 export const frameTypes = {
   data: 0,
   headers: 1,
@@ -11,9 +16,9 @@ export const frameTypes = {
   windowUpdate: 8,
   continuation: 9,
 } as const;
-/** The bits of the flags of a frame. */
+/** The flag bits of a frame. `ack` and `endStream` share a bit, because they apply to different frame types. */
 export const flags = { ack: 1, endStream: 1, endHeaders: 4, padded: 8, priority: 32 } as const;
-/** The numbers of the settings in a SETTINGS frame. */
+/** The identifiers of the settings in a SETTINGS frame. */
 export const settings = {
   headerTable: 1,
   push: 2,
@@ -24,23 +29,24 @@ export const settings = {
 } as const;
 /** The length of the header of each frame. */
 export const frameHeaderBytes = 9;
-/** The largest content of a frame, unless the receiver allows more. */
+/** The default limit for the payload of a frame. This server neither sends nor accepts larger frames. */
 export const frameBytesMax = 16_384;
-/** What a client sends first. */
+/** The bytes with which every HTTP/2 client begins its connection. */
 export const preface = Buffer.from('PRI * HTTP/2.0\r\n\r\nSM\r\n\r\n');
 
 /** One frame of HTTP/2. */
 export interface Frame {
   readonly type: number;
   readonly flags: number;
-  /** 0: the connection. */
+  /** The stream id, or 0 if the frame concerns the whole connection. */
   readonly stream: number;
+  /** The payload. It is a view into the received bytes, not a copy. */
   readonly content: Buffer;
 }
 
 const noBytes = Buffer.alloc(0);
 
-/** Cuts the bytes of a connection into frames. */
+/** Checks the preface, and splits the bytes that follow it into frames. */
 export class FrameReader {
   #bytes: Buffer = noBytes;
   #at = 0;
@@ -51,7 +57,10 @@ export class FrameReader {
     this.#at = 0;
   }
 
-  /** Returns the next frame; undefined: it has not arrived as a whole. @throws Http2Error */
+  /**
+   * Returns the next frame, or undefined if it has not completely arrived yet.
+   * @throws Http2Error if the preface is wrong or the frame is too large
+   */
   next(): Frame | undefined {
     if (!this.#hasPreface) this.#readPreface();
     const [all, at] = [this.#bytes, this.#at];
@@ -66,12 +75,13 @@ export class FrameReader {
     return { type: all[at + 3] as number, flags: all[at + 4] as number, stream, content };
   }
 
-  /** Copies the rest, so that it does not keep the whole buffer in memory. */
+  /** Copies the unread bytes, so that an incomplete frame does not keep a large receive buffer in memory. */
   #keepRest(): undefined {
     this.#bytes = this.#at === this.#bytes.length ? noBytes : Buffer.from(this.#bytes.subarray(this.#at));
     this.#at = 0;
   }
 
+  /** Compares as much of the preface as has arrived, so that another protocol is rejected at its first wrong byte. */
   #readPreface(): void {
     const length = Math.min(preface.length, this.#bytes.length);
     if (!this.#bytes.subarray(0, length).equals(preface.subarray(0, length))) {
@@ -82,14 +92,14 @@ export class FrameReader {
   }
 }
 
-/** The content of a DATA or HEADERS frame without its padding and priority. @throws Http2Error */
-export function unpadded({ type, flags: given, content }: Frame): Buffer {
+/** Returns the payload of a DATA or HEADERS frame without its padding and priority fields. @throws Http2Error */
+export function unpadded({ type, flags: frameFlags, content }: Frame): Buffer {
   let [start, end] = [0, content.length];
-  if ((given & flags.padded) !== 0) {
+  if ((frameFlags & flags.padded) !== 0) {
     start = 1;
     end -= content[0] ?? 0;
   }
-  if (type === frameTypes.headers && (given & flags.priority) !== 0) start += 5;
+  if (type === frameTypes.headers && (frameFlags & flags.priority) !== 0) start += 5;
   if (start > end) throw new Http2Error('protocol', 'a frame has more padding than content');
   return content.subarray(start, end);
 }
@@ -108,7 +118,7 @@ export const errorCodes = {
   enhanceYourCalm: 11,
 } as const;
 
-/** The client has violated HTTP/2, so its connection ends. */
+/** A connection error: the client has violated HTTP/2 or exceeded a limit. The connection sends GOAWAY and closes. */
 export class Http2Error extends Error {
   readonly code: number;
 

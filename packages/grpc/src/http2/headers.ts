@@ -1,32 +1,48 @@
+// HPACK (RFC 7541), the header compression of HTTP/2. connection.ts decodes the headers of requests with
+// `HeaderDecoder`. Responses are encoded with `literalHeader`, which does not compress.
+//
+// A header block is a sequence of instructions. Each header is either an index into a table, or a literal whose strings
+// may be Huffman-coded. The table has a static part, which the RFC defines, and a dynamic part, to which the client
+// adds literals. The dynamic part lasts as long as the connection, so every block must be decoded, in the order of
+// arrival.
+//
+// All strings are Latin-1, so one character stands for one byte.
 import { Http2Error } from './frames.ts';
 
 /** Headers by name. Values of repeated headers are joined with a comma, cookies with a semicolon. */
 export type Headers = ReadonlyMap<string, string>;
 
-/** The size of the table, unless settings change it. */
+/** The size limit of the dynamic table, unless a SETTINGS frame changes it. */
 export const tableBytesDefault = 4_096;
-/** The size of a header without its text, according to RFC 9113. */
+/** The overhead that RFC 9113 adds to each header's name and value when it measures a header list. */
 const headerBytes = 32;
-/** No valid header block has a greater number. */
+/** The decoder rejects larger integers. No valid index, length or table size comes close to this. */
 const integerMax = 2 ** 28;
 
 const pseudoHeaders = new Set([':method', ':scheme', ':authority', ':path', ':protocol']);
 const upperCase = /[A-Z]/;
 
-/** Reads the header blocks of one connection (RFC 7541). */
+/** Decodes the header blocks of one connection. */
 export class HeaderDecoder {
   readonly #bytesMax: number;
   readonly #table = new HeaderTable(tableBytesDefault);
   #block: Buffer = Buffer.alloc(0);
   #at = 0;
-  /** The last block and its headers, because clients often send the same block again. */
+  /**
+   * A cache of the last block and its result, because clients often send the same block for every call. It is valid
+   * only while the table's `generation` is unchanged.
+   */
   #last: { readonly block: Buffer; readonly generation: number; readonly headers: Headers } | undefined;
-  /** The size of the last decoded headers, according to RFC 9113. */
+  /** The size of the most recently decoded headers, as RFC 9113 measures it. */
   bytes = 0;
-  /** Whether the last decoded headers break the rules for requests (RFC 9113, sections 8.2 and 8.3). */
+  /**
+   * Whether the most recently decoded headers break a rule of RFC 9113, sections 8.2 and 8.3: a name contains upper
+   * case, or a pseudo-header is unknown, repeated or follows a regular header. This fails only the stream, not the
+   * connection.
+   */
   isMalformed = false;
 
-  /** @param bytesMax the greatest size of all decoded headers in a block */
+  /** @param bytesMax the limit for the total size of a block's headers after decoding */
   constructor(bytesMax: number) {
     this.#bytesMax = bytesMax;
   }
@@ -35,14 +51,18 @@ export class HeaderDecoder {
     return this.#table.bytes;
   }
 
-  /** @throws Http2Error */
+  /**
+   * Decodes a complete header block, and sets `bytes` and `isMalformed`. Identical blocks may return the same map.
+   * @throws Http2Error if the block is invalid or its headers exceed the size limit
+   */
   decode(block: Buffer): Headers {
     const { generation } = this.#table;
     const last = this.#last;
     if (last?.generation === generation && last.block.equals(block)) return last.headers;
     const headers = this.#decode(block);
-    const isRepeatable = this.#table.generation === generation;
-    this.#last = isRepeatable ? { block: Buffer.from(block), generation, headers } : undefined;
+    // A block that changes the table cannot be cached, because a repetition must change the table again.
+    const isCacheable = this.#table.generation === generation;
+    this.#last = isCacheable ? { block: Buffer.from(block), generation, headers } : undefined;
     return headers;
   }
 
@@ -51,7 +71,7 @@ export class HeaderDecoder {
     this.#at = 0;
     const headers = new Map<string, string>();
     let bytes = 0;
-    let isStart = true;
+    let isOnlyPseudoSoFar = true;
     this.isMalformed = false;
     while (this.#at < block.length) {
       const header = this.#next();
@@ -61,8 +81,8 @@ export class HeaderDecoder {
       }
       const [name, value] = header;
       const isPseudo = name.startsWith(':');
-      isStart &&= isPseudo;
-      if (isPseudo ? !isStart || headers.has(name) || !pseudoHeaders.has(name) : upperCase.test(name)) {
+      isOnlyPseudoSoFar &&= isPseudo;
+      if (isPseudo ? !isOnlyPseudoSoFar || headers.has(name) || !pseudoHeaders.has(name) : upperCase.test(name)) {
         this.isMalformed = true;
       }
       bytes += name.length + value.length + headerBytes;
@@ -74,7 +94,14 @@ export class HeaderDecoder {
     return headers;
   }
 
-  /** Undefined: a change of the table's size. */
+  /**
+   * Reads one instruction, and returns its header, or undefined for a table size update. The first byte gives the kind:
+   *
+   *   1xxxxxxx  a header from the table
+   *   01xxxxxx  a literal that is added to the table
+   *   001xxxxx  a new size limit for the table
+   *   000xxxxx  a literal that is not added to the table
+   */
   #next(): Header | undefined {
     const first = this.#block[this.#at] as number;
     if (first >= 128) return this.#table.get(this.#integer(7));
@@ -103,7 +130,10 @@ export class HeaderDecoder {
     return isHuffman ? decodeHuffman(this.#block.subarray(start, end)) : this.#block.toString('latin1', start, end);
   }
 
-  /** Reads a number. It starts in the last bits of a byte, and a large one continues in the next bytes. */
+  /**
+   * Reads an integer (RFC 7541, section 5.1). It starts in the low `prefixBits` bits of the current byte. If these are
+   * all ones, the following bytes add 7 bits each, least significant first, up to a byte whose top bit is clear.
+   */
   #integer(prefixBits: number): number {
     const prefixMax = 2 ** prefixBits - 1;
     let value = this.#byte(this.#at++) & prefixMax;
@@ -129,8 +159,8 @@ function incomplete(): Http2Error {
 
 type Header = readonly [name: string, value: string];
 
-/** RFC 7541, appendix A. */
-const fixed: readonly Header[] = [
+/** The static table (RFC 7541, appendix A). */
+const staticTable: readonly Header[] = [
   [':authority', ''],
   [':method', 'GET'],
   [':method', 'POST'],
@@ -189,17 +219,21 @@ const fixed: readonly Header[] = [
     'www-authenticate',
   ].map((name): Header => [name, '']),
 ];
-/** The size of an entry without its text. */
+/** The overhead that RFC 7541 adds to each entry's name and value when it measures the dynamic table. */
 const entryBytes = 32;
 
-/** Headers that a client can refer to by number: the fixed ones, then those that it has sent, the newest first. */
+/**
+ * The headers that a client can refer to by index. Indexes 1 to 61 are the static table. The dynamic entries follow,
+ * newest first, so each addition shifts their indexes. When the table is full, the oldest entries are evicted.
+ */
 class HeaderTable {
   readonly #bytesMax: number;
   readonly #added: Header[] = [];
+  /** The size limit that the client has chosen. It cannot exceed `#bytesMax`. */
   #limit: number;
-  /** The size of the headers that the client has sent, as in RFC 7541. */
+  /** The total size of the dynamic entries. */
   bytes = 0;
-  /** Increases each time that a number may refer to another header than before. */
+  /** Incremented by every change that may alter what an index refers to. */
   generation = 0;
 
   constructor(bytesMax: number) {
@@ -209,7 +243,7 @@ class HeaderTable {
 
   /** @throws Http2Error */
   get(index: number): Header {
-    const header = index <= fixed.length ? fixed[index - 1] : this.#added[index - fixed.length - 1];
+    const header = index <= staticTable.length ? staticTable[index - 1] : this.#added[index - staticTable.length - 1];
     if (header === undefined) throw new Http2Error('compression', `there is no header ${index}`);
     return header;
   }
@@ -218,6 +252,7 @@ class HeaderTable {
     this.generation++;
     const size = sizeOf(header);
     this.#evict(this.#limit - size);
+    // As the RFC requires, an entry that is larger than the limit empties the table and is not added.
     if (size > this.#limit) return;
     this.#added.unshift(header);
     this.bytes += size;
@@ -240,9 +275,11 @@ function sizeOf([name, value]: Header): number {
   return name.length + value.length + entryBytes;
 }
 
-// The Huffman code of RFC 7541, appendix B. Codes of one length are consecutive numbers in the order of their symbols,
-// and longer codes continue after shorter ones. So the table of lengths is enough.
-/** The bits of the code of each byte. */
+/**
+ * The Huffman code of RFC 7541, appendix B, as the length in bits of the code for each byte value. The lengths are
+ * enough because the code is canonical: codes of the same length are consecutive numbers in the order of their symbols,
+ * and longer codes continue where the shorter codes end.
+ */
 const lengths = [
   13, 23, 28, 28, 28, 28, 28, 28, 28, 24, 30, 28, 28, 30, 28, 28, 28, 28, 28, 28, 28, 28, 30, 28, 28, 28, 28, 28, 28,
   28, 28, 28, 6, 10, 10, 12, 13, 6, 8, 11, 10, 10, 8, 11, 8, 6, 6, 6, 5, 5, 5, 6, 6, 6, 6, 6, 6, 6, 7, 8, 15, 6, 12, 10,
@@ -258,8 +295,10 @@ const bitsMin = 5;
 const bitsMax = 30;
 
 /**
- * The codes as a binary tree. The entries `2 * node` and `2 * node + 1` are the next node for each bit, or the complement of
- * a symbol. 0 belongs to the end mark, which headers must not contain.
+ * The Huffman code as a binary tree, whose root is node 0. `tree[2 * node + bit]` says where a bit leads:
+ * - A positive value is the next node.
+ * - A negative value is a leaf, and holds `~symbol`.
+ * - 0 is the end-of-string symbol (EOS), which a header must not contain.
  */
 const tree = new Int16Array(2 * lengths.length);
 let nodes = 1;
@@ -279,10 +318,11 @@ for (let bits = 1; bits <= bitsMax; bits++) {
   }
 }
 
-/** Returns the text, with one character for each byte. @throws Http2Error */
+/** Decodes a Huffman-coded string. @throws Http2Error */
 function decodeHuffman(bytes: Uint8Array): string {
   const symbols = Buffer.allocUnsafe(Math.ceil((bytes.length * 8) / bitsMin));
-  let [count, node, bits, isFilling] = [0, 0, 0, true];
+  // `bits` counts the bits read since the last complete symbol, and `isAllOnes` says whether they were all 1.
+  let [count, node, bits, isAllOnes] = [0, 0, 0, true];
   for (const byte of bytes) {
     for (let at = 7; at >= 0; at--) {
       const bit = (byte >> at) & 1;
@@ -291,24 +331,25 @@ function decodeHuffman(bytes: Uint8Array): string {
       if (next > 0) {
         node = next;
         bits++;
-        isFilling &&= bit === 1;
+        isAllOnes &&= bit === 1;
         continue;
       }
       symbols[count++] = ~next;
-      [node, bits, isFilling] = [0, 0, true];
+      [node, bits, isAllOnes] = [0, 0, true];
     }
   }
-  // The rest of the last byte is filled with ones.
-  if (bits > 7 || !isFilling) throw new Http2Error('compression', 'a header ends inside of a character');
+  // The only bits allowed after the last symbol are the padding of the final byte, and they must all be 1.
+  if (bits > 7 || !isAllOnes) throw new Http2Error('compression', 'a header ends inside of a character');
   return symbols.toString('latin1', 0, count);
 }
 
-/** Encodes a header without the table (RFC 7541, section 6.2.2). The name must be in lower case. */
+/** Encodes a header as a literal that does not use the table (RFC 7541, section 6.2.2). `name` must be lower case. */
 export function literalHeader(name: string, value: string): Buffer {
-  return Buffer.concat([Buffer.of(0), text(name), text(value)]);
+  return Buffer.concat([Buffer.of(0), encodeText(name), encodeText(value)]);
 }
 
-function text(value: string): Buffer {
+/** Encodes a string without Huffman coding: its length as an HPACK integer with a 7-bit prefix, then its bytes. */
+function encodeText(value: string): Buffer {
   const bytes = Buffer.from(value, 'latin1');
   const length = [Math.min(bytes.length, 127)];
   for (let rest = bytes.length - 127; rest >= 0; rest = Math.floor(rest / 128)) {

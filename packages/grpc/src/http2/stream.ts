@@ -1,41 +1,53 @@
+// One HTTP/2 stream, which carries a request and its response, and the accounting that limits the memory of all
+// streams.
+//
+// A stream sits between two parties. Its owner (../call.ts or ../http-exchange.ts) receives the request through
+// `StreamHandlers`, and responds with `respond`, `write` and `end`. Its connection (connection.ts) is the `StreamHost`,
+// which turns the response into frames.
+//
+// Response data that cannot be sent immediately, because of flow control or a full socket, waits in the stream. Waiting
+// data is charged to the client's `MemoryShare`, and the stream is reset if the share has no room for it. A client that
+// stops reading therefore cannot exhaust the server's memory.
 import { errorCodes } from './frames.ts';
 import type { Headers } from './headers.ts';
 
-/** The events of a stream, for its owner. */
+/** The callbacks through which a stream's owner receives its events. */
 export interface StreamHandlers {
   /**
-   * Bytes from the client. They are part of a larger buffer, so copy what you keep. Returns how many were taken; the rest
-   * comes again after other clients had their turn.
+   * Delivers request data. It is a view into a larger buffer, so copy whatever you keep. Returns the number of bytes
+   * consumed. The rest is delivered again after other clients have been served.
    */
   onData(bytes: Buffer): number;
-  /** The client sends no more. */
+  /** The request is complete. */
   onEnd(): void;
-  /** The response is no longer needed. Always the last event. */
+  /** The stream was reset by either side, or its connection has closed. No event follows this one. */
   onCancel(): void;
-  /** After a `write` that returned false: all data was sent. */
+  /** All waiting data has been sent, after a `write` that returned false. */
   onDrain(): void;
 }
 
 /** What a stream needs from its connection. */
 export interface StreamHost {
-  /** Writes what the client's windows allow now. */
+  /** Sends as much waiting data as flow control and the socket allow, and calls `stream.drained` if none is left. */
   pump(stream: Http2Stream): void;
-  /** Sends headers at the start or at the end of a response. */
+  /** Sends a header block: the response's headers or, with `isLast`, the trailers that end the stream. */
   headers(stream: Http2Stream, block: Uint8Array, isLast: boolean): void;
+  /** Sends RST_STREAM with this error code, ends the stream and calls its `onCancel`. */
   reset(stream: Http2Stream, code: number): void;
-  /** Writes data at once, if possible. */
+  /** Sends `parts` immediately as one DATA frame if that is possible. Otherwise sends nothing and returns false. */
   writesNow(stream: Http2Stream, parts: readonly Uint8Array[], length: number): boolean;
-  /** For data that waits for the client. */
+  /** The client's memory budget, to which waiting data is charged. */
   readonly memory: MemoryShare;
 }
 
-/** The memory for each waiting part in addition to its bytes. */
+/** The memory that is charged for each entry in the queue of waiting data, in addition to its bytes. */
 const partBytes = 128;
-/** Parts up to this size share buffers, because an object for each one would cost more than its bytes. */
+/** Parts up to this size are packed into shared buffers, to avoid the overhead of a queue entry for each part. */
 const smallBytes = 1_024;
+/** Each shared buffer of a stream is twice as large as the previous buffer, within these bounds. */
 const sharedBytes = { min: 64, max: 16_384 } as const;
 
-/** For `end`, after `respond`. */
+/** Pass this to `end` to finish a response without trailers. `respond` must have been called before. */
 export const noTrailers: Uint8Array = new Uint8Array(0);
 
 const noHeaders: Headers = new Map();
@@ -46,28 +58,38 @@ export class Http2Stream {
   headers: Headers;
   readonly #host: StreamHost;
   handlers: StreamHandlers | undefined;
-  /** How many bytes the client accepts on this stream, more than its settings say for all streams. */
+  /**
+   * The stream's send window, relative to the initial window in the client's settings: the bytes granted by window
+   * updates minus the bytes sent. It can be negative. Being relative, it needs no adjustment when the setting changes.
+   */
   window = 0;
-  /** Whether the connection will write the waiting data when it can. */
+  /** Whether the stream is in the connection's queue of streams that have data to send. */
   isQueued = false;
-  /** How often `isStuck` was asked since data was last sent. */
-  #asked = 0;
-  /** Received bytes for which the window was not increased yet. */
+  /** How many times `isStuck` has found waiting data since any of it was last sent. */
+  #stuckChecks = 0;
+  /** The bytes of data received since the server last replenished this stream's receive window. */
   received = 0;
-  /** What is missing of the request's length, if its headers say the length. */
+  /**
+   * How many more bytes the request must have according to its `content-length`, or undefined without that header. An
+   * invalid header gives -1, which no request can satisfy.
+   */
   #missing: number | undefined;
+  /** Whether the whole request has arrived. */
   isClientDone = false;
   isOver = false;
-  /** Data that waits for the client. Made when it is needed, because thousands of calls may be open. */
+  /**
+   * The response data that could not be sent yet. The queue is created on demand, as thousands of calls may be open.
+   */
   #waiting: Queue<Uint8Array> | undefined;
-  /** The last buffer for small parts. */
+  /** The buffer into which small parts are currently being packed. */
   #shared: ArrayBuffer | undefined;
-  /** Memory for the headers and the waiting data. */
+  /** The bytes that this stream has charged to the client's budget, for its headers and its waiting data. */
   #memory: number;
+  /** Set if `end` was called while data was waiting. The trailers are sent after that data. */
   #trailers: Uint8Array | undefined;
   #wantsDrain = false;
 
-  /** @param headerBytes the memory that was taken for the headers */
+  /** @param headerBytes the memory that the connection has already charged for the headers, and that `close` frees */
   constructor(id: number, headers: Headers, headerBytes: number, host: StreamHost) {
     this.id = id;
     this.headers = headers;
@@ -77,18 +99,27 @@ export class Http2Stream {
     this.#host = host;
   }
 
-  /** Notes further bytes of the request. False: it is longer or shorter than its headers say. */
+  /**
+   * Counts `bytes` more of the request's body, and returns whether the total is still consistent with `content-length`.
+   * With `isLast`, the total must match exactly.
+   */
   fits(bytes: number, isLast = false): boolean {
     if (this.#missing === undefined) return true;
     this.#missing -= bytes;
     return isLast ? this.#missing === 0 : this.#missing >= 0;
   }
 
+  /** Sends the response's headers, which must already be HPACK-encoded. */
   respond(block: Uint8Array): void {
-    if (!this.isOver) this.#host.headers(this, block, false);
+    if (!this.isOver) this.#host.headers(this, block, /* isLast */ false);
   }
 
-  /** False: the client reads too slowly, so wait for `onDrain`. The parts must not change any more. */
+  /**
+   * Sends response data, or queues it. The parts may be kept without copying, so the caller must not modify them.
+   *
+   * Returns false if data is waiting, in which case the caller should wait for `onDrain`. Also returns false if the
+   * stream has ended, or was just reset because the client's memory budget is exhausted. No `onDrain` follows then.
+   */
   write(parts: readonly Uint8Array[]): boolean {
     if (this.isOver) return false;
     let length = 0;
@@ -100,31 +131,35 @@ export class Http2Stream {
       return false;
     }
     this.#memory += memory;
+    // Refund the overhead for the parts that do not need a queue entry of their own.
     let shared = 0;
-    for (const part of parts) if (part.length === 0 || this.#share(part)) shared++;
+    for (const part of parts) if (part.length === 0 || this.#enqueue(part)) shared++;
     this.#free(partBytes * shared);
     this.#host.pump(this);
     this.#wantsDrain = this.hasWaiting;
     return !this.#wantsDrain;
   }
 
-  /** Ends the response after all waiting data. */
+  /** Ends the response with these trailers, after any waiting data. */
   end(trailers: Uint8Array): void {
     if (this.isOver) return;
-    if (!this.hasWaiting) return this.#host.headers(this, trailers, true);
+    if (!this.hasWaiting) return this.#host.headers(this, trailers, /* isLast */ true);
     this.#trailers = trailers;
-    // Thousands of responses may wait for the client, so only they stay in memory.
+    // Thousands of finished responses may be waiting for a slow client, so release everything except their data.
     this.handlers = undefined;
     this.headers = noHeaders;
   }
 
-  /** Tells the client that the response stays incomplete. */
+  /** Resets the stream, which tells the client that the response is incomplete. */
   abort(): void {
     this.#host.reset(this, errorCodes.internal);
   }
 
-  /** Adds a part to the waiting data. False: it needed an entry of its own. */
-  #share(part: Uint8Array): boolean {
+  /**
+   * Appends a part to the waiting data. Returns true if it was merged into the last entry of the queue, and false if it
+   * needed a new entry. The first part of an empty queue is never copied, even if it is small.
+   */
+  #enqueue(part: Uint8Array): boolean {
     const waiting = this.#waiting;
     const last = waiting?.last;
     if (waiting === undefined || last === undefined) {
@@ -152,7 +187,7 @@ export class Http2Stream {
     return this.#waiting?.first !== undefined;
   }
 
-  /** For the connection: the next data, at most `bytesMax`. Small parts come together. */
+  /** Removes and returns up to `bytesMax` of waiting data, which the connection sends as one DATA frame. */
   takeWaiting(bytesMax: number): readonly Uint8Array[] {
     const taken: Uint8Array[] = [];
     let [room, freed] = [bytesMax, 0];
@@ -169,26 +204,29 @@ export class Http2Stream {
       }
     }
     this.#free(freed);
-    if (!this.hasWaiting) this.#waiting = this.#shared = undefined;
-    this.#asked = 0;
+    if (!this.hasWaiting) {
+      this.#waiting = undefined;
+      this.#shared = undefined;
+    }
+    this.#stuckChecks = 0;
     return taken;
   }
 
-  /** Whether the client has taken nothing of the waiting data since this was called `times` times. */
+  /** Counts one check, and returns true if the waiting data has made no progress for more than `times` checks. */
   isStuck(times: number): boolean {
-    return this.hasWaiting && ++this.#asked > times;
+    return this.hasWaiting && ++this.#stuckChecks > times;
   }
 
-  /** For the connection: all data was sent. */
+  /** Called by the connection when no more data is waiting. */
   drained(): void {
-    if (this.#trailers !== undefined) this.#host.headers(this, this.#trailers, true);
+    if (this.#trailers !== undefined) this.#host.headers(this, this.#trailers, /* isLast */ true);
     else if (this.#wantsDrain) {
       this.#wantsDrain = false;
       this.handlers?.onDrain();
     }
   }
 
-  /** For the connection: the stream has ended. */
+  /** Called by the connection when the stream has ended for any reason. Frees the stream's memory. */
   close(): void {
     this.isOver = true;
     this.#waiting = undefined;
@@ -201,7 +239,7 @@ export class Http2Stream {
   }
 }
 
-/** First in, first out. `shift` of a long array would take as long as the array. */
+/** A FIFO queue whose `shift` takes amortized constant time. `Array.shift` takes linear time on a long array. */
 export class Queue<Item> {
   #items: (Item | undefined)[];
   #start = 0;
@@ -238,13 +276,17 @@ export class Queue<Item> {
   }
 }
 
-/** The memory that all clients of a server may occupy together with requests and responses. */
+/** The budget in bytes for the requests and responses of all clients of a server. */
 export interface MemoryPool {
   used: number;
   readonly max: number;
 }
 
-/** The part of the memory that one client occupies. It may be as large as what is left for all others. */
+/**
+ * One connection's share of the pool. A request for memory is granted only if the resulting share is no larger than
+ * what is currently free. With a pool of 100 MB, a single client that grows in small steps therefore stops at about 50
+ * MB, and a second client at about 25 MB, which leaves room for others.
+ */
 export class MemoryShare {
   readonly #pool: MemoryPool;
   #own = 0;
@@ -258,7 +300,7 @@ export class MemoryShare {
     return this.#own + bytes <= max - used;
   }
 
-  /** False: there is not enough left. */
+  /** Charges `bytes` to the share. Returns false, and charges nothing, if the share would become too large. */
   take(bytes: number): boolean {
     if (!this.has(bytes)) return false;
     this.#own += bytes;
