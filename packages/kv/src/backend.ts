@@ -1,3 +1,10 @@
+// The two interfaces that separate the layers of the key-value store:
+//
+//   Kv (client/kv.ts)  ->  KvBackend  ->  KvService (service.ts)  ->  ReplicatedLog  ->  KvMachine (kv-machine.ts)
+//
+// `KvBackend` is what the user-facing `Kv` sends its requests to. It is either a `KvService` in the same process, or a
+// client that reaches remote servers over HTTP or etcd's gRPC API. `ReplicatedLog` is what a `KvService` needs from the
+// consensus layer. `@grp/kv-server` implements it with Raft.
 import type { CommandRequest } from './codec.ts';
 import type { Answer } from './log-messages.ts';
 import type {
@@ -17,8 +24,9 @@ export interface ReadOptions {
 /** The options of a write that a client may send several times. */
 export interface WriteOptions extends ReadOptions {
   /**
-   * For a server that passes on a client's write: a `position` from before the client's first attempt. If the store may have
-   * forgotten the request id since then, the write fails with KV_POSITION_TOO_OLD.
+   * For a server that forwards a client's write: a log index that was committed before the client's first attempt (see
+   * `KvBackend.position`). If the store has forgotten any request id from after that index, it may be unable to
+   * recognize a duplicate, and the write fails with KV_POSITION_TOO_OLD.
    */
   readonly position?: number | undefined;
 }
@@ -41,12 +49,15 @@ export interface AtRevision<Value> {
   readonly value: Value;
 }
 
-/** The response to a command of this kind, such as `PutResponse` for a put, with the revision of the store. */
+/** The result of executing a command: the matching response, such as `PutResponse` for a put, and the revision. */
 export type Carried<Request extends CommandRequest> = AtRevision<
   Extract<Answer['answer'], { readonly case: Request['case'] }>['value']
 >;
 
-/** The range to watch: a key, or a range as in requests. */
+/**
+ * What to watch. If `rangeEnd` is empty, this is the single key `key`. Otherwise it is all keys from `key` up to, but
+ * not including, `rangeEnd`. A `rangeEnd` of one zero byte means that the range has no end.
+ */
 export interface WatchedRange {
   readonly key: Uint8Array;
   readonly rangeEnd: Uint8Array;
@@ -54,7 +65,10 @@ export interface WatchedRange {
   readonly fromRevision?: number | undefined;
   /** Include each key's previous version. */
   readonly prevKv?: boolean | undefined;
-  /** False: the backend need not report how far the store has come while the range is quiet (default true). */
+  /**
+   * Whether the caller wants results without events, which only report that the revision has advanced (default: true).
+   * If false, the backend may omit them.
+   */
   readonly reportsProgress?: boolean | undefined;
 }
 
@@ -63,34 +77,37 @@ export interface WatchedEvents {
   /** All changes up to this revision were reported. */
   readonly revision: number;
   readonly events: readonly Event[];
-  /** True at the start of each connection after the first. The store may have been restored or replaced meanwhile. */
+  /** True for the first result after a reconnection. The store may have been restored or replaced in the meantime. */
   readonly isResumed?: boolean | undefined;
 }
 
 /** A server of the store. */
 export interface KvMember {
   readonly name: string;
-  /** The address of its node, as `join` of `openKv` takes it. */
+  /** The address of its node, in the form that the `join` option of `openKv` accepts. */
   readonly address: string;
-  /** The address of its HTTP API, as `connectKv` takes it. Undefined: it only listens on its own host. */
+  /** The address of its HTTP API, for `connectKv`. Undefined if the API is reachable only from its own host. */
   readonly http: string | undefined;
   /** Whether it runs and can be reached. */
   readonly alive: boolean;
   readonly leader: boolean;
 }
 
-/** How another thread reaches the servers, to renew a lease while this one is blocked. */
+/** Tells a worker thread how to reach the servers, so that it can renew a lease while the main thread is blocked. */
 export interface LeaseRoute {
   /** The URL of a module whose export `route` has a function `connect(target)`, which returns a backend. */
   readonly module: string;
-  /** The servers, as plain data. Undefined: the others have no majority without the server in this process. */
+  /**
+   * Returns the argument for `connect`, as plain data that can be sent to a thread. Returns undefined if the servers
+   * have no majority without the server in this process, which would be blocked too.
+   */
   target(): unknown;
 }
 
 /** The backend of `Kv`: a server in this process, or a client of other servers. */
 export interface KvBackend {
   execute<Request extends CommandRequest>(request: Request, options?: ExecuteOptions): Promise<Carried<Request>>;
-  /** Executes several commands once, for clients that send them together. Commands and responses are encoded. */
+  /** Executes an encoded batch of commands, and returns the encoded responses. Its request id makes retries safe. */
   batch?(commands: Uint8Array, options?: WriteOptions): Promise<Uint8Array>;
   range(request: RangeRequest, options?: ReadOptions): Promise<AtRevision<RangeResponse>>;
   watch(range: WatchedRange, options?: WatchOptions): AsyncIterable<WatchedEvents>;
@@ -98,23 +115,24 @@ export interface KvBackend {
   leases(options?: ReadOptions): Promise<readonly bigint[]>;
   /** The servers of the store, as far as the backend knows them. */
   members?(options?: ReadOptions): Promise<readonly KvMember[]>;
-  /** Undefined: no other thread can reach the servers. */
+  /** Resolves with a route for renewing leases from another thread, or with undefined if there is no such route. */
   leaseRoute?(): Promise<LeaseRoute | undefined>;
   /** The newest revision, if the backend has a replica of the store. */
   readonly revision?: number;
-  /** An index of the log that is committed, if the backend is a server. */
+  /** A committed log index, if the backend is a server. Clients pass it back as `WriteOptions.position`. */
   readonly position?: number | undefined;
   /** Aborts when the backend is closed. Leases are then no longer renewed. */
   readonly closed?: AbortSignal;
   close(): void | Promise<void>;
 }
 
-/** The replicated log that a server needs, such as one of raft. */
+/** The replicated log on which a `KvService` runs, such as a Raft log. */
 export interface ReplicatedLog {
   /**
-   * Resolves with the response of `apply` when the command is committed. Works on every server.
+   * Appends a command to the log, and resolves with the result of `KvMachine.apply` once it is committed. It must work
+   * on followers as well as on the leader.
    * @throws GrpError of kind `conflict`, `no-quorum`, `unreachable` (the outcome is not known) or `failure`
-   * (overloaded); KV_POSITION_TOO_OLD
+   *   (overloaded); KV_POSITION_TOO_OLD
    * @param options.timeoutMs the caller waits no longer than this
    * @param options.position an index that was committed before the first attempt of the command
    */
@@ -122,38 +140,61 @@ export interface ReplicatedLog {
     command: Uint8Array,
     options: { readonly signal?: AbortSignal; readonly timeoutMs?: number; readonly position?: number | undefined },
   ): Promise<Uint8Array>;
-  /** An index that is committed. Without it, a copy of a command takes effect again once the store has forgotten its id. */
+  /**
+   * Returns a committed log index. If the log lacks this method, a retried command is applied a second time once the
+   * store has forgotten its request id.
+   */
   position?(): number;
   /**
    * Resolves when this server's replica contains everything that was committed before the call (ReadIndex).
    * @throws GrpError as `propose`
    */
   readBarrier(options: { readonly signal?: AbortSignal }): Promise<void>;
-  /** Whether this server leads. The leader ends leases. */
+  /** Whether this server is the leader. Only the leader expires leases. */
   readonly leading: boolean;
-  /** The term of the present leader. Undefined: there is none. Without it, a new leader is noticed by `leading`. */
+  /**
+   * Returns the term of the current leader, or undefined if there is no leader. If the log lacks this method, the store
+   * detects a change of leader by watching `leading`.
+   */
   leaderTerm?(): number | undefined;
-  /** False while this server recovers. Then it serves no requests. */
+  /** Whether this server accepts requests. It is false during recovery. */
   readonly serving: boolean;
-  /** Why this server cannot serve now, as a clause for error texts. Undefined: it can, or the reason is not known. */
+  /**
+   * Explains why this server cannot serve now, as a clause for an error message. Returns undefined if it can serve, or
+   * if the reason is unknown.
+   */
   notReady?(): string | undefined;
-  /** Whether this server's replica differs from that of the majority. Then it serves no reads, and its watches end. */
+  /** Whether this server's replica has diverged from the majority. If so, it refuses reads and ends its watches. */
   differs?(): boolean;
-  /** Makes sure that all servers read this format level. Only on the leader. Resolves with the reason if they do not. */
+  /**
+   * Raises the format level (see `levels`) to at least `level`. It is called only on the leader. Resolves with
+   * undefined on success, and otherwise with the reason why the level could not be raised.
+   */
   raiseLevel?(level: number): Promise<string | undefined>;
-  /** The format level of the log. Without it, the store proposes only commands that 0.3.0 reads. */
+  /**
+   * The "format level" of the log, a version number that is raised only when all servers can read the newer commands.
+   * If the log lacks this property, the store proposes only commands that release 0.3.0 can read.
+   */
   readonly levels?: {
     /** The level to which the servers have agreed. */
     risen(): number;
-    /** Raises the level if needed, from any server. False: a server is down, or has an older release. */
+    /**
+     * Raises the level if needed, from any server. Resolves with false if a server is down or its release is too old.
+     */
     obtain(level: number): Promise<boolean>;
   };
-  /** Why the time of this server must not become a revision. Undefined: the other servers have about the same. */
+  /**
+   * Explains why this server's clock cannot be trusted to set the revision. Returns undefined if a majority of the
+   * servers has about the same time.
+   */
   clockDoubt?(): string | undefined;
-  /** Whether the start has dropped last writes that may have been acknowledged. It is known once the log is `serving`. */
+  /**
+   * Whether this server discarded a damaged end of its log at startup, which may have contained acknowledged writes.
+   * The result is valid once `serving` is true.
+   */
   hasDroppedWrites?(): boolean;
-  /** By how many bytes the store may grow until the memory of a server is full. */
+  /** Returns how many bytes the store can grow before it reaches the memory limit of any server. */
   freeBytes?(): number;
-  /** The servers that have this log. */
+  /** Returns the servers that replicate this log. */
   members?(): readonly KvMember[];
 }

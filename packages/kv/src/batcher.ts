@@ -1,3 +1,16 @@
+// Combines concurrent commands into batches, because a log entry costs each server much more than a command in it.
+// `KvService` uses a `Batcher` in front of the replicated log, and the HTTP client uses it in front of its requests.
+//
+// When the next batch is sent depends on the load:
+// - If the batcher is idle, it sends a command without delay.
+// - While an entry is in flight, new commands queue up. They are sent after `entryEveryMs`, or when the response
+//   arrives.
+// - After a response, the batcher waits briefly for the callers that it has just answered, because they often send
+//   their next commands right away.
+//
+// The response to a batch must fit into one frame between servers, so a batch whose commands return many values is
+// split into several "parts", which are proposed separately. The end of the file has the helpers that estimate the size
+// of a response, and others that inspect transactions and results.
 import { invariant, type Cancel, type Clock, type Millis } from '@grp/core';
 import { detached } from '@grp/core/edge';
 import type { Carried } from './backend.ts';
@@ -12,17 +25,23 @@ export interface BatcherOptions {
   /** Proposes a command to the log, and resolves with its response. */
   readonly propose: (command: Uint8Array) => Promise<Uint8Array>;
   readonly newRequestId: () => Uint8Array;
-  /** Most bytes of one log entry. */
+  /** The maximum size of one batch. */
   readonly entryBytesMax: number;
-  /** Most bytes of all waiting commands. */
+  /** The maximum total size of the queued commands. Beyond it, `add` fails with KV_OVERLOADED. */
   readonly waitingBytesMax: number;
-  /** True if proposals can overtake each other, as over HTTP. Each part of a split batch then waits for the one before. */
+  /**
+   * Set this if proposals can overtake each other, as they can over HTTP. Each part of a split batch is then sent only
+   * after the previous part has been answered.
+   */
   readonly sendsPartsInTurn?: boolean;
 }
 
-/** Most commands that leave together and whose responses may be long. */
+/** The maximum number of commands in a batch whose responses may contain values. */
 const longResultsMax = 16;
-/** A key with its value has less than 1 MB under all settings, so this many fit into a frame between servers (32 MiB). */
+/**
+ * The maximum number of values in the response to one entry, unless a single command asks for more. Under any settings,
+ * a key and its value take less than 1 MB, so this many fit into a frame between servers (32 MiB).
+ */
 const entryValuesMax = 32;
 
 interface Waiting {
@@ -33,37 +52,39 @@ interface Waiting {
 }
 
 /**
- * Between distant hosts, an entry takes long. So the next one is proposed after this time, even if the last one is not
- * committed. With a longer time, the commands of all clients would gather in a few large entries, and wait for each other.
+ * How long to wait after sending an entry before sending the next, if the first is still in flight. Between distant
+ * hosts a commit takes a long time. Waiting for it would collect the commands of all clients in a few large entries,
+ * where they would delay each other.
  */
 const entryEveryMs: Millis = 5;
-/** Each time so many more entries are unanswered, that time grows by `entryEveryMs`. So few entries pile up in an outage. */
+/**
+ * The pause between entries grows by `entryEveryMs` for each this many entries in flight: 5 ms for up to 32 entries, 10
+ * ms for up to 64, and so on. This backoff limits how many entries pile up during an outage.
+ */
 const entriesPerStep = 32;
 /**
- * Clients that got their responses together often send their next commands together. So the next entry waits for them,
- * at most for this share of the last entry's duration, and for `entryEveryMs`.
+ * After a response, the next entry waits for the answered callers for at most this fraction of the last entry's round
+ * trip, and never longer than `entryEveryMs`.
  */
 const gatherShare = 0.25;
-/** Most additional bytes of a command in a batch. */
+/** An upper bound for the bytes that the encoding of a batch adds to each command. */
 const frameBytes = 8;
-/** Each server executes an entry in one go, so more commands would hold up others for too long. */
+/** The maximum number of commands in a batch. A server applies an entry without yielding to other requests. */
 const batchMax = 2_000;
 
-/**
- * Proposes commands to the log. A single command is proposed at once. Commands that arrive before the last entry is
- * committed share the next one, because an entry costs each server much more than the commands in it.
- */
+/** Queues commands, proposes them in batches, and returns to each caller the response to its own command. */
 export class Batcher {
   readonly #options: BatcherOptions;
   #waiting: Waiting[] = [];
   #waitingBytes = 0;
-  #entries = 0;
-  #leftAt: Millis = -Infinity;
-  #endedAt: Millis = -Infinity;
+  #entriesInFlight = 0;
+  #sentAt: Millis = -Infinity;
+  #answeredAt: Millis = -Infinity;
+  /** With no entry in flight, queued commands wait until this time for `#expected` to be reached. */
   #gatherUntil: Millis = -Infinity;
   /**
-   * The number of commands that the next entry waits for: those that were waiting when the last entry got its response,
-   * plus the number in that entry.
+   * The number of queued commands at which the next batch is sent without further waiting. It is the size of the last
+   * answered batch, plus the number of commands that were already queued at that time.
    */
   #expected = 0;
   #isScheduled = false;
@@ -74,7 +95,12 @@ export class Batcher {
     this.#options = options;
   }
 
-  /** @param command has no request id, and `hasLongResult` if it asks for values @throws GrpError KV_OVERLOADED and what `propose` throws */
+  /**
+   * Queues a command, and resolves with its encoded response.
+   * @param command must not have a request id, because the batch gets one for all its commands
+   * @param hasLongResult whether the response may contain values
+   * @throws GrpError KV_OVERLOADED, and the errors of `propose`
+   */
   add(command: Uint8Array, hasLongResult = false): Promise<Uint8Array> {
     const { waitingBytesMax } = this.#options;
     if (this.#waitingBytes + command.length > waitingBytesMax) {
@@ -85,49 +111,56 @@ export class Batcher {
       this.#waiting.push({ command, hasLongResult, resolve, reject });
       if (this.#isScheduled) return;
       this.#isScheduled = true;
-      // After all requests that were read from the socket together. Fake timers would discard a `queueMicrotask`.
+      // Flush in a microtask, so that commands that are added together, such as those from one socket read, share a
+      // batch. This uses a promise because a test's fake timers would discard a `queueMicrotask` callback. `detached`
+      // keeps the batch from inheriting the async context of its first caller.
       detached(() => void Promise.resolve().then(() => this.#flush()));
     });
   }
 
   #flush(): void {
     this.#isScheduled = false;
-    this.#next();
+    this.#sendDueBatches();
   }
 
-  #next(): void {
+  /** Sends batches until the queue is empty or the next batch has to wait, in which case it sets a timer. */
+  #sendDueBatches(): void {
     const { clock, entryBytesMax } = this.#options;
     while (this.#waiting.length > 0) {
       const now = clock.now();
       const isFull = this.#waitingBytes >= entryBytesMax;
-      const hasAll = this.#entries === 0 && (isFull || this.#waiting.length >= this.#expected);
-      const pauseMs = entryEveryMs * Math.ceil(this.#entries / entriesPerStep);
-      const leavesAt = this.#entries === 0 ? this.#gatherUntil : this.#leftAt + pauseMs;
-      // The clock goes back when a test begins or ends its fake timers.
-      const hasGoneBack = now < Math.max(this.#leftAt, this.#endedAt);
-      if (!hasAll && now < leavesAt && !hasGoneBack) return this.#wakeAt(leavesAt);
-      this.#leftAt = now;
+      const hasAll = this.#entriesInFlight === 0 && (isFull || this.#waiting.length >= this.#expected);
+      const pauseMs = entryEveryMs * Math.ceil(this.#entriesInFlight / entriesPerStep);
+      const sendAt = this.#entriesInFlight === 0 ? this.#gatherUntil : this.#sentAt + pauseMs;
+      // The clock can jump backwards when a test installs or removes fake timers. The stored times are then useless.
+      const hasGoneBack = now < Math.max(this.#sentAt, this.#answeredAt);
+      if (!hasAll && now < sendAt && !hasGoneBack) return this.#wakeAt(sendAt);
+      this.#sentAt = now;
       this.#send(this.#take());
     }
   }
 
-  /** The parts of a batch count as one entry, so that splitting it adds no pauses. */
+  /** Proposes a batch. All its parts together count as one entry in flight, so that splitting adds no backoff. */
   #send(batch: readonly Waiting[]): void {
     const parts = splitByResponses(batch);
+    // Sequences are sent concurrently, and the parts within a sequence one after another.
     const sequences = this.#options.sendsPartsInTurn === true ? [parts] : parts.map((part) => [part]);
     let unanswered = sequences.length;
     const onAnswered = (): void => {
       unanswered--;
-      if (unanswered === 0) this.#ended(batch.length);
+      if (unanswered === 0) this.#onBatchAnswered(batch.length);
     };
 
-    this.#entries++;
+    this.#entriesInFlight++;
     for (const sequence of sequences) {
       this.#sendInTurn(sequence, onAnswered);
     }
   }
 
-  /** If a part fails, the later ones fail with it: it may still take effect, and they must not overtake it. */
+  /**
+   * Proposes each part after the previous part has been answered. If a part fails, the remaining parts fail too without
+   * being sent, because the failed part may still take effect and they must not overtake it.
+   */
   #sendInTurn(parts: readonly (readonly Waiting[])[], onAnswered: () => void): void {
     const [part, ...later] = parts;
     if (part === undefined) return onAnswered();
@@ -152,20 +185,20 @@ export class Batcher {
     this.#wakesAt = at;
     this.#cancelTimer = this.#options.clock.wakeAt(at, () => {
       this.#wakesAt = undefined;
-      this.#next();
+      this.#sendDueBatches();
     });
   }
 
-  #ended(count: number): void {
-    this.#entries--;
+  #onBatchAnswered(count: number): void {
+    this.#entriesInFlight--;
     this.#expected = this.#waiting.length + count;
     const now = this.#options.clock.now();
-    this.#endedAt = now;
-    this.#gatherUntil = now + Math.min(entryEveryMs, gatherShare * (now - this.#leftAt));
-    this.#next();
+    this.#answeredAt = now;
+    this.#gatherUntil = now + Math.min(entryEveryMs, gatherShare * (now - this.#sentAt));
+    this.#sendDueBatches();
   }
 
-  /** Takes as many commands as fit into an entry, at least one. */
+  /** Removes as many commands from the queue as fit into an entry, but at least one. */
   #take(): readonly Waiting[] {
     let count = 0;
     let bytes = 0;
@@ -191,9 +224,11 @@ function resolveAll(batch: readonly Waiting[], result: Uint8Array): void {
 }
 
 /**
- * Invariant: the response to a part fits into one frame, because it has few values, or only those of one command. For
- * example, 16 transactions that each read a key stay together. If each reads a prefix, they become 16 parts. Over HTTP, each
- * part costs a round trip, so a command without values never begins one.
+ * Splits a batch into parts whose responses each fit into one frame. A part returns either at most `entryValuesMax`
+ * values, or only the values of a single command, which `answerBytesMax` limits. For example, 16 transactions that each
+ * read one key stay together, but 16 that each read a prefix become 16 parts.
+ *
+ * A command that returns no values always joins the current part, because over HTTP each part costs a round trip.
  */
 function splitByResponses(batch: readonly Waiting[]): readonly (readonly Waiting[])[] {
   if (batch.length === 1) return [batch];
@@ -211,7 +246,7 @@ function splitByResponses(batch: readonly Waiting[]): readonly (readonly Waiting
   return parts;
 }
 
-/** How many values the response to a command or an operation can have, whatever the store contains. */
+/** Returns an upper bound for the number of values in the response, regardless of what the store contains. */
 function mostValues(request: Command['request'] | RequestOp['request'] | undefined): number {
   switch (request?.case) {
     case 'put':
@@ -257,13 +292,13 @@ export function readsPartly(txn: TxnRequest): boolean {
   );
 }
 
-/** Whether a transaction changes nothing, so that it needs no entry in the log. */
+/** Whether a transaction consists only of range reads, so that it can be answered without a log entry. */
 export function isReadOnly(txn: TxnRequest): boolean {
   const operations = operationsOf(txn);
   return operations.length > 0 && operations.every(({ request }) => request.case === 'requestRange');
 }
 
-/** The response to a command. @throws GrpError if the command was refused */
+/** Decodes the response to a command. @throws GrpError if the command was refused */
 export function unwrapResult<Request extends codec.CommandRequest>(bytes: Uint8Array): Carried<Request> {
   const ofPut = codec.readPutResult(bytes);
   if (ofPut !== undefined) return { revision: ofPut, value: {} } as Carried<Request>;

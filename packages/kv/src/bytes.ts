@@ -1,11 +1,15 @@
-// Keys are stored as texts with one character for each byte. So they sort like their bytes, and a `Map` can find them.
+// Conversions between the forms in which keys and values appear, and helpers for key ranges.
+//
+// Users pass strings or bytes, and messages carry bytes. Inside the store, a key is a "binary string", which has one
+// character for each byte (Latin-1). Such strings sort in the same order as their bytes, and unlike byte arrays they
+// work as keys of a `Map`. Short values are stored in the same way, to save memory.
 
 import { kvError } from './errors.ts';
 
 const encoder = new TextEncoder();
 const decoder = new TextDecoder('utf-8', { ignoreBOM: true });
 
-/** Converts bytes to a key. */
+/** Converts bytes to a binary string. */
 export function keyOf(bytes: Uint8Array): string {
   return bufferOf(bytes).toString('latin1');
 }
@@ -14,29 +18,32 @@ function bufferOf(bytes: Uint8Array): Buffer {
   return Buffer.isBuffer(bytes) ? bytes : Buffer.from(bytes.buffer, bytes.byteOffset, bytes.length);
 }
 
-/** Converts a key to bytes. */
+/** Converts a binary string to bytes. */
 export function bytesOf(key: string): Uint8Array<ArrayBuffer> {
   const bytes = new Uint8Array(key.length);
   for (let at = 0; at < key.length; at++) bytes[at] = key.charCodeAt(at);
   return bytes;
 }
 
-/** A value in memory. */
+/** A stored value: a binary string if it has at most `textBytesMax` bytes, and a byte array otherwise. */
 export type Content = string | Uint8Array;
 
-/** An array needs 200 bytes more than its content, so smaller values are kept like keys. */
+/** The longest value that is stored as a string. A `Uint8Array` would add about 200 bytes of overhead to each value. */
 export const textBytesMax = 256;
 
 const scratch = Buffer.alloc(textBytesMax);
 const scratchViews = Array.from({ length: textBytesMax + 1 }, (_, length) => scratch.subarray(0, length));
 
-/** The bytes of a key or a value, valid only until the next call. New memory would cost more than all work on them. */
+/**
+ * Returns the bytes of a stored key or value. The result may be a view of a shared buffer, so it is valid only until
+ * the next call. This avoids an allocation, which would cost more than encoding the bytes.
+ */
 export function borrowedBytes(content: Content): Uint8Array {
   if (typeof content !== 'string') return content;
   return content.length > textBytesMax ? bytesOf(content) : (scratchViews[scratch.write(content, 'latin1')] as Buffer);
 }
 
-/** Copies a value out of a larger buffer, which would otherwise stay in memory. */
+/** Copies a value out of a larger buffer. A view would keep the whole buffer from being garbage collected. */
 export function contentAt(bytes: Buffer, from: number, to: number): Content {
   return to - from <= textBytesMax ? bytes.toString('latin1', from, to) : new Uint8Array(bytes.subarray(from, to));
 }
@@ -45,15 +52,18 @@ export function contentOf(bytes: Uint8Array): Content {
   return contentAt(bufferOf(bytes), 0, bytes.length);
 }
 
-/** Converts the user's key: text to UTF-8; bytes are copied. @throws GrpError KV_REQUEST_INVALID */
+/**
+ * Converts a user's key to bytes. A string is encoded as UTF-8, and bytes are copied.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
 export function utf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
   if (typeof text === 'string') return encoder.encode(wellFormed(text));
-  // Not `instanceof`, which fails for values of another realm, as under Jest.
+  // `instanceof` would fail for values from another realm, such as Jest's sandbox.
   const tag = Object.prototype.toString.call(text);
   if (tag === '[object Uint8Array]') return new Uint8Array(text);
   if (tag === '[object ArrayBuffer]') return new Uint8Array(text).slice();
   if (tag === '[object DataView]') return new Uint8Array(text.buffer, text.byteOffset, text.byteLength).slice();
-  // Other lists work if each number is a byte.
+  // Plain arrays and other typed arrays are accepted if each element fits into a byte.
   const isList = Array.isArray(text) || ArrayBuffer.isView(text);
   if (isList && Array.from<unknown>(text).every(isByte)) return new Uint8Array(text);
   const problem = `text or bytes are needed, not ${isList ? 'a list of other values' : typeof text}`;
@@ -65,17 +75,20 @@ function isByte(value: unknown): boolean {
   return typeof value === 'number' && Number.isInteger(value) && value >= -128 && value <= 255;
 }
 
-/** The same as `utf8`. Buffers of short texts share memory, which is much faster than an array for each. */
+/** Like `utf8`, but faster for short strings, because the result is allocated from Node's shared `Buffer` pool. */
 export function pooledUtf8(text: string | Uint8Array): Uint8Array<ArrayBuffer> {
   return typeof text === 'string' ? Buffer.from(wellFormed(text)) : utf8(text);
 }
 
-/** Converts the user's value. As in a `Buffer`, half of a surrogate pair becomes U+FFFD. @throws as `utf8` */
+/**
+ * Converts a user's value to bytes. Unlike in a key, a lone surrogate is accepted, and becomes U+FFFD.
+ * @throws GrpError KV_REQUEST_INVALID
+ */
 export function valueBytes(value: string | Uint8Array): Uint8Array<ArrayBuffer> {
   return typeof value === 'string' ? Buffer.from(value) : utf8(value);
 }
 
-/** Two keys that differ only in such a half would become one key. */
+/** Rejects a key with a lone surrogate. Encoding turns each into U+FFFD, so two different keys could collide. */
 function wellFormed(text: string): string {
   if (text.isWellFormed()) return text;
   const problem = 'a key has half of a surrogate pair, which UTF-8 cannot store; toWellFormed() replaces it';
@@ -87,7 +100,7 @@ export function decodeText(bytes: Uint8Array): string {
   return decoder.decode(bytes);
 }
 
-/** The `range_end` for all keys with this prefix. */
+/** Returns the `range_end` that selects all keys with this prefix. For example, the end for `app/` is `app0`. */
 export function prefixEnd(prefix: Uint8Array): Uint8Array<ArrayBuffer> {
   for (let at = prefix.length - 1; at >= 0; at--) {
     const byte = prefix[at] as number;
@@ -96,28 +109,28 @@ export function prefixEnd(prefix: Uint8Array): Uint8Array<ArrayBuffer> {
     end[at] = byte + 1;
     return end;
   }
-  return new Uint8Array(1); // there is no key after those with this prefix
+  // The prefix is empty or all 0xff, so no key sorts after its range. A single zero byte means "no end".
+  return new Uint8Array(1);
 }
 
-/** A range of keys, without `to`. Undefined: no end. */
+/** The keys from `from` up to, but not including, `to`. If `to` is undefined, the range has no end. */
 export interface KeyRange {
   readonly from: string;
   readonly to: string | undefined;
 }
 
-/** The range of `key` and `range_end` in a request; undefined if it is one key. */
+/** Converts a request's `key` and `range_end` to a range. Returns undefined if the request is for a single key. */
 export function rangeOf(key: Uint8Array, rangeEnd: Uint8Array): KeyRange | undefined {
   if (rangeEnd.length === 0) return undefined;
   const isOpen = rangeEnd.length === 1 && rangeEnd[0] === 0;
   return { from: keyOf(key), to: isOpen ? undefined : keyOf(rangeEnd) };
 }
 
-/** Whether a key is in the range. */
 export function isWithin({ from, to }: KeyRange, key: string): boolean {
   return key >= from && (to === undefined || key < to);
 }
 
-/** One key as a range. */
+/** Returns the range that contains only this key. */
 export function onlyKey(key: string): KeyRange {
   return { from: key, to: `${key}\0` };
 }

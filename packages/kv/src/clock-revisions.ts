@@ -1,5 +1,14 @@
-// Revisions are fencing tokens, so they must also grow when a store loses its newest entries, or all of them. Only the
-// clock knows how far the lost ones can have come: no store makes a revision each microsecond.
+// Keeps revisions increasing even when a store loses its newest writes, or all of its data.
+//
+// Revisions serve as fencing tokens for locks, so a store must not reuse a revision that it has handed out. After a
+// loss, it no longer knows how far it had counted. The clock gives an upper bound, because no store creates more than
+// one revision per microsecond. This file handles three cases:
+// - `skipLostRevisions`: a store that is restored from a backup, or recovered from one server, jumps to the clock.
+// - `ClockStart`: with the option `clockRevisions`, a new store starts at the clock instead of at 1.
+// - `DroppedRevisions`: a server that discarded a damaged end of its log skips a million revisions.
+//
+// The last two propose a "clock command" (`clock_revision` in log.proto), so that every replica makes the same jump.
+// See docs/adr/0022-revisions-from-the-clock.md.
 import { sleep, type Clock, type Millis } from '@grp/core';
 import { checkValue, is } from '@grp/core/edge';
 import { decodeShape, encodeShape, message, uint } from '@grp/core/wire';
@@ -7,21 +16,23 @@ import type { ReplicatedLog } from './backend.ts';
 import type { Store } from './store.ts';
 import { varintTag } from './tags.ts';
 
-/** Microseconds since 1970. They stay below 2⁵³ until the year 2255. */
+/** Converts a time to microseconds since 1970, which remain a safe integer until the year 2255. */
 function revisionAt(wallMs: Millis): number {
   return Math.floor(wallMs) * 1_000;
 }
 
-/** A store that counts from 1 never gets this far. The clock has passed it in 2001. */
+/** Revisions from this value on come from a clock, which passed it in 2001. Counting from 1 never gets this far. */
 const clockRevisionMin = 1e15;
-/** If the clock is behind the revision that is left, the lost ones are assumed to be fewer than this. */
+/** The minimum jump after a loss. It applies if the clock is behind the store's revision, or only just ahead of it. */
 const lostRevisionsMax = 1e9;
 
 /**
- * Gives the store of a backup, or of the last server of a Raft group, a revision that is greater than all that were
- * lost. Its history can still be read, but not watched, so that watchers learn that they have missed changes. Only for
- * a state
- * that is then written as the first snapshot of a new group.
+ * Advances the revision of a store past all revisions that may have been lost. Use it on a store that was loaded from a
+ * backup or from the last surviving server, just before writing it as the first snapshot of a new Raft group. It
+ * changes the store directly, so never call it on a running replica.
+ *
+ * Earlier revisions can still be read. Watching them fails with KV_COMPACTED, so that watchers learn that they have
+ * missed changes.
  */
 export function skipLostRevisions(store: Store, wallMs: Millis): void {
   checkValue('skipLostRevisions', 'store', store, is.objectWith('skipTo'));
@@ -32,10 +43,13 @@ export function skipLostRevisions(store: Store, wallMs: Millis): void {
 const clockRevisionField = 11;
 /** The `Command` of `log.proto` that has only `clock_revision`. */
 const ClockCommand = message({ revision: uint(clockRevisionField) });
-/** Older releases would skip this command. */
+/** The format level that the clock command needs. Older releases would skip it, and their replicas would diverge. */
 const formatLevel = 3;
 
-/** Applies the command that sets the revision from the leader's clock. False: this is another command. */
+/**
+ * Applies `command` and returns true if it is a clock command, and otherwise returns false. The command never lowers
+ * the revision, and has no effect once the revision comes from a clock.
+ */
 export function applyClockCommand(store: Store, command: Uint8Array): boolean {
   if (command[0] !== varintTag(clockRevisionField)) return false;
   const { revision = 0 } = decodeShape(ClockCommand, command) ?? {};
@@ -44,9 +58,13 @@ export function applyClockCommand(store: Store, command: Uint8Array): boolean {
 }
 
 const checkIntervalMs: Millis = 100;
+/** The pause before a retry if the clock is not trusted or the format level cannot be raised. */
 const refusedMs: Millis = 2_000;
 
-/** Sets the revision of a store from the clock once, if this server leads before another one has done so. */
+/**
+ * Moves the store's revision to the clock, once in the life of the store. Every server with the option `clockRevisions`
+ * polls until that has happened, and whichever of them is the leader proposes the command.
+ */
 export class ClockStart {
   readonly #log: ReplicatedLog;
   readonly #store: () => Store;
@@ -57,18 +75,23 @@ export class ClockStart {
     this.#store = store;
   }
 
-  /** Why commands must wait. A store that has counted from 1 so far continues, so that servers can get the option in turn. */
+  /**
+   * The reason why writes must wait, or undefined if they can proceed. Only a new store blocks writes. A store that is
+   * already counting from 1 keeps serving, so that the option can be turned on in a rolling restart.
+   */
   get obstacle(): string | undefined {
     return this.#store().revision === 1 ? this.#problem : undefined;
   }
 
   async run(clock: Clock, signal: AbortSignal): Promise<void> {
     while (!signal.aborted && this.#store().revision < clockRevisionMin) {
+      // A proposal that throws is not a refusal, and is retried after the short interval.
       const isRefused = this.#log.leading && !(await this.#propose(clock).catch(() => true));
       await sleep(clock, isRefused ? refusedMs : checkIntervalMs, signal);
     }
   }
 
+  /** Proposes the clock command. If that is not safe now, records the reason in `#problem` and returns false. */
   async #propose(clock: Clock): Promise<boolean> {
     const revision = revisionAt(clock.wallMs());
     const refusal =
@@ -81,10 +104,14 @@ export class ClockStart {
   }
 }
 
-/** A start drops the writes of a second at most. */
+/** How many revisions to skip. A server drops at most one second of writes, at one revision per microsecond. */
 const droppedRevisionsMax = 1e6;
 
-/** Skips the revisions of the writes that the start of this server may have dropped. */
+/**
+ * Skips the revisions of writes that this server may have dropped at startup. A group's only voter cannot tell a
+ * corrupt end of its log from a write that a power failure interrupted, and discards both. Clients may already have
+ * seen the revisions of those writes.
+ */
 export class DroppedRevisions {
   readonly #log: ReplicatedLog;
   readonly #store: () => Store;
@@ -95,7 +122,7 @@ export class DroppedRevisions {
     this.#store = store;
   }
 
-  /** Why commands must wait. */
+  /** The reason why writes must wait, or undefined if they can proceed. */
   get obstacle(): string | undefined {
     const isDue = !this.#isOver && this.#log.hasDroppedWrites?.() === true;
     return isDue ? 'this server skips the revisions of writes that it has dropped' : undefined;
@@ -109,11 +136,14 @@ export class DroppedRevisions {
     this.#isOver = true;
   }
 
+  /** Skips the revisions if that is necessary and possible. Resolves with true, or throws so that `run` retries. */
   async #skip(signal: AbortSignal): Promise<boolean> {
     if (this.obstacle === undefined) return true;
     await this.#log.readBarrier({ signal });
     const revision = this.#store().revision + droppedRevisionsMax;
-    // The command does not move revisions from the clock. And a power cut must need nobody, so no learner is waited for.
+    // There are two cases in which nothing is skipped. The clock command has no effect on revisions that come from a
+    // clock. And if the format level cannot be raised, for example because a learner is down, waiting for it would keep
+    // the server from recovering by itself after a power failure.
     if (revision >= clockRevisionMin || (await this.#log.raiseLevel?.(formatLevel)) !== undefined) return true;
     await this.#log.propose(encodeShape(ClockCommand, { revision }), { signal });
     return true;

@@ -1,3 +1,15 @@
+// Encodes and decodes the commands of the replicated log and their responses (`Command` and `Answer` in
+// proto/grp/kv/v1/log.proto).
+//
+// The general codec, `encodeShape` and `decodeShape`, handles any message. Most of this file reads and writes the
+// Protocol Buffers wire format directly instead, to keep the hot paths fast:
+// - A "plain put", which has only a key and a value, is the most common command, and has its own fast path.
+// - A request from an etcd client is already encoded, and is wrapped in a command without being decoded.
+// - A batch is assembled from encoded commands, and split again, without decoding them.
+// - The versions of keys, which make up most of a snapshot, have their own reader and writer.
+//
+// The fast readers for commands and snapshots return undefined for input that they do not recognize, and the caller
+// then falls back to the general codec.
 import { invariant, type GrpError } from '@grp/core';
 import { bool, ByteReader, ByteWriter, decodeShape, encodeShape, message, nested, uints } from '@grp/core/wire';
 import { borrowedBytes, contentAt, type Content } from './bytes.ts';
@@ -7,14 +19,14 @@ import { Answer, Command } from './log-messages.ts';
 import type { ResultBody } from './state.ts';
 import { bytesTag, isBytesTag, isVarintTag, varintTag } from './tags.ts';
 
-/** The kinds of commands and their responses. */
+/** The request in a command: `case` names its kind, such as `put`, and `value` holds its fields. */
 export type CommandRequest = Command['request'];
 
 const noRequestId = new Uint8Array(0);
 
 /**
- * For a command or a response that is soon copied into its batch. Small Buffers share their memory, whereas memory of its own
- * would cost more than all other work for a put.
+ * Returns a writer for a command or a response that will soon be copied into a batch. It writes into Node's shared
+ * `Buffer` pool, because a separate allocation would cost more than all the other work for a put.
  */
 function partWriter(size: number): ByteWriter {
   const { buffer, byteOffset } = Buffer.allocUnsafe(size);
@@ -22,8 +34,8 @@ function partWriter(size: number): ByteWriter {
 }
 
 /**
- * Encodes a command for the log. With `requestId` (16 bytes), it takes effect once, even if it is proposed several
- * times.
+ * Encodes a command for the log. With a `requestId` (16 bytes), the command takes effect only once, even if it is
+ * proposed several times.
  */
 export function encodeCommand(request: CommandRequest, requestId = noRequestId): Uint8Array {
   if (request.case !== 'put' || requestId.length > 0) return encodeShape(Command, { requestId, request });
@@ -31,13 +43,14 @@ export function encodeCommand(request: CommandRequest, requestId = noRequestId):
   if (lease !== 0n || prevKv || ignoreValue || ignoreLease || key.length === 0 || value.length === 0) {
     return encodeShape(Command, { requestId, request });
   }
+  // This is the fast path for a plain put.
   const writer = partWriter(key.length + value.length + 32);
   writer.u8(commandTags.put);
   return writer.nested(() => writer.u8(putTags.key).bytes(key).u8(putTags.value).bytes(value)).finish();
 }
 
-// The tags of the fields that this file reads or writes itself, by message. `log-messages.ts` and `messages.ts` have the
-// whole messages.
+// The tags of the fields that this file reads or writes directly, grouped by message. They must match the definitions
+// in log.proto and kv.proto.
 const commandTags = {
   requestId: bytesTag(1),
   put: bytesTag(2),
@@ -58,7 +71,7 @@ const putTags = { key: bytesTag(1), value: bytesTag(2), prevKv: varintTag(4) } a
 const deleteRangeTags = { prevKv: varintTag(3) } as const;
 const txnTags = { success: bytesTag(2) } as const;
 const txnResponseTags = { succeeded: varintTag(2), responses: bytesTag(3) } as const;
-/** Of `RequestOp` and of `ResponseOp`. */
+/** `RequestOp` and `ResponseOp` use the same field numbers. */
 const operationTags = { put: bytesTag(2) } as const;
 const snapshotRecordTags = { version: bytesTag(3) } as const;
 const keyValueTags = {
@@ -73,7 +86,7 @@ const keyValueTags = {
 /** The kinds of commands whose encoded requests can be passed on without decoding. */
 export type EncodedKind = 'put' | 'deleteRange' | 'txn' | 'leaseKeepAlive';
 
-/** Like `encodeCommand`, for a request that is already encoded. Errors in it are found when it is applied. */
+/** Wraps an already encoded request in a command. The request is not validated until the command is applied. */
 export function encodedCommand(kind: EncodedKind, request: Uint8Array): Uint8Array {
   return partWriter(16 + request.length)
     .u8(commandTags[kind])
@@ -81,18 +94,21 @@ export function encodedCommand(kind: EncodedKind, request: Uint8Array): Uint8Arr
     .finish();
 }
 
-/** The format level of `lease_release`, which older releases would skip, and of `counts_returned`. */
+/**
+ * The format level (see `ReplicatedLog.levels`) that `lease_release` and `counts_returned` need. Older releases would
+ * ignore these fields, and their replicas would diverge.
+ */
 export const growthLevel = 6;
 
 /** The `Command` of `log.proto` that has only `lease_release`. */
 const ReleaseCommand = message({ release: nested(12, message({ IDs: uints(1) })) });
 
-/** The command that ends abandoned leases. */
+/** Encodes a `lease_release` command, which removes abandoned leases (see lease-releaser.ts). */
 export function encodeRelease(ids: readonly bigint[]): Uint8Array {
   return encodeShape(ReleaseCommand, { release: { IDs: ids.map(Number) } });
 }
 
-/** The leases that such a command names. Undefined: it is another command. */
+/** Returns the lease ids in a `lease_release` command, or undefined for any other command. */
 export function readRelease(command: Uint8Array): readonly bigint[] | undefined {
   if (command[0] !== commandTags.leaseRelease) return undefined;
   return decodeShape(ReleaseCommand, command)?.release.IDs.map(BigInt);
@@ -100,17 +116,23 @@ export function readRelease(command: Uint8Array): readonly bigint[] | undefined 
 
 const CountingCommand = message({ countsReturned: bool(13) });
 
-/** Whether a command has `counts_returned`. */
+/**
+ * Whether a command has the flag `counts_returned`. With this flag, the reads of a transaction are checked against
+ * `answerBytesMax` by what they can return, rather than by the size of their whole ranges.
+ */
 export function countsReturned(command: Uint8Array): boolean {
   return decodeShape(CountingCommand, command)?.countsReturned === true;
 }
 
-/** The same transaction, with `counts_returned`. */
+/** Returns a copy of an encoded transaction command with the flag `counts_returned` appended. */
 export function countingReturned(command: Uint8Array): Uint8Array {
   return Buffer.concat([command, Uint8Array.of(commandTags.countsReturned, 1)]);
 }
 
-/** Whether an encoded request asks for the values before it. */
+/**
+ * Whether the response to an encoded request may contain values: a put or a deletion that has `prev_kv`, or any
+ * transaction.
+ */
 export function wantsPrevious(kind: EncodedKind, request: Uint8Array): boolean {
   if (kind === 'txn' || kind === 'leaseKeepAlive') return kind === 'txn';
   const wanted = kind === 'put' ? putTags.prevKv : deleteRangeTags.prevKv;
@@ -119,12 +141,15 @@ export function wantsPrevious(kind: EncodedKind, request: Uint8Array): boolean {
     const tag = reader.varint();
     if (tag === wanted) return true;
     if (isBytesTag(tag)) reader.bytes();
-    else reader.varint64(); // the ids of leases use all bits
+    else reader.varint64(); // a lease id can need all 64 bits
   }
   return false;
 }
 
-/** Returns the response to such a command without decoding it. @throws GrpError if the command was refused */
+/**
+ * Splits the result of an `encodedCommand` into the revision and the response, which stays encoded.
+ * @throws GrpError if the command was refused
+ */
 export function splitEncodedResult(kind: EncodedKind, bytes: Uint8Array): { revision: number; body: Uint8Array } {
   const reader = new ByteReader(bytes);
   let tag = reader.varint();
@@ -136,7 +161,7 @@ export function splitEncodedResult(kind: EncodedKind, bytes: Uint8Array): { revi
   throw errorOfRefusal(answer.value);
 }
 
-/** Undefined: this is not a command of this version. */
+/** Returns undefined if the bytes cannot be decoded. */
 export function decodeCommand(bytes: Uint8Array): Command | undefined {
   return decodeShape(Command, bytes);
 }
@@ -152,9 +177,11 @@ export function decodeResult(bytes: Uint8Array): Answer {
   return result;
 }
 
-/** Converts a refusal to an error. */
+/** Converts a refusal, which is how the state machine encodes an error, back to a `GrpError`. */
 export function errorOfRefusal({ code, context }: Extract<ResultBody, { case: 'refusal' }>['value']): GrpError {
   const facts = Object.fromEntries(context.map(({ key = '', value = '' }) => [key, value]));
+  // If the refusal names a server, the limit is that server's memory (see memory.ts). The default hint, to raise
+  // `stateBytesMax`, would not help.
   if (code === 'KV_FULL' && facts['server'] !== undefined) {
     const more =
       facts['limit'] === 'heap' ? 'heap (--max-old-space-size)' : 'memory (or raise memoryBudgetBytes, if it is set)';
@@ -165,12 +192,12 @@ export function errorOfRefusal({ code, context }: Extract<ResultBody, { case: 'r
   return kvError('KV_REQUEST_INVALID', { context: { problem: `the leader, which has a newer version, says ${code}` } });
 }
 
-// A fast codec for puts, because most commands are puts, and each server decodes all of them. The general decoder takes
+// The fast path for plain puts. Most commands are puts, and every server decodes all of them. The general decoder takes
 // ten times as long.
 
 /**
- * Reads a command of a batch that is a plain put, or a transaction that has only plain puts. Undefined: it is another command,
- * or has more fields.
+ * Decodes a command from a batch if it is a plain put, or a transaction that has only plain puts and no comparisons.
+ * Returns undefined for any other command.
  */
 export function readPlainPuts(command: Buffer): { readonly puts: readonly PlainPut[]; isTxn: boolean } | undefined {
   const isTxn = command[0] === commandTags.txn;
@@ -185,7 +212,7 @@ export function readPlainPuts(command: Buffer): { readonly puts: readonly PlainP
   return isPlain ? { puts, isTxn } : undefined;
 }
 
-/** The number of puts in an encoded transaction of plain puts. 0: it has something else, or an empty key. */
+/** Counts the puts in an encoded `TxnRequest`. Returns 0 unless it has only plain puts, all with non-empty keys. */
 export function countPlainPuts(txn: Uint8Array): number {
   let count = 0;
   let emptyKeys = 0;
@@ -196,14 +223,18 @@ export function countPlainPuts(txn: Uint8Array): number {
   return isPlain && emptyKeys === 0 ? count : 0;
 }
 
-/** Calls `found` with the offsets of each key and value. False: there is something else. */
+/**
+ * Scans a `PutRequest`, or a `TxnRequest` if `isTxn` is set, and calls `found` with the offsets and lengths of each key
+ * and value. Returns false as soon as it meets anything other than a plain put. `found` may have been called by then.
+ */
 function eachPlainPut(
   reader: ByteReader,
   isTxn: boolean,
   found: (keyAt: number, keyBytes: number, valueAt: number, valueBytes: number) => void,
 ): boolean {
   while (reader.remaining > 0) {
-    // An operation of the branch `success` with a put, and nothing else.
+    // In a transaction, each put is wrapped in a `RequestOp` in the `success` list. The put must fill that wrapper, and
+    // consist of exactly a key followed by a value.
     if (isTxn && reader.varint() !== txnTags.success) return false;
     const end = (isTxn ? reader.varint() : reader.remaining) + reader.offset;
     if (isTxn && (reader.varint() !== operationTags.put || reader.varint() + reader.offset !== end)) return false;
@@ -219,7 +250,7 @@ function eachPlainPut(
   return !reader.isBroken;
 }
 
-/** Writes a version as a `SnapshotRecord`. The general encoder takes several times as long. */
+/** Writes a version of a key as a `SnapshotRecord`. The general encoder takes several times as long. */
 export function writeVersion(writer: ByteWriter, stored: StoredVersion): void {
   const { key, createdRevision, revision, version, content, lease } = stored;
   writer.u8(snapshotRecordTags.version).nested(() => {
@@ -232,7 +263,10 @@ export function writeVersion(writer: ByteWriter, stored: StoredVersion): void {
   });
 }
 
-/** Reads a version of a snapshot. Undefined: it is another record. The general decoder takes several times as long. */
+/**
+ * Decodes a `SnapshotRecord` that holds a version of a key. Returns undefined for any other record, and for a malformed
+ * record. The general decoder takes several times as long.
+ */
 export function readVersion(record: Buffer): Omit<StoredVersion, 'previous' | 'value'> | undefined {
   if (record[0] !== snapshotRecordTags.version) return undefined;
   const reader = new ByteReader(record, 1);
@@ -260,13 +294,13 @@ export function readVersion(record: Buffer): Omit<StoredVersion, 'previous' | 'v
   return reader.isBroken ? undefined : { key, content, lease, createdRevision, revision, version };
 }
 
-/** The `Answer` to a plain put: it has only a revision. */
+/** Encodes the `Answer` to a plain put, which consists of the revision and an empty `PutResponse`. */
 export function encodePutResult(revision: number): Uint8Array {
   const emptyBody = 0;
   return partWriter(12).u8(resultTags.revision).varint(revision).u8(resultTags.put).u8(emptyBody).finish();
 }
 
-/** The revision in such a response. Undefined: it is the response to another command. */
+/** Returns the revision from the output of `encodePutResult`, or undefined for any other response. */
 export function readPutResult(result: Uint8Array): number | undefined {
   const reader = new ByteReader(result);
   if (reader.varint() !== resultTags.revision) return undefined;
@@ -274,10 +308,10 @@ export function readPutResult(result: Uint8Array): number | undefined {
   return reader.varint() === resultTags.put && reader.varint() === 0 ? revision : undefined;
 }
 
-/** A `ResponseOp` with an empty response: a tag and the length 0. */
+/** The size of a `ResponseOp` that holds an empty response: one byte for the tag, and one for the length 0. */
 const emptyResponseBytes = 2;
 
-/** The `Answer` to a transaction of plain puts: it has succeeded, and the response of each put is empty. */
+/** Encodes the `Answer` to a successful transaction of `count` plain puts. */
 export function encodePutsResult(revision: number, count: number): Uint8Array {
   const writer = new ByteWriter(24 + 4 * count).u8(resultTags.revision).varint(revision).u8(resultTags.txn);
   return writer
@@ -290,32 +324,36 @@ export function encodePutsResult(revision: number, count: number): Uint8Array {
     .finish();
 }
 
-// Encodes a batch and its response (see `log.proto`) from parts that are already encoded.
+// A batch and its response have the same layout: field 10 of `Command` or `Answer` holds a message whose field 1 is
+// repeated. So `writeParts` and `readParts` serve both. A "part" is one encoded command or response.
 const batchTag = bytesTag(10);
 const partTag = bytesTag(1);
 const requestIdBytes = 16;
 
-/** A `Command` with these commands as its `Batch`. The request id has 16 bytes, or none. */
+/** Combines encoded commands into one `Command` with a `Batch`. `requestId` must have 16 bytes or be empty. */
 export function encodeBatch(commands: readonly Uint8Array[], requestId: Uint8Array): Uint8Array {
-  return writeParts(commands, requestId); // a command and a response have their parts in the same field
+  return writeParts(commands, requestId);
 }
 
-/** Undefined: this is another kind of command. */
+/** Returns the encoded commands in a batch, or undefined if `command` is not a batch. */
 export function commandsOfBatch(command: Uint8Array): readonly Buffer[] | undefined {
   return readParts(command, hasRequestId(command) ? 2 + requestIdBytes : 0);
 }
 
-/** Whether a batch has a request id, and only commands that clients may send. */
+/**
+ * Whether a batch has a request id and contains only commands that clients may send. These are the fields from `put` to
+ * `lease_keep_alive`, which excludes internal commands such as `lease_expiry`, and nested batches.
+ */
 export function isBatchOfClient(batch: Uint8Array): boolean {
-  const isOne = (command: Buffer): boolean => {
+  const isClientCommand = (command: Buffer): boolean => {
     const reader = new ByteReader(command);
     const tag = reader.varint();
     return tag >= commandTags.put && tag <= commandTags.leaseKeepAlive && reader.varint() === reader.remaining;
   };
-  return hasRequestId(batch) && commandsOfBatch(batch)?.every(isOne) === true;
+  return hasRequestId(batch) && commandsOfBatch(batch)?.every(isClientCommand) === true;
 }
 
-/** Empty: the command has no request id. */
+/** Returns a command's request id, or empty bytes if it has none. */
 export function requestIdOf(command: Uint8Array): Uint8Array {
   return hasRequestId(command) ? command.subarray(2, 2 + requestIdBytes) : command.subarray(0, 0);
 }
@@ -326,11 +364,12 @@ export function isRenewal(command: Uint8Array): boolean {
   return tag === commandTags.leaseKeepAlive || commandsOfBatch(command)?.every(isRenewal) === true;
 }
 
+/** The request id is always encoded first, as one byte for the tag, one for the length, and then the id itself. */
 function hasRequestId(command: Uint8Array): boolean {
   return command[0] === commandTags.requestId && command[1] === requestIdBytes;
 }
 
-/** An `Answer` with these responses as its `BatchAnswer`. Each of them has a revision. */
+/** Combines encoded responses into one `Answer` with a `BatchAnswer`. Only the inner responses have revisions. */
 export function encodeBatchResult(results: readonly Uint8Array[]): Uint8Array {
   return writeParts(results);
 }

@@ -1,22 +1,26 @@
 import type { KvConfig } from './config.ts';
 
 /**
- * The responses to the last requests, so that a request that is sent again after a failover changes nothing. The table also
- * knows up to which log entry it has forgotten ids. That is no part of snapshots, and no command depends on it.
+ * Remembers the responses to recent requests by request id. `KvMachine` uses it to answer a retried request, for
+ * example after a failover, without applying it again. The oldest responses are evicted when the table is full.
+ *
+ * The table also tracks the log index up to which ids have been evicted, so that the leader can refuse a retry that is
+ * too old to be recognized (see positioned-log.ts). Log indexes are not stored in snapshots, and the result of a
+ * command never depends on them.
  */
 export class CompletedRequests {
   readonly #config: Pick<KvConfig, 'requestsMax' | 'requestBytesMax'>;
   readonly #results = new Map<string, Uint8Array>();
   /**
-   * The ids, oldest first. Those before `#start` are removed. An array is used, because finding the first entry of a
-   * map is slow.
+   * The request ids, oldest first. Those before `#start` have been evicted. This queue exists because repeatedly
+   * finding and deleting the first entry of a `Map` is slow.
    */
   #ids: string[] = [];
-  /** For each of `#ids`, the index of its entry. For an id from a snapshot, the highest index that it can have. */
+  /** The log index for each of `#ids`. For an id that was restored from a snapshot, this is an upper bound. */
   #indexes: number[] = [];
   #start = 0;
   #bytes = 0;
-  /** The last entry that was applied. Undefined: none since the snapshot. */
+  /** The index of the last applied entry. Undefined if no entry has been applied since a snapshot was restored. */
   #index: number | undefined;
   #forgottenThrough = 0;
 
@@ -30,16 +34,19 @@ export class CompletedRequests {
   }
 
   /**
-   * No id of an entry after the returned index is forgotten.
+   * Returns a log index such that the request ids of all later entries are still remembered.
    *
-   * A snapshot has no indexes, but each of its ids comes from an entry of its own. For example, a snapshot at index 100 with
-   * 30 ids has forgotten nothing after index 70.
+   * Right after a restore, the index has to be estimated. Each id comes from a different entry, and the oldest are
+   * evicted first. So a snapshot at index 100 that holds 30 ids cannot have evicted any id after index 70.
    */
   forgottenThrough(appliedIndex: number): number {
     return this.#index === undefined ? appliedIndex - this.#results.size : this.#forgottenThrough;
   }
 
-  /** Call it before each command. The first one tells where a snapshot has ended. */
+  /**
+   * Records the log index of the command that is about to be applied. The first call after a restore reveals where the
+   * snapshot ended. The restored ids are then assigned the indexes just before `index`.
+   */
   beginEntry(index: number = (this.#index ?? this.#results.size) + 1): void {
     if (this.#index === undefined) {
       this.#forgottenThrough = this.forgottenThrough(index - 1);
@@ -48,7 +55,7 @@ export class CompletedRequests {
     this.#index = index;
   }
 
-  /** Remembers the response to the present command, or one from a snapshot. */
+  /** Remembers the response to the current command, or a response that is restored from a snapshot. */
   add(id: string, result: Uint8Array): void {
     this.#results.set(id, result);
     this.#ids.push(id);
@@ -57,7 +64,7 @@ export class CompletedRequests {
     this.trim();
   }
 
-  /** Drops the oldest responses above the limits. */
+  /** Evicts the oldest responses until the table is within its limits. The newest is kept, however large it is. */
   trim(): void {
     const { requestsMax, requestBytesMax } = this.#config;
     while (this.#results.size > requestsMax || (this.#bytes > requestBytesMax && this.#results.size > 1)) {
@@ -67,6 +74,7 @@ export class CompletedRequests {
       this.#bytes -= this.#results.get(oldest)?.length ?? 0;
       this.#results.delete(oldest);
     }
+    // Compact the arrays only occasionally, to amortize the cost of copying them.
     if (this.#start <= requestsMax) return;
     this.#ids = this.#ids.slice(this.#start);
     this.#indexes = this.#indexes.slice(this.#start);

@@ -1,3 +1,9 @@
+// The error codes of the key-value store, with their messages and hints. `kvError(code, { context })` creates an error,
+// and fills placeholders such as `$max` from `context`.
+//
+// The `traits` of an error tell retry loops how to react (see `mayRetry` in @grp/core): `isTransient` means that a
+// later attempt may succeed, `isLocal` that another server may succeed, and `mayBeDone` that the request may have taken
+// effect.
 import { defineErrors, GrpError, type ErrorText } from '@grp/core';
 
 const texts = {
@@ -178,17 +184,23 @@ const texts = {
 /** The codes of all errors of this package. */
 export type KvErrorCode = keyof typeof texts;
 
-/** Makes an error of this package. */
+/** Creates a `GrpError` with one of the `KV_*` codes. `context` fills the placeholders in its message and hint. */
 export const kvError = defineErrors<KvErrorCode>(texts);
 
-/** For a watch, a store whose revisions have gone back is like one that was compacted: changes are missing. */
+/**
+ * Creates the error for a watch that finds the store at a lower revision than it has already seen. The code is
+ * KV_COMPACTED, because the remedy is the same as after a compaction: read the current state and watch again.
+ */
 export function wentBackError(seen: number, newest: number): GrpError {
   const { code, kind, hint } = kvError('KV_COMPACTED');
   const message = `The store was restored or replaced: it had revision ${seen}, and now has ${newest}.`;
   return new GrpError({ code, kind, hint, message, context: { revision: seen + 1, oldest: newest, wentBack: true } });
 }
 
-/** For a revision that a restore or a recovery has skipped, and for a watch that would pass over such revisions. */
+/**
+ * Creates the error for a read of a revision that a restore or a recovery has skipped, or for a watch that would cross
+ * such revisions. The skipped revisions run from `first` to `next - 1`.
+ */
 export function skippedError(revision: number, first: number, next: number): GrpError {
   const { code, kind, hint } = kvError('KV_COMPACTED');
   const what =
@@ -197,12 +209,14 @@ export function skippedError(revision: number, first: number, next: number): Grp
   return new GrpError({ code, kind, hint, message, context: { revision, oldest: next } });
 }
 
-/** Whether a code is one of this package. */
 export function isKvErrorCode(code: string): code is KvErrorCode {
   return Object.hasOwn(texts, code);
 }
 
-/** The error of a write that may have taken effect, and that no server may propose again. */
+/**
+ * Creates the error for a write whose outcome is unknown and that cannot be retried safely. An earlier attempt may have
+ * taken effect, and the store may have forgotten its request id, so a retry could apply it twice.
+ */
 export function forgottenError(): GrpError {
   return kvError('KV_UNAVAILABLE', {
     context: { problem: 'the response to the write was lost, and the store no longer remembers its request id' },

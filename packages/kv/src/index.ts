@@ -59,7 +59,7 @@ export { KvMachine, type AppliedCommand } from './kv-machine.ts';
 export type { ReplicatedLog } from './backend.ts';
 export { eventOf, KvService, type KvServiceOptions } from './service.ts';
 
-// Names that this entry keeps for released programs.
+// Deprecated names, which remain exported for backward compatibility.
 export {
   /** @deprecated Use `openJobs` from `@grp/jobs`, which lets another process take over a run. */
   runCoordinator,

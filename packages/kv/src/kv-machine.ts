@@ -1,3 +1,12 @@
+// The state machine of the key-value store. The replicated log calls `apply` for each committed entry, and `snapshot`
+// and `restore` to compact the log or to bring a server up to date.
+//
+// `KvMachine` decodes each entry, filters out retried requests by their request id, and unpacks batches. The commands
+// themselves are executed by `KvState` (state.ts). Watchers and the lease timers follow the changes through `onApplied`
+// and `onRestored`. Applying a command must be deterministic, so nothing here reads a clock.
+//
+// A snapshot is a sequence of length-prefixed `SnapshotRecord`s (log.proto): a head, the leases, the versions of the
+// keys, and the remembered responses to recent requests.
 import { type Cancel, Events } from '@grp/core';
 import { checkValue, is, type SizedState } from '@grp/core/edge';
 import { ByteWriter, chunksOf, decodeShape, FrameReader } from '@grp/core/wire';
@@ -15,9 +24,9 @@ import { StoredVersion, type Version } from './store.ts';
 
 /** The effects of an applied command. */
 export interface AppliedCommand {
-  /** The changes of the newest revision; empty if no key has changed. */
+  /** The versions of keys that the command created, all with the same revision. Empty if it changed no key. */
   readonly changes: readonly Version[];
-  /** The lease that was granted or renewed, or has ended. */
+  /** The id of the lease that the command granted, renewed or ended, if any. The lease may no longer exist. */
   readonly lease: bigint | undefined;
 }
 
@@ -28,12 +37,12 @@ export interface AppliedCommand {
 export class KvMachine {
   readonly #config: KvConfig;
   readonly #applied = new Events<AppliedCommand>((cause) => {
-    throw cause; // the listeners belong to the server, so this is a bug that must stop it
+    throw cause; // The listeners are part of the server, so an error in them is a bug that must stop it.
   });
   readonly #restored = new Events<void>();
-  /** Snapshots are restored piece by piece, so they are never in memory as a whole. */
+  /** Tells the log to pass a snapshot to `restore` piece by piece, so that it need not fit into memory as a whole. */
   readonly inPieces = true;
-  /** The size of the store and of its commands, for a log whose leader keeps it within the memory of its servers. */
+  /** Lets the log's leader measure the store and its commands, to keep the store within the memory of every server. */
   readonly sized: SizedState = sizedStore(
     () => this.state,
     () => this.#whole.requests,
@@ -47,16 +56,20 @@ export class KvMachine {
     this.#restorer = new SnapshotRestorer(this.#config);
   }
 
-  /** The current state; do not change it. After `restore`, it is another object. */
+  /** The current state, which callers must not modify. `restore` replaces it with a new object. */
   get state(): KvState {
     return this.#whole.state;
   }
 
-  /** @param index that of the log entry (default: the next one) */
+  /**
+   * Applies a committed command and returns its encoded response. An invalid command changes nothing and gets a refusal
+   * as its response.
+   * @param index the index of the log entry (default: one more than the previous index)
+   */
   apply(command: Uint8Array, index?: number): Uint8Array {
     if (!(command instanceof Uint8Array)) checkValue('KvMachine.apply', 'command', command, is.bytes);
     const { state, requests } = this.#whole;
-    // Programs for 0.7.0 may pass whatever their log gives them.
+    // Programs written for 0.7.0, which had no `index`, may pass an unrelated second argument from their log.
     requests.beginEntry(Number.isSafeInteger(index) ? index : undefined);
     if (applyClockCommand(state.store, command)) return codec.encodeResult(state.store.revision, { case: undefined });
     const released = codec.readRelease(command);
@@ -112,8 +125,8 @@ export class KvMachine {
   }
 
   /**
-   * Invariant: a release deletes no key. The leader has chosen the leases earlier, so each is checked here. If a put has
-   * given another key the former lease of `session/7` meanwhile, that lease stays.
+   * Removes those of the listed leases that are still abandoned (see lease-releaser.ts). Each is checked again, because
+   * a put may have attached a key to it since the leader made the list, and a release must never delete a key.
    */
   #release(ids: readonly bigint[]): Uint8Array {
     const { store, leases } = this.#whole.state;
@@ -125,6 +138,10 @@ export class KvMachine {
     return codec.encodeResult(store.revision, { case: undefined });
   }
 
+  /**
+   * Executes one command of a batch. Puts with only a key and a value take a fast path. All other commands, and puts
+   * that the fast path declines, go through `#execute`.
+   */
   #executePart(command: Buffer): Uint8Array {
     const { state } = this.#whole;
     const plain = codec.readPlainPuts(command);
@@ -147,7 +164,9 @@ export class KvMachine {
   }
 }
 
-/** Ensures that a command that is in the log twice takes effect once. */
+/**
+ * Calls `execute` and remembers its response, unless the request id is known, in which case it repeats the response.
+ */
 function applyOnce(
   requests: CompletedRequests,
   requestId: Uint8Array | undefined,
@@ -169,24 +188,29 @@ function leaseOf(request: Command['request'], result: ResultBody): bigint | unde
 
 type Content = SnapshotRecord['record'];
 
-/** The whole state of a server. */
+/** Everything that is replicated, and therefore everything that a snapshot contains. */
 interface Whole {
   readonly state: KvState;
   readonly requests: CompletedRequests;
 }
 
+/** The version of the snapshot format. */
 const version = 1;
 const pieceBytes = 65_536;
 
 /**
  * Returns the current state in chunks of at most 64 KiB, which can be read while later commands are applied. The call
- * itself only stores references.
+ * itself only copies references. Encoding happens as the chunks are read.
  */
 function captureSnapshot(whole: Whole): Iterable<Uint8Array> {
   const { release, versions } = whole.state.store.capture();
   return chunksOf(framed(recordsOf(whole, versions)), release);
 }
 
+/**
+ * Returns the records of a snapshot. Leases and responses are copied before the generator starts, so that they match
+ * `versions` even if commands are applied in the meantime.
+ */
 function recordsOf({ state, requests }: Whole, versions: Iterable<StoredVersion>) {
   const { revision, compactedRevision } = state.store;
   const head: Content = {
@@ -205,7 +229,10 @@ function recordsOf({ state, requests }: Whole, versions: Iterable<StoredVersion>
   })();
 }
 
-/** Each record after its length. Many share a piece, because new memory costs more than encoding a record. */
+/**
+ * Encodes each record with a four-byte length prefix. Many records share one buffer, because an allocation costs more
+ * than encoding a record.
+ */
 function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Array, void, void> {
   let writer = new ByteWriter(pieceBytes);
   for (const record of records) {
@@ -213,6 +240,7 @@ function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Arr
     if (record instanceof StoredVersion) codec.writeVersion(writer, record);
     else SnapshotRecord.write(writer, { record });
     writer.setU32(from - 4, writer.length - from);
+    // Emit the piece before it is full, so that the next record rarely forces the buffer to grow.
     if (writer.length < 0.75 * pieceBytes) continue;
     yield writer.finish();
     writer = new ByteWriter(pieceBytes);
@@ -224,7 +252,10 @@ function* framed(records: Iterable<Content | StoredVersion>): Generator<Uint8Arr
 class SnapshotRestorer {
   readonly #state: KvState;
   readonly #requests: CompletedRequests;
-  /** No limit, as in the writer. The reader holds only bytes that have arrived, so a corrupt length reserves no memory. */
+  /**
+   * Records have no size limit, because the writer has none. This is safe even if a length prefix is corrupt, because
+   * the reader buffers only the bytes that have actually arrived.
+   */
   readonly #reader = new FrameReader(Infinity);
   #hasHead = false;
 
@@ -238,8 +269,8 @@ class SnapshotRestorer {
     for (const record of this.#reader.push(Buffer.from(chunk)) ?? []) {
       const whole = Buffer.isBuffer(record) ? record : Buffer.from(record.buffer, record.byteOffset, record.length);
       const version = codec.readVersion(whole);
-      if (version === undefined) this.#restore(readRecord(record));
-      else this.#version(version);
+      if (version === undefined) this.#restoreRecord(readRecord(record));
+      else this.#restoreVersion(version);
     }
   }
 
@@ -250,7 +281,7 @@ class SnapshotRestorer {
     return { state: this.#state, requests: this.#requests };
   }
 
-  #restore({ record }: SnapshotRecord): void {
+  #restoreRecord({ record }: SnapshotRecord): void {
     if (record.case === 'head') {
       const { version: found, revision, compactedRevision } = record.value;
       if (found !== version) throw invalid(`it has version ${found}`, { isNewer: found > version });
@@ -268,7 +299,7 @@ class SnapshotRestorer {
     } else throw invalid('it has a record of an unknown kind');
   }
 
-  #version(version: Parameters<KvState['restoreVersion']>[0]): void {
+  #restoreVersion(version: Parameters<KvState['restoreVersion']>[0]): void {
     if (!this.#hasHead) throw invalid('it has no head');
     const isDeletionWithLease = version.version === 0 && version.lease !== 0n;
     if (version.key.length === 0 || version.revision > this.#state.store.revision || isDeletionWithLease) {

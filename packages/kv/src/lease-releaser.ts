@@ -1,27 +1,30 @@
-// A put with a time to live creates a lease for its key. When the key is replaced or deleted, nobody needs that lease,
-// but it would count in `leasesMax` until its time is over. So the leader releases it when leases become scarce.
+// Removes abandoned leases before they exhaust `leasesMax`. Each `KvService` runs one `LeaseReleaser`.
+//
+// A put with a time to live creates a lease just for its key. When the key is overwritten or deleted, that lease is
+// "abandoned": it has no keys, but would count against `leasesMax` until it expires. Every server keeps a list of these
+// leases, because any of them may become the leader. The leader "releases" them by proposing a `lease_release` command.
+//
+// It does so only when leases are scarce, for two reasons. The command needs format level 6, and once the log has that
+// level, the servers cannot be downgraded to a release that lacks it. Also, a program may still want to revoke such a
+// lease or attach another key to it, which is why each command takes only the older half of the list.
 import type { Cancel, Clock, Millis } from '@grp/core';
 import type { ReplicatedLog } from './backend.ts';
 import { encodeRelease, growthLevel } from './codec.ts';
 import type { AppliedCommand, KvMachine } from './kv-machine.ts';
 import { isAbandoned, isKeyLease } from './leases.ts';
 
-/** Pause after an attempt that has changed nothing, as on a follower. */
+/** The pause after an attempt that released nothing, for example because this server is a follower. */
 const checkIntervalMs: Millis = 1_000;
-/** Pause after the format level could not rise. Each attempt asks all servers. */
+/** The pause after a failure to raise the format level. It is longer, because each attempt contacts all servers. */
 const refusedMs: Millis = 5_000;
-/** Leases are scarce when half of them are in use, and the abandoned ones are this share of those that are left. */
+/** A release is worthwhile only if the abandoned leases amount to at least this fraction of the free slots. */
 const scarceShare = 0.1;
-/** If the format level must rise for a release, they are scarce only when no more than this share of them is left. */
+/** The format level is raised for a release only when at most this fraction of `leasesMax` is still free. */
 const lastShare = 0.1;
-/** Leases in one log entry. */
+/** The maximum number of leases in one `lease_release` command. */
 const releasedMax = 10_000;
 
-/**
- * Releases abandoned leases, but only while leases are scarce, and only the older half: the release needs a format level
- * that rules out a downgrade, and a program may still revoke a lease or give it another key. Every server keeps the list,
- * because it may become the leader.
- */
+/** Tracks abandoned leases, and releases them while this server is the leader and leases are scarce. */
 export class LeaseReleaser {
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
@@ -37,8 +40,11 @@ export class LeaseReleaser {
     this.#machine = machine;
     this.#log = log;
     this.#clock = clock;
-    this.#cancels = [machine.onApplied((applied) => this.#note(applied)), machine.onRestored(() => this.#noteAll())];
-    this.#noteAll();
+    this.#cancels = [
+      machine.onApplied((applied) => this.#updateAbandoned(applied)),
+      machine.onRestored(() => this.#rebuildAbandoned()),
+    ];
+    this.#rebuildAbandoned();
   }
 
   stop(): void {
@@ -47,6 +53,10 @@ export class LeaseReleaser {
     for (const cancel of this.#cancels) cancel();
   }
 
+  /**
+   * Whether a release is due. At least half of `leasesMax` must be in use, or 90% if the format level would have to be
+   * raised first. There must also be enough abandoned leases (see `scarceShare`).
+   */
   get #isScarce(): boolean {
     const { leases, config } = this.#machine.state;
     const left = config.leasesMax - leases.size;
@@ -54,7 +64,7 @@ export class LeaseReleaser {
     return left <= lastShare * config.leasesMax || (this.#log.levels?.risen() ?? 1) >= growthLevel;
   }
 
-  #note({ changes, lease }: AppliedCommand): void {
+  #updateAbandoned({ changes, lease }: AppliedCommand): void {
     const { leases } = this.#machine.state;
     if (lease !== undefined && !isAbandoned(leases.get(lease))) this.#abandoned.delete(lease);
     if (leases.size === 0) return;
@@ -64,17 +74,20 @@ export class LeaseReleaser {
       if (isKeyLease(change.lease)) this.#abandoned.delete(change.lease);
       if (isKeyLease(former) && isAbandoned(leases.get(former))) this.#abandoned.add(former);
     }
-    this.#plan();
+    this.#scheduleIfScarce();
   }
 
-  /** A snapshot does not tell whether the key of a lease is still to come. If so, its put gets another lease. */
-  #noteAll(): void {
+  /**
+   * Rebuilds the list from the state. This cannot tell an abandoned lease from a new lease whose put is still in
+   * flight. If such a lease is released, the put fails and the client retries it with a new lease.
+   */
+  #rebuildAbandoned(): void {
     this.#abandoned.clear();
     for (const lease of this.#machine.state.leases.all()) if (isAbandoned(lease)) this.#abandoned.add(lease.id);
-    this.#plan();
+    this.#scheduleIfScarce();
   }
 
-  #plan(): void {
+  #scheduleIfScarce(): void {
     if (this.#state !== 'idle' || this.#cancelRun !== undefined || !this.#isScarce) return;
     this.#cancelRun = this.#clock.wakeAt(Math.max(this.#pausedUntil, this.#clock.now()), () => void this.#run());
   }
@@ -87,10 +100,10 @@ export class LeaseReleaser {
 
     this.#state = 'idle';
     this.#pausedUntil = this.#clock.now() + pauseMs;
-    this.#plan();
+    this.#scheduleIfScarce();
   }
 
-  /** Returns the pause before the next attempt. */
+  /** Releases the older half of the abandoned leases if that is due. Returns the pause before the next attempt. */
   async #release(): Promise<Millis> {
     const log = this.#log;
     if (!log.leading || log.levels === undefined || !this.#isScarce) return checkIntervalMs;
@@ -99,7 +112,8 @@ export class LeaseReleaser {
     const ids = [...this.#abandoned].slice(0, Math.min(releasedMax, Math.ceil(this.#abandoned.size / 2)));
     if (ids.length > 0) await log.propose(encodeRelease(ids), {});
 
-    // The response of a log may come before this server has applied the command.
+    // `propose` may resolve before this server has applied the command. Pause in that case, to avoid proposing the same
+    // leases again.
     return ids.some((id) => this.#abandoned.has(id)) ? checkIntervalMs : 0;
   }
 }

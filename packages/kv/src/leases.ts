@@ -1,3 +1,10 @@
+// The table of leases in the replicated state, and the format of lease ids.
+//
+// `KvState` updates the table as it applies commands. The table holds no deadlines, because clocks differ between
+// servers. The leader measures the time and proposes expiries (lease-keeper.ts).
+//
+// A "key lease" is a lease that a put with a time to live creates for its own key. Its id is marked, so that the
+// servers can remove the lease early once the key is gone (lease-releaser.ts).
 import type { Random } from '@grp/core';
 import type { KvConfig } from './config.ts';
 import { kvError } from './errors.ts';
@@ -8,14 +15,14 @@ export interface Lease {
   /** Time to live in seconds. */
   readonly ttl: number;
   /**
-   * The number of renewals. An expiry contains the number that the leader knows, so that it has no effect after another
-   * renewal.
+   * How often the lease has been renewed. An expiry carries the count that the leader saw, and is ignored if a renewal
+   * has been applied in the meantime.
    */
   renewals: number;
   readonly keys: Set<string>;
 }
 
-/** The leases of the store. They contain no times, because the leader decides when a lease ends. */
+/** The leases of the store, by id. */
 export class Leases {
   readonly #config: Pick<KvConfig, 'leasesMax' | 'leaseTtlMax'>;
   readonly #byId = new Map<bigint, Lease>();
@@ -64,7 +71,7 @@ export class Leases {
     this.#byId.delete(id);
   }
 
-  /** Moves a key from one lease to another; 0: no lease. */
+  /** Moves a key from one lease to another. The id 0 stands for no lease. */
   move(key: string, from: bigint, to: bigint): void {
     if (from === to) return;
     this.#byId.get(from)?.keys.delete(key);
@@ -72,8 +79,9 @@ export class Leases {
   }
 }
 
-// Ids are positive safe integers, because some JavaScript clients lose digits of larger ones. The upper 16 of their 53
-// bits say whether a put has created the lease for its key. This is part of the format.
+// Generated ids are positive and have at most 53 bits, because some JavaScript clients would round larger numbers. In
+// the id of a key lease, the upper 16 of these bits are `keyLeaseMark`. The mark is part of the log format (see
+// `LeaseRelease` in log.proto), so it must not change.
 const keyLeaseMark = 0xe7b5n;
 const unmarkedBits = 37n;
 
@@ -81,13 +89,13 @@ function randomId(random: Random): bigint {
   return (BigInt(random.nextU32() >>> 11) << 32n) | BigInt(random.nextU32());
 }
 
-/** The id for a lease that a program asks for. */
+/** Returns a random id for an ordinary lease. It is never 0, and never has the mark of a key lease. */
 export function newLeaseId(random: Random): bigint {
   const id = randomId(random);
   return isKeyLease(id) ? id >> 1n : id || 1n;
 }
 
-/** The id for the lease of a put with a time to live. */
+/** Returns a random id for a key lease. */
 export function newKeyLeaseId(random: Random): bigint {
   return (keyLeaseMark << unmarkedBits) | BigInt.asUintN(Number(unmarkedBits), randomId(random));
 }
@@ -96,12 +104,15 @@ export function isKeyLease(id: bigint): boolean {
   return id !== 0n && id >> unmarkedBits === keyLeaseMark;
 }
 
-/** Whether a lease that a put has created has no key. A program that renews such a lease has made it its own. */
+/**
+ * Whether this is a key lease that has no keys. A lease that has ever been renewed does not qualify, because a program
+ * is evidently using it as an ordinary lease.
+ */
 export function isAbandoned(lease: Lease | undefined): boolean {
   return lease !== undefined && lease.keys.size === 0 && lease.renewals === 0 && isKeyLease(lease.id);
 }
 
-/** The id of a lease in the form of etcd's tools. */
+/** Formats a lease id in hexadecimal, as etcd's tools do. */
 export function leaseText(id: bigint): string {
   return BigInt.asUintN(64, id).toString(16);
 }

@@ -1,5 +1,8 @@
-// The messages of the replicated log and of snapshots. `proto/grp/kv/v1/log.proto` is the schema. A `Command` may also
-// be a batch: see `codec.ts`.
+// The messages of the replicated log and of snapshots. They are written by hand and must match
+// `proto/grp/kv/v1/log.proto`, which explains the fields.
+//
+// Some fields of `Command` and `Answer` are missing here because they are encoded separately: batches, `lease_release`
+// and `counts_returned` in codec.ts, and `clock_revision` in clock-revisions.ts.
 import { blob, int64, list, message, nested, oneof, optional, text, uint, type ValueOf } from '@grp/core/wire';
 import * as kv from './messages.ts';
 

@@ -1,4 +1,14 @@
-// The store's part in keeping it within the memory of its servers. Only the leader of the log uses it, before it proposes.
+// Implements `SizedState` for the key-value store, which lets the Raft leader keep the store within the memory of every
+// server. Nothing here changes the state: the leader uses it to decide what to propose.
+//
+// When memory is short, the leader calls `admit` before it proposes a command. `admit` estimates how much the command
+// would add, and refuses it with KV_FULL if it does not fit. In a batch, only the commands that do not fit are refused.
+// They are replaced with empty commands, and their responses are later replaced with KV_FULL. "Vital" commands, which
+// leases, locks and jobs depend on, may use a small reserve even when the store is full.
+//
+// The leader also calls `tidying`, which returns a compaction if the history of the keys takes too much memory.
+//
+// See docs/adr/0028-the-leader-keeps-the-budget.md.
 import type { BudgetStatus, MemorySize, Shortfall, SizedState } from '@grp/core/edge';
 import { keyOf } from './bytes.ts';
 import * as codec from './codec.ts';
@@ -8,21 +18,22 @@ import type { PutRequest, RequestOp, TxnRequest } from './messages.ts';
 import { unknownKind, type KvState } from './state.ts';
 import { addMemory, type Store } from './store.ts';
 
-/** The memory for a lease, with its deadline. */
+/** The estimated memory for one lease, including its deadline. */
 const leaseBytes = 500;
-/** The history may use the memory that the keys leave free, and at least this share. */
+/** The history may use all memory that the keys and leases leave free, but at least this fraction of the limit. */
 const historyShare = 1 / 9;
-/** A compaction leaves this share of what the history may use, so that the next one does not follow at once. */
+/** A compaction shrinks the history to this fraction of what it may use, so that the next is not due immediately. */
 const keptShare = 3 / 4;
-/** The keys of `@grp/jobs`. */
+/** The prefix of the keys of `@grp/jobs`. */
 const jobsPrefix = 'grp.jobs/';
-/** The keys with which `once` and `runCoordinator` note a run. */
+/** Matches the keys in which `runCoordinator` and `once` record that a task has run. */
 const runKey = /^cron\/|\.done$/;
-/** A longer value is data, and does not only name the holder of a lock or the time of a run. */
+/** The longest value with which the key of a lock or a run is still vital. Anything longer is application data. */
 const vitalBytesMax = 16_384;
-/** A command without a kind. Every release refuses it, and changes nothing. */
+/** A placeholder for a refused command. Every release answers it with the refusal `unknownKind` and changes nothing. */
 const emptyCommand = new Uint8Array(0);
 
+/** The arguments are functions because restoring a snapshot replaces both objects. */
 export function sizedStore(state: () => KvState, requests: () => CompletedRequests): SizedState {
   const used = (kind: keyof MemorySize): number => state().store.memory.live[kind] + state().leases.size * leaseBytes;
   const isRepeated = (command: Uint8Array): boolean => requests().get(idOf(command) ?? '') !== undefined;
@@ -36,16 +47,18 @@ export function sizedStore(state: () => KvState, requests: () => CompletedReques
         const response = requests().get(id);
         const batch = response && codec.commandsOfBatch(command);
         if (response === undefined || batch === undefined) return response;
-        return withEmpty(command, batch, () => storeFullResult(state().store, budget())).answer(response);
+        // The remembered response may contain the results of placeholders, which must become KV_FULL again.
+        return shortfallOfBatch(command, batch, () => storeFullResult(state().store, budget())).answer(response);
       },
       forgottenThrough: (appliedIndex) => requests().forgottenThrough(appliedIndex),
     },
     admit(command, allowance) {
       const { store } = state();
       const batch = codec.commandsOfBatch(command);
-      // A repeated batch gets its first response, in which some commands may be empty ones.
+      // A retried batch needs no memory, because it only gets its original response. That response may contain the
+      // results of placeholders, though.
       if (batch !== undefined && isRepeated(command)) {
-        return withEmpty(command, batch, () => storeFullResult(store, allowance));
+        return shortfallOfBatch(command, batch, () => storeFullResult(store, allowance));
       }
       const fits = (batch ?? [command]).map((one) => {
         const growth = growthOf(store, one);
@@ -56,7 +69,7 @@ export function sizedStore(state: () => KvState, requests: () => CompletedReques
       if (batch === undefined) return { answer: full };
       if (!fits.includes(true)) return { answer: () => codec.encodeBatchResult(batch.map(full)) };
       const kept = batch.map((one, at) => (fits[at] === true ? one : emptyCommand));
-      return withEmpty(codec.encodeBatch(kept, codec.requestIdOf(command)), batch, full);
+      return shortfallOfBatch(codec.encodeBatch(kept, codec.requestIdOf(command)), batch, full);
     },
     tidying(maxBytes, heapBytesMax = maxBytes) {
       const room = { heapBytes: heapBytesMax, memoryBytes: maxBytes };
@@ -84,8 +97,14 @@ function idOf(command: Uint8Array): string | undefined {
   return id.length === 0 ? undefined : keyOf(id);
 }
 
-/** A batch in which empty commands stand for refused ones, so that each response keeps its place. */
-function withEmpty(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Required<Shortfall> {
+/**
+ * Tells the leader to propose the batch `rest`, and to turn the responses to its placeholders into KV_FULL refusals.
+ * Placeholders keep every response at the same position as its command.
+ * @param asked the commands that the client sent
+ * @param full creates the KV_FULL response
+ */
+function shortfallOfBatch(rest: Uint8Array, asked: readonly Uint8Array[], full: () => Uint8Array): Required<Shortfall> {
+  // A command was replaced if it was refused as being of an unknown kind, although the client sent a known kind.
   const wasEmptied = (result: Uint8Array, at: number): boolean => {
     const { answer: body } = codec.decodeResult(result);
     const isUnknown = body.case === 'refusal' && body.value.context.some(({ value }) => value === unknownKind);
@@ -106,8 +125,9 @@ function storeFullResult({ revision }: Store, { limit, usedBytes, maxBytes, serv
   return codec.encodeResult(revision, { case: 'refusal', value: { code: 'KV_FULL', context } });
 }
 
-/** What a command adds. It is vital if all that grows belongs to leases, locks and jobs. */
+/** The memory that a command would add, which is negative if it frees memory. */
 interface Growth extends MemorySize {
+  /** Whether everything that grows belongs to leases, locks or jobs, so that the command may use the reserve. */
   readonly isVital: boolean;
 }
 
@@ -124,7 +144,8 @@ function growthOfPut(store: Store, { key, value, lease, ignoreValue }: PutReques
   if (ignoreValue) return noGrowth;
   const name = keyOf(key);
   const before = store.get(name);
-  // A value that is no longer than before always passes, even if it moves into the heap.
+  // A value that does not grow is always admitted. This holds even if it becomes short enough to be stored as a string,
+  // which moves it into the heap.
   if (before !== undefined && value.length <= before.content.length) {
     const shrunkBytes = before.content.length - value.length;
     return { ...noGrowth, memoryBytes: -shrunkBytes };
@@ -132,11 +153,12 @@ function growthOfPut(store: Store, { key, value, lease, ignoreValue }: PutReques
   const growth = { heapBytes: 0, memoryBytes: 0 };
   addMemory(growth, { key: name, content: value }, 1);
   if (before !== undefined) addMemory(growth, before, -1);
-  const isOfLock = lease !== 0n && (name.endsWith(`/${leaseText(lease)}`) || runKey.test(name));
-  return { ...growth, isVital: name.startsWith(jobsPrefix) || (isOfLock && value.length <= vitalBytesMax) };
+  // Locks, elections and barriers use keys of the form `NAME/LEASE_ID`.
+  const isLockOrRunKey = lease !== 0n && (name.endsWith(`/${leaseText(lease)}`) || runKey.test(name));
+  return { ...growth, isVital: name.startsWith(jobsPrefix) || (isLockOrRunKey && value.length <= vitalBytesMax) };
 }
 
-/** Commands in between may change which branch runs, so the larger one counts. */
+/** Returns the growth of the larger branch, because commands that are applied first may change which branch runs. */
 function growthOfTxn(store: Store, { success, failure }: TxnRequest): Growth {
   const growthOfOp = ({ request }: RequestOp): Growth => {
     if (request.case === 'requestPut') return growthOfPut(store, request.value);

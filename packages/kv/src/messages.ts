@@ -1,4 +1,7 @@
-// Requests and responses of the store. `proto/grp/kv/v1/kv.proto` is the schema, and explains each field.
+// The requests and responses of the store, which are those of etcd's v3 API. Each constant describes the Protocol
+// Buffers encoding of a message, and the type of the same name is its decoded form. The numbers are field numbers.
+//
+// The definitions are written by hand and must match `proto/grp/kv/v1/kv.proto`, which explains the fields.
 import {
   blob,
   blobs,
@@ -105,6 +108,8 @@ export const RequestOp = message({
   }),
 });
 
+// Transactions can be nested, and TypeScript cannot infer a recursive type. So this type and `TxnResponse` are written
+// out.
 export interface TxnRequest {
   readonly compare: readonly Compare[];
   readonly success: readonly RequestOp[];

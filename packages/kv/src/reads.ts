@@ -1,16 +1,22 @@
+// Evaluates range requests against a `Store`, with the filters, sorting and limit of etcd's API.
+//
+// `KvService` calls `readRange` for ordinary reads, and `KvState` calls it for the reads in a transaction. `KvState`
+// also uses `bytesOfRange` and `bytesOfResponse` to estimate the size of a response, so that it can refuse an oversized
+// command before changing anything. Those estimates decide the outcome of commands in the log, so all servers must
+// compute the same numbers.
 import { bytesOf, keyOf, onlyKey, rangeOf, sortOrders, sortTargets } from './bytes.ts';
 import { kvError } from './errors.ts';
 import type { KeyValue, RangeResponse, RangeRequest } from './messages.ts';
 import { sizeOf, type Store, type StoredVersion, type Version } from './store.ts';
 
 /**
- * Responds to a range request with the current state of the store.
+ * Answers a range request from the store, at the requested revision or else the current one.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE, KV_ANSWER_TOO_LARGE
  */
 export function readRange(store: Store, request: RangeRequest, bytesMax: number): RangeResponse {
   const { countOnly, keysOnly } = request;
   const versions = readVersions(store, request);
-  const { shown, more, seen } = countOnly ? nothing : select(versions, request, bytesMax);
+  const { shown, more, seen } = countOnly ? emptySelection : select(versions, request, bytesMax);
   const { key, rangeEnd } = request;
   const count = seen ?? store.count(rangeOf(key, rangeEnd) ?? onlyKey(keyOf(key)), revisionOf(request));
   return { kvs: shown.map((version) => keyValueOf(version, keysOnly)), more, count: BigInt(count) };
@@ -19,13 +25,13 @@ export function readRange(store: Store, request: RangeRequest, bytesMax: number)
 /** The versions that a range request returns. */
 interface Selection {
   readonly shown: readonly StoredVersion[];
-  /** Whether the limit has left some out. */
+  /** Whether the limit has cut off further versions. */
   readonly more: boolean;
-  /** The number of all versions; undefined: they were not all read. */
+  /** The number of keys in the range before filtering, or undefined if the range was not scanned to its end. */
   readonly seen: number | undefined;
 }
 
-const nothing: Selection = { shown: [], more: false, seen: undefined };
+const emptySelection: Selection = { shown: [], more: false, seen: undefined };
 
 /** Applies the filters, the order and the limit of a request. @throws GrpError KV_ANSWER_TOO_LARGE */
 function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesMax: number): Selection {
@@ -33,25 +39,27 @@ function select(versions: Iterable<StoredVersion>, request: RangeRequest, bytesM
   const isWanted = filterOf(request);
   const order = needsSorting(request) ? orderOf(request) : undefined;
   let bytes = 0;
-  const mustFit = (version: StoredVersion): void => {
+  const addToResponseSize = (version: StoredVersion): void => {
     bytes += responseBytesOf(version, request);
     if (bytes > bytesMax) throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: bytesMax } });
   };
 
   const found: StoredVersion[] = [];
-  const isKnownAtOnce = order === undefined || limit === Infinity;
+  // Normally every version in `found` is returned, so an oversized response can be refused during the scan. With both
+  // sorting and a limit, the size is known only after the sort.
+  const returnsAllFound = order === undefined || limit === Infinity;
   let seen = 0;
   for (const version of versions) {
     seen++;
     if (!isWanted(version)) continue;
     if (order === undefined && found.length === limit) return { shown: found, more: true, seen: undefined };
-    if (isKnownAtOnce) mustFit(version);
+    if (returnsAllFound) addToResponseSize(version);
     found.push(version);
   }
 
   if (order !== undefined) found.sort(order);
   const shown = found.length > limit ? found.slice(0, limit) : found;
-  if (!isKnownAtOnce) for (const version of shown) mustFit(version);
+  if (!returnsAllFound) for (const version of shown) addToResponseSize(version);
   return { shown, more: found.length > limit, seen };
 }
 
@@ -60,9 +68,11 @@ function responseBytesOf(version: StoredVersion, { keysOnly }: RangeRequest): nu
 }
 
 /**
- * An upper limit for the bytes that a range request of a transaction returns, without the keys that the transaction
- * writes. Keys that earlier steps change do not use up the limit, because the next ones may move up: after a deletion of
- * `a`, a read with the limit 1 returns `b`.
+ * Returns an upper bound for the bytes that a read in a transaction returns. The values that the transaction itself
+ * writes are not included, so the caller has to add them.
+ *
+ * Keys that earlier operations of the transaction change (`isChanged`) are skipped before the limit is applied, because
+ * later keys may take their place. For example, after a deletion of `a`, a read with a limit of 1 returns `b`.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE
  */
 export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: (key: string) => boolean): number {
@@ -75,7 +85,7 @@ export function bytesOfResponse(store: Store, request: RangeRequest, isChanged: 
 }
 
 /**
- * The bytes of all keys and values of a range. It stops counting above `bytesMax`.
+ * Returns the total size of the keys and values in a range. Stops counting once the total exceeds `bytesMax`.
  * @throws GrpError KV_COMPACTED, KV_REVISION_FUTURE
  */
 export function bytesOfRange(
@@ -91,14 +101,14 @@ export function bytesOfRange(
   return bytes;
 }
 
-/** Whether a request may return less than all keys and values of its range. */
+/** Whether a request returns keys, but may leave out part of its range because of a limit, a filter or `keysOnly`. */
 export function isPartial(request: RangeRequest): boolean {
   const { minModRevision, maxModRevision, minCreateRevision, maxCreateRevision, limit } = request;
   const bounds = [limit, minModRevision, maxModRevision, minCreateRevision, maxCreateRevision];
   return !request.countOnly && (request.keysOnly || bounds.some((bound) => bound > 0n));
 }
 
-/** Converts a version for clients. A deletion has only the key and the revision. */
+/** Converts a stored version to the message that clients receive. A deletion has only a key and a revision. */
 export function keyValueOf(version: Version, keysOnly = false): KeyValue {
   return {
     key: bytesOf(version.key),
@@ -126,6 +136,7 @@ function readVersions(
   return version === undefined ? [] : [version];
 }
 
+/** The store yields keys in ascending order, so only other orders need a sort. */
 function needsSorting({ sortOrder, sortTarget }: RangeRequest): boolean {
   return sortTarget !== sortTargets.key || sortOrder === sortOrders.descending;
 }
@@ -150,7 +161,7 @@ type Comparison = (a: Version, b: Version) => number;
 
 const byKey: Comparison = (a, b) => (a.key < b.key ? -1 : 1);
 
-/** In the order of `sortTargets`. */
+/** The comparison for each sort target, indexed by the values of `sortTargets`. */
 const comparisons: readonly Comparison[] = [
   byKey,
   (a, b) => a.version - b.version,
@@ -159,7 +170,9 @@ const comparisons: readonly Comparison[] = [
   (a, b) => compareBytes(a.value, b.value),
 ];
 
-/** As `memcmp`: negative, 0 or positive. */
+/**
+ * Compares bytes lexicographically. Returns a negative number if `a` comes first, 0 if equal, and else a positive one.
+ */
 export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   const length = Math.min(a.length, b.length);
   for (let at = 0; at < length; at++) {
