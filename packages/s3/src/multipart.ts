@@ -1,3 +1,14 @@
+// The S3 operations for multipart uploads, in which a client sends a large object as separate parts. operations.ts
+// routes requests here. The design is in docs/adr/0016-objects-are-files.md.
+//
+// An upload lives entirely in the store, so each of its requests can go to a different server:
+// 1. `createUpload` stores an empty file named `/s3/upload/BUCKET/KEY\0ID`. Its attributes hold the metadata of the
+//    future object. This file "owns" all files under `/s3/part/ID/`, which means that the store deletes them with it.
+// 2. `uploadPart` or `copyPart` stores each part as one of those files, such as `/s3/part/ID/00001`.
+// 3. `completeUpload` stores the object. In the same atomic step, the store transfers the parts to the object and
+//    deletes the upload's file. No content is copied.
+//
+// An upload that is never completed is deleted by `abortUpload`, by expiry.ts, or together with its bucket.
 import { createHash, randomBytes } from 'node:crypto';
 import { defined } from '@grp/core';
 import { wholeSeconds } from '@grp/core/edge';
@@ -24,12 +35,11 @@ import { copied, type Payload } from './payload.ts';
 import { filesWith, versionWith, type StoredVersion } from './ports.ts';
 import { textIn, texts, xmlDocument, type XmlElement } from './xml.ts';
 
-// An upload is an empty file that owns its parts, which are files, too. At the end, the object takes them over, so nothing is
-// copied. Until then, the upload's attributes are those of the object, and say who began it.
-
 interface Upload {
+  /** The empty file that represents the upload. */
   readonly file: StoredVersion;
   readonly info: ObjectInfo;
+  /** The common prefix of the names of its parts. */
   readonly prefix: string;
 }
 
@@ -42,6 +52,7 @@ function uploadName(call: Pick<Call, 'bucket' | 'key'>, id: string): string {
   return `${uploadPrefix}${nameOf(call)}\0${id}`;
 }
 
+/** Pads the number with zeros, because the store joins an object's parts in the order of their names. */
 function partName(prefix: string, number: number): string {
   return prefix + String(number).padStart(5, '0');
 }
@@ -50,6 +61,7 @@ function numberOf({ name }: StoredVersion): number {
   return Number(name.slice(-5));
 }
 
+/** Handles CreateMultipartUpload. */
 export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
   const algorithm = algorithmNamed(header(call, 'x-amz-checksum-algorithm'));
@@ -58,10 +70,11 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
     throw new S3Error('InvalidRequest', 'x-amz-checksum-type needs x-amz-checksum-algorithm.');
   }
   const type = asked ?? (algorithm === 'crc64nvme' ? 'FULL_OBJECT' : 'COMPOSITE');
+  // Only CRCs can be combined into a checksum of the full object, and CRC64NVME allows no other type.
   if (algorithm !== undefined && (type === 'FULL_OBJECT' ? !isCombinable(algorithm) : algorithm === 'crc64nvme')) {
     throw new S3Error('InvalidRequest', `The checksum ${algorithm} cannot have the type ${type}.`);
   }
-  // Uploads of the same object are listed in the order in which they began.
+  // The id starts with the time, so that uploads of the same object are listed in the order in which they began.
   const id = s3.clock.wallMs().toString(16).padStart(12, '0') + randomBytes(10).toString('hex');
   const wantedChecksum = algorithm && { algorithm, type };
   const attributes = encodeAttributes({
@@ -79,7 +92,7 @@ export async function createUpload(s3: S3, call: Call): Promise<S3Response> {
   return { ...(headers && { headers }), body: xmlDocument('InitiateMultipartUploadResult', result) };
 }
 
-/** The upload that a request names. */
+/** Looks up the upload that the request's `uploadId` names. Returns undefined if it is not in progress. */
 async function findUpload(s3: S3, call: Call): Promise<Upload | undefined> {
   const id = call.query.get('uploadId') ?? '';
   const file = /^[\da-f]{32}$/.test(id) ? await s3.store.find(uploadName(call, id)) : undefined;
@@ -119,21 +132,23 @@ async function storePart(
   { bucket, upload, name }: PartTarget,
   payload: Payload,
 ): Promise<Stored> {
-  // The checksum of the object is made of those of its parts, also of parts that come without one.
+  // The object's checksum is derived from those of its parts, so compute it even if the client sends none for this
+  // part.
   payload.algorithm = upload.info.wantedChecksum?.algorithm;
   const content = { to: { bucket }, name, payload, info: () => ({}) };
   return store(s3, content, { partsOf: upload.file.name, signal }).catch((cause: unknown) => {
-    // The upload was completed or aborted meanwhile.
+    // A conflict means that the upload was completed or aborted while this part was arriving.
     throw isConflict(cause) ? noUpload() : cause;
   });
 }
 
+/** Handles UploadPart. Sending a part number again replaces that part. */
 export async function uploadPart(s3: S3, call: Call): Promise<S3Response> {
   const { digests } = await storePart(s3, call, await targetOfPart(s3, call), call.payload);
   return { status: 200, headers: { etag: `"${digests.etag}"`, ...checksumHeaders(digests.checksum) } };
 }
 
-/** Stores a part from another object. */
+/** Handles UploadPartCopy, which takes the part's content from an existing object or a range of it. */
 export async function copyPart(s3: S3, call: Call): Promise<S3Response> {
   const target = await targetOfPart(s3, call);
   return whileReplaced(() => copyToPart(s3, call, target));
@@ -146,6 +161,7 @@ async function copyToPart(s3: S3, call: Call, target: PartTarget): Promise<S3Res
     throw new S3Error('InvalidArgument', 'x-amz-copy-source-range must be bytes=FIRST-LAST.');
   }
   const range = parseRange(text, version.bytes);
+  // `parseRange` shortens a range that extends past the end, as a download requires. A copy must reject such a range.
   const end = Number(text?.split('-')[1]);
   if (text !== undefined && (range === undefined || end >= version.bytes)) {
     throw new S3Error('InvalidRange', `The range is not in the source, which has ${version.bytes} bytes.`);
@@ -163,13 +179,17 @@ const partsShape = {
 };
 const none: XmlElement = { name: '', text: '', children: [] };
 
-/** The parts that a client wants in its object. @throws S3Error InvalidPart, InvalidPartOrder, EntityTooSmall */
+/**
+ * Returns the stored parts that a CompleteMultipartUpload document lists. The client may leave out parts that it has
+ * uploaded, but each listed part must match the ETag and any checksums that the document gives for it.
+ * @throws S3Error InvalidPart, InvalidPartOrder, EntityTooSmall, MalformedXML
+ */
 function chosenParts(stored: readonly StoredVersion[], document: XmlElement): readonly StoredVersion[] {
   const byNumber = new Map(stored.map((part) => [numberOf(part), part]));
   const wanted = document.children.filter(({ name }) => name === 'Part');
   if (wanted.length === 0) throw new S3Error('MalformedXML', 'The object needs at least one part.');
   let last = 0;
-  // Of a part that was sent twice, the last one counts.
+  // If the document lists the same part number several times in a row, use the last entry.
   const single = wanted.filter((one, at) => textIn(one, 'PartNumber') !== textIn(wanted[at + 1] ?? none, 'PartNumber'));
   const parts = single.map((element) => {
     const number = Number(textIn(element, 'PartNumber'));
@@ -189,7 +209,14 @@ function chosenParts(stored: readonly StoredVersion[], document: XmlElement): re
   return parts;
 }
 
-/** The checksum of the object, from those of its parts. Undefined: not all of them have one. */
+/**
+ * Derives the object's checksum from those of its parts. Returns undefined unless all parts have a checksum with the
+ * same algorithm.
+ *
+ * A FULL_OBJECT checksum equals the checksum of the whole content. A COMPOSITE checksum is the checksum of the parts'
+ * checksums, followed by `-` and the number of parts.
+ * @param askedType the type in the completing request, which applies only if the upload was created without one
+ */
 function checksumOf(
   { wantedChecksum: wanted }: ObjectInfo,
   parts: readonly StoredVersion[],
@@ -210,8 +237,11 @@ function checksumOf(
   return { algorithm, value: `${whole.digest()}-${parts.length}`, type: 'COMPOSITE' };
 }
 
-/** Compares the checksum of the object with what the client says. @throws S3Error BadDigest, InvalidRequest */
-function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
+/**
+ * Compares the object's checksum and its type with the headers of the completing request.
+ * @throws S3Error BadDigest, InvalidRequest
+ */
+function checkObjectChecksum(call: Call, checksum: ObjectChecksum | undefined): void {
   for (const algorithm of checksumAlgorithms) {
     const expected = header(call, `x-amz-checksum-${algorithm}`);
     if (expected === undefined) continue;
@@ -221,7 +251,7 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
         `To have the ${algorithm} of the object checked, name it when you begin the upload.`,
       );
     }
-    // Clients may leave out the number of parts.
+    // Clients may omit the number of parts at the end of a composite checksum.
     if (expected !== checksum.value && expected !== checksum.value.split('-', 1)[0]) {
       throw new S3Error('BadDigest', 'The checksum of the whole object differs.');
     }
@@ -232,25 +262,32 @@ function checkWhole(call: Call, checksum: ObjectChecksum | undefined): void {
   }
 }
 
-/** Makes an object of the parts. A client that missed the response gets it again. */
+/**
+ * Handles CompleteMultipartUpload. The request is idempotent: a client that missed the response can retry and get the
+ * same result, for as long as the object's version exists.
+ */
 export async function completeUpload(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
-  const document = await readDocument(call, 'CompleteMultipartUpload', partsShape, false);
+  // A checksum header in this request describes the whole object, not the XML document.
+  const document = await readDocument(call, 'CompleteMultipartUpload', partsShape, /* hasChecksum */ false);
   const upload = await findUpload(s3, call);
   try {
     if (upload !== undefined) return await joinParts(s3, call, { to, upload, document });
   } catch (cause) {
-    // If another request has completed or aborted the upload meanwhile, that is the reason.
+    // The failure may only mean that a concurrent request has completed or aborted the upload. If the upload is gone,
+    // ignore the error and find out below which of the two happened.
     if (!(isConflict(cause) || cause instanceof S3Error) || (await findUpload(s3, call))) throw cause;
   }
 
+  // The upload no longer exists. If it was completed, a version of the object now owns its parts.
   const prefix = `${partPrefix}${call.query.get('uploadId')}/`;
   const done = await versionWith(s3.store, nameOf(call), ({ parts }) => parts?.prefix === prefix);
   if (done === undefined) throw noUpload();
-  checkWhole(call, parseInfo(done).checksum);
-  return completed(call, to.bucket, done.version, parseInfo(done));
+  checkObjectChecksum(call, parseInfo(done).checksum);
+  return completionResponse(call, to.bucket, done.version, parseInfo(done));
 }
 
+/** Validates the client's list of parts, and stores a new version of the object that consists of them. */
 async function joinParts(
   s3: S3,
   call: Call,
@@ -259,13 +296,15 @@ async function joinParts(
   const stored = await filesWith(s3.store, upload.prefix);
   const parts = chosenParts(stored, document);
   const checksum = checksumOf(upload.info, parts, parseChoice(call, 'x-amz-checksum-type', checksumTypes));
-  checkWhole(call, checksum);
+  checkObjectChecksum(call, checksum);
+  // As in S3, the ETag is the MD5 of the parts' MD5s, followed by the number of parts.
   const etags = parts.map((part) => parseInfo(part).etag).join('');
   const etag = `${createHash('md5').update(Buffer.from(etags, 'hex')).digest('hex')}-${parts.length}`;
   const info: ObjectInfo = {
     etag,
     checksum,
     partCount: parts.length,
+    // The object inherits the upload's attributes. `undefined` removes the two that only an upload needs.
     initiator: undefined,
     wantedChecksum: undefined,
   };
@@ -276,8 +315,10 @@ async function joinParts(
   }
   const chosen = new Set(parts);
   const put = async (how: object) => {
+    // The object will consist of every file under the prefix, so delete the parts that the client has not listed.
     for (const part of stored) if (!chosen.has(part)) await s3.store.remove(part.name, { erase: 0 });
-    // Readers of older releases, and people, see one digest for the whole object.
+    // The object's own file holds only a digest of the parts' hashes. This gives people, and older releases that know
+    // nothing of parts, a single digest that stands for the whole object.
     const content = createHash('sha256')
       .update(parts.map(({ sha256 }) => sha256).join(''))
       .digest();
@@ -286,14 +327,15 @@ async function joinParts(
       attributes: encodeAttributes({ ...info, isVersioned: givesIds(to.bucket) }, upload.file.attributes),
       parts: { prefix: upload.prefix, bytes: size },
       partsOf: upload.file.name,
+      // Makes the put fail if a part was added or replaced after the listing above.
       partsAt: Math.max(...parts.map((part) => part.version)),
     });
   };
   const { version } = await putVersion(s3, call, { to, isRepeatable: true }, put);
-  return completed(call, to.bucket, version, info);
+  return completionResponse(call, to.bucket, version, info);
 }
 
-function completed(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): S3Response {
+function completionResponse(call: Call, bucket: Bucket, version: number, { etag, checksum }: ObjectInfo): S3Response {
   const sum = { ...checksumXml(checksum), ChecksumType: checksum?.type };
   const result = { Location: call.url, Bucket: call.bucket, Key: call.key };
   return {
@@ -302,6 +344,7 @@ function completed(call: Call, bucket: Bucket, version: number, { etag, checksum
   };
 }
 
+/** Handles AbortMultipartUpload. Deleting the upload's file also deletes its parts. */
 export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const { file } = await requireUpload(s3, call);
@@ -313,6 +356,7 @@ export async function abortUpload(s3: S3, call: Call): Promise<S3Response> {
   return { status: 204 };
 }
 
+/** Handles ListParts, which returns a page of the parts of an upload in progress. */
 export async function listParts(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'write');
   const { prefix, info } = await requireUpload(s3, call);
@@ -347,7 +391,7 @@ export async function listParts(s3: S3, call: Call): Promise<S3Response> {
   return { body: xmlDocument('ListPartsResult', body) };
 }
 
-/** `GET ?uploads` */
+/** Handles ListMultipartUploads, which returns a page of the bucket's uploads in progress. */
 export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
   await bucketFor(s3, call, 'list');
   const { query } = call;
@@ -358,7 +402,7 @@ export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
   const keyMarker = query.get('key-marker');
   const idMarker = query.get('upload-id-marker');
   const limit = Math.min(pageMax, parseNumber(query.get('max-uploads'), 'max-uploads', pageMax));
-  // Ids are hexadecimal, so `g` is after all of them.
+  // Without an id marker, skip all uploads of the marker's key. Ids are hexadecimal, so `g` sorts after all of them.
   const after = keyMarker ? `${base}${keyMarker}\0${idMarker || 'g'}` : undefined;
   const page = await browse(s3, { prefix: base + prefix, after, limit, ...defined({ delimiter }) });
   const uploads = page.versions.map((file) => {
@@ -368,6 +412,7 @@ export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
     const Initiated = listedTime(file.at);
     return { Key: text(Key), UploadId, Initiator: person, Owner: person, StorageClass: 'STANDARD', Initiated };
   });
+  // The page may end with a common prefix, which has no upload id.
   const last = lastOf(page).slice(base.length);
   const [lastKey = '', lastId] = last.includes('\0') ? splitLast(last) : [last];
   const body = {
@@ -386,12 +431,16 @@ export async function listUploads(s3: S3, call: Call): Promise<S3Response> {
   return { body: xmlDocument('ListMultipartUploadsResult', body) };
 }
 
+/** Splits `KEY\0ID` into the key and the id. It uses the last NUL, because a key may contain that character too. */
 function splitLast(text: string): readonly string[] {
   const at = text.lastIndexOf('\0');
   return [text.slice(0, at), text.slice(at + 1)];
 }
 
-/** Deletes uploads that were begun before this time and not completed. Returns their number. */
+/**
+ * Deletes the incomplete uploads that began before the Unix time `before` (in ms), in one bucket or by default in all.
+ * Returns how many it deleted. DeleteBucket uses this, whereas the periodic cleanup is in expiry.ts.
+ */
 export async function expireUploads({ store }: Pick<S3, 'store'>, before: number, bucket = ''): Promise<number> {
   let count = 0;
   for (const { name, at } of await filesWith(store, uploadPrefix + (bucket === '' ? '' : `${bucket}/`))) {

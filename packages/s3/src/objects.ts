@@ -1,3 +1,14 @@
+// The S3 operations on objects: put, get, delete, attributes, tags and ACLs. operations.ts routes requests here. Copies
+// (copies.ts) and multipart uploads (multipart.ts) build on `store`, `putVersion` and the lookups in this file.
+//
+// The object KEY in the bucket BUCKET is the file `BUCKET/KEY` in the store, and its S3 metadata is in the attributes
+// of each version (see docs/adr/0016-objects-are-files.md). What a write does depends on the bucket's versioning:
+// - Never enabled: a put replaces the object, and a delete erases it.
+// - Enabled: a put adds a version with its own id. A delete adds a "delete marker", a version without content.
+// - Suspended: a put or delete adds a version with the id `null`, which replaces the previous version with that id.
+//
+// Many servers share the store, so the object or its bucket can change between a lookup and the next step. Writes
+// therefore pass conditions to the store, which checks them atomically, and reads start over if their version is gone.
 import { Readable } from 'node:stream';
 import { defined, GrpError } from '@grp/core';
 import type { Bucket } from './access.ts';
@@ -30,25 +41,29 @@ import {
 import { headerValue } from './signature.ts';
 import { checkShape, parseXml, textIn, texts, xmlDocument, type XmlElement, type XmlShape } from './xml.ts';
 
-/** Shorter content is read into memory first, so that the store can repeat the put at another server. */
-const gatheredBytesMax = 1_048_576;
-/** A longer object needs a multipart upload, as with S3. */
+/** Content up to this size is read into memory first, so that the store or this server can retry a failed put. */
+const bufferedBytesMax = 1_048_576;
+/** The limit for a single put. As in S3, a larger object needs a multipart upload. */
 const putBytesMax = 5_368_709_120;
 const documentBytesMax = 4_194_304;
 const keysMax = 1_000;
-const atOnce = 32;
+/** How many objects of one DeleteObjects request are deleted concurrently. */
+const concurrentDeletes = 32;
 const triesMax = 10;
-/** Of those who change the attributes of a version at once, one succeeds each time. */
-const annotationsMax = 100;
+/**
+ * The limit on attempts to change a version's attributes. When several requests race, one of them wins each round, so
+ * this allows for about as many concurrent requests.
+ */
+const annotateTriesMax = 100;
 
-/** The content of a request that is no object. */
+/** Reads a request body that is not an object's content, such as an XML document, into memory. */
 export function readContent({ payload }: Call, hasChecksum = true): Promise<Buffer> {
   return payload.read(documentBytesMax, hasChecksum);
 }
 
 /**
- * The XML that a request contains.
- * @param hasChecksum false: the headers have the checksum of something else
+ * Parses the request body as XML. Its root element must be `name`, and may contain only the elements in `shape`.
+ * @param hasChecksum false if the request's checksum headers describe something other than this body
  * @throws S3Error MalformedXML, NotImplemented
  */
 export async function readDocument(call: Call, name: string, shape: XmlShape, hasChecksum = true): Promise<XmlElement> {
@@ -61,10 +76,10 @@ export async function readDocument(call: Call, name: string, shape: XmlShape, ha
 /** An object, or a part of one, that is to be stored. */
 interface Content {
   readonly to: Destination;
-  /** In the store. */
+  /** The name of the file in the store. */
   readonly name: string;
   readonly payload: Payload;
-  /** Called when all content was read. */
+  /** Returns the metadata to store. It is called after all content has been read. */
   readonly info: () => ObjectInfo;
 }
 
@@ -75,71 +90,91 @@ export interface Stored {
 
 type Put = Omit<StorePut, 'attributes' | 'length'>;
 
-/** Reads the content of a request while the store stores it. @throws S3Error EntityTooLarge, QuotaExceeded */
+/**
+ * Writes a payload to the store, provided that it is within the size limit and the bucket's quota.
+ * @throws S3Error EntityTooLarge, QuotaExceeded
+ */
 export async function store(s3: S3, content: Content, put: Put): Promise<Stored> {
   const { to, name, payload } = content;
   if ((payload.length ?? 0) > putBytesMax) {
     throw new S3Error('EntityTooLarge', 'An object of more than 5 GiB needs a multipart upload.');
   }
+  // If the put replaces the current version, the quota check takes the freed space into account.
   const replaced = put.keepsAll === true ? undefined : name;
   return s3.access.withinQuota(to.bucket, { bytes: payload.length, replaced }, () => send(s3, content, put));
 }
 
-/** The attributes are sent after the content. */
+/**
+ * Passes the payload to the store, as a buffer if it is known to be small and otherwise as a stream. The attributes are
+ * computed last, because they include the content's MD5 and checksum.
+ */
 async function send(s3: S3, { to, name, payload, info }: Content, put: Put): Promise<Stored> {
   const { store } = s3;
   const { length } = payload;
   const attributes = (): string => encodeAttributes({ ...info(), ...payload.digests });
   const options = { ...put, ...defined({ length, sha256: payload.takeSha256() }) };
-  if (length !== undefined && length <= gatheredBytesMax) {
-    const bytes = await payload.read(gatheredBytesMax);
+  if (length !== undefined && length <= bufferedBytesMax) {
+    const bytes = await payload.read(bufferedBytesMax);
     const { version } = await store.put(name, bytes, { ...options, attributes: attributes() });
     return { version, digests: payload.digests };
   }
 
-  // A stream cannot be sent again, so its condition must be as new as possible.
+  // A streamed put cannot be retried, and the bucket's versioning may change during a long upload. So reload the bucket
+  // after the last block. `put.ifBucket` reads from `to`, and thus is as fresh as possible when the store checks it.
   async function* blocks(): AsyncGenerator<Buffer> {
     yield* payload.blocks();
     if (put.ifBucket !== undefined) await refresh(s3, to);
   }
-  const content = Readable.from(blocks(), { objectMode: false, highWaterMark: 2 * gatheredBytesMax });
+  const content = Readable.from(blocks(), { objectMode: false, highWaterMark: 2 * bufferedBytesMax });
   const { version } = await store.put(name, content, { ...options, attributes }).catch((cause: unknown) => {
     const { errored } = content;
     content.on('error', () => {}).destroy();
-    // The store only knows that the content has ended too early.
+    // If the stream failed, for example on a wrong checksum, report that error. The store knows only that the content
+    // ended early.
     throw errored instanceof S3Error || errored instanceof GrpError ? errored : cause;
   });
   return { version, digests: payload.digests };
 }
 
-/** Whether new versions get ids of their own. */
+/** Whether new versions in this bucket get their own ids, instead of the id `null`. */
 export function givesIds({ versioning }: Bucket): boolean {
   return versioning === 'Enabled';
 }
 
-/** In a bucket whose versions are suspended, a new version without an id replaces the last one without an id. */
-async function afterChange({ store }: S3, bucket: Bucket, name: string, version: number): Promise<void> {
+/**
+ * Call this after storing `version`. If versioning is suspended, it erases the previous version with the id `null`,
+ * because S3 allows only one such version per object.
+ */
+async function removeOlderNullVersion({ store }: S3, bucket: Bucket, name: string, version: number): Promise<void> {
   if (bucket.versioning !== 'Suspended') return;
   let isFound = false;
   for await (const one of store.versions(name)) {
     const isNull = one.version < version && versionIdOf(one, bucket) === 'null';
     if (isNull) await store.remove(name, { erase: one.version });
-    // There may be several, one after the other, if a server has failed before it removed one.
+    // There can be several in a row, if a server crashed between its write and this cleanup. Stop at the end of that
+    // run.
     if (isFound && !isNull) return;
     isFound = isNull;
   }
 }
 
+/** Returns the header with the id of a version that was just stored, if versioning is enabled. */
 export function versionHeader(bucket: Bucket, version: number): Record<string, string> {
   return givesIds(bucket) ? { 'x-amz-version-id': idOfNumber(version, bucket) } : {};
 }
 
-/** Names the version that a request was about. */
+/** Returns the header with the id of an existing version, if versioning is enabled or suspended. */
 function foundHeader(bucket: Bucket, version: StoredVersion): Record<string, string> {
   return bucket.versioning === undefined ? {} : { 'x-amz-version-id': versionIdOf(version, bucket) };
 }
 
-/** Stores a new version of an object, under the conditions of its request and the versioning of its bucket. */
+/**
+ * Stores a new version of an object by calling `put`, which must pass its argument on to the store. That argument
+ * enforces the request's preconditions, such as `If-Match`, and the bucket's versioning.
+ *
+ * If the object or the versioning changes concurrently, `put` is called again, but only if `isRepeatable` says that its
+ * content can be read a second time.
+ */
 export async function putVersion<Result extends { readonly version: number }>(
   s3: S3,
   call: Call,
@@ -154,16 +189,17 @@ export async function putVersion<Result extends { readonly version: number }>(
       isRepeatable,
     ),
   );
-  await afterChange(s3, to.bucket, nameOf(call), stored.version);
+  await removeOlderNullVersion(s3, to.bucket, nameOf(call), stored.version);
   return stored;
 }
 
+/** Handles PutObject. */
 export async function putObject(s3: S3, call: Call): Promise<S3Response> {
   const to = await destinationOf(s3, call);
   const given = { ...parseInfoHeaders(call.headers), acl: parseAcl(call) };
   const { signal, payload } = call;
   const content = { to, name: nameOf(call), payload, info: () => ({ ...given, isVersioned: givesIds(to.bucket) }) };
-  const isRepeatable = (payload.length ?? Infinity) <= gatheredBytesMax;
+  const isRepeatable = (payload.length ?? Infinity) <= bufferedBytesMax;
 
   const { version, digests } = await putVersion(s3, call, { to, isRepeatable }, (how) =>
     store(s3, content, { ...how, signal }),
@@ -186,12 +222,16 @@ function wantedBy({ key, query }: Call): Wanted {
   return { key, versionId: query.get('versionId') };
 }
 
-/** Without versioning, `null` is the id of the newest version. */
+/** Whether `versionId` simply means the newest version. In a bucket that never had versioning, `null` does too. */
 function isNewest({ versioning }: Bucket, versionId: string | undefined): versionId is 'null' | undefined {
   return versionId === undefined || (versioning === undefined && versionId === 'null');
 }
 
-/** The version with this id, or the newest one; also a deletion marker. @throws S3Error InvalidArgument */
+/**
+ * Finds the version with the wanted id, or the newest version if there is no id. The result may be a delete marker.
+ * @param isRead tells the store that the content will be read next
+ * @throws S3Error InvalidArgument
+ */
 export async function lookUp(
   { store }: S3,
   bucket: Bucket,
@@ -203,6 +243,8 @@ export async function lookUp(
   if (!/^(?:null|\d{1,15}(?:-[\da-f]{1,32})?)$/.test(versionId)) {
     throw new S3Error('InvalidArgument', 'The version id is not valid.');
   }
+  // Most ids are derived from the version's number, which allows a direct lookup. The id `null`, and ids that are
+  // stored in the attributes (after a restore or a slow copy), may need a scan of the object's versions.
   const version = numberOfId(versionId, bucket);
   const found = await store.find(name, { isRead, ...defined({ version }) });
   if (found !== undefined && version !== undefined && parseInfo(found).versionId === undefined) return found;
@@ -210,13 +252,16 @@ export async function lookUp(
   return found !== undefined && isWanted(found) ? found : versionWith(store, name, isWanted);
 }
 
-/** Undefined: the id is not made of the number of a version in this store. */
+/** The inverse of `idOfNumber`. Returns undefined if this bucket would not derive the id from any version number. */
 export function numberOfId(versionId: string, bucket: Bucket): number | undefined {
   const version = Number.parseInt(versionId, 10);
   return version > 0 && idOfNumber(version, bucket) === versionId ? version : undefined;
 }
 
-/** The version that a request names, or the newest one. @throws S3Error NoSuchKey, NoSuchVersion, MethodNotAllowed */
+/**
+ * Like `lookUp`, but throws the appropriate S3 error if the version is missing or is a delete marker.
+ * @throws S3Error NoSuchKey, NoSuchVersion, MethodNotAllowed
+ */
 export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead = false): Promise<StoredVersion> {
   const { key, versionId } = wanted;
   const found = await lookUp(s3, bucket, wanted, isRead);
@@ -230,7 +275,10 @@ export async function versionFor(s3: S3, bucket: Bucket, wanted: Wanted, isRead 
   throw new S3Error('MethodNotAllowed', 'This version only says that the object was removed.', headers);
 }
 
-/** The lengths and checksums of the parts of an object. An object of one piece is its own only part. */
+/**
+ * Returns the size and metadata of each part of an object. An object from a single put has one part. A multipart object
+ * that was restored as a single file has only the sizes of its original parts, in `partBytes`.
+ */
 async function listParts(
   { store }: S3,
   version: StoredVersion,
@@ -248,11 +296,16 @@ interface Part extends ByteRange {
   readonly count: number;
 }
 
-/** Where a part of the object begins and ends. @throws S3Error InvalidPart */
+/**
+ * Returns the byte range and checksum of the part that the parameter `partNumber` selects. Parts are numbered by their
+ * position in the object, starting at 1.
+ * @throws S3Error InvalidArgument, InvalidPart
+ */
 async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Part> {
   const number = Number(text);
   if (!Number.isInteger(number) || number < 1) throw new S3Error('InvalidArgument', 'partNumber must be 1 to 10000.');
   const parts = await listParts(s3, version);
+  // Missing parts mean that the version was deleted after the lookup. This error makes `whileReplaced` start over.
   if (version.parts !== undefined && parts.length < (parseInfo(version).partCount ?? 0)) {
     throw new GrpError({ code: 'DFS_NOT_FOUND', kind: 'not-found', message: 'The object was replaced meanwhile.' });
   }
@@ -264,7 +317,7 @@ async function partFor(s3: S3, version: StoredVersion, text: string): Promise<Pa
   return { offset, length: part.bytes, checksum: part.checksum && { ...part.checksum, type }, count: parts.length };
 }
 
-/** Headers of the response that a link can replace, with parameters such as `response-expires`. */
+/** The response headers that a signed request can override, with query parameters such as `response-expires`. */
 export const replacedHeaders = [
   'content-type',
   'content-language',
@@ -274,7 +327,11 @@ export const replacedHeaders = [
   'content-encoding',
 ];
 
-/** Repeats a look-up and a read if a newer version replaces the object between them. @throws S3Error ServiceUnavailable */
+/**
+ * Runs `read`, which looks up a version and then reads it. Retries if the store reports `not-found`, which happens when
+ * the version is replaced or deleted between those two steps.
+ * @throws S3Error ServiceUnavailable
+ */
 export async function whileReplaced(read: () => Promise<S3Response>): Promise<S3Response> {
   for (let tries = 0; tries < triesMax; tries++) {
     try {
@@ -286,7 +343,7 @@ export async function whileReplaced(read: () => Promise<S3Response>): Promise<S3
   throw new S3Error('ServiceUnavailable', 'The object is replaced faster than it can be read. Repeat the request.');
 }
 
-/** Responds to GET and HEAD. */
+/** Handles GetObject and HeadObject. */
 export function getObject(s3: S3, call: Call): Promise<S3Response> {
   return whileReplaced(() => getVersion(s3, call));
 }
@@ -295,13 +352,16 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   const { query, user, method, signal } = call;
   const bucket = await requireBucket(s3, call);
   const isRead = method === 'GET';
+  // The lookup precedes the permission check, because the object's own ACL may allow the read. If the lookup fails,
+  // only a user who may list the bucket is told why.
   const version = await versionFor(s3, bucket, wantedBy(call), isRead).catch((cause: unknown) => {
     checkListable(bucket, user);
     throw cause;
   });
   checkReadable(bucket, user, version);
   if (checkRead(call, version)) {
-    // Headers about the content would make some clients read it.
+    // The client's cached copy is current. Omit the headers that describe a body, or some clients would try to read
+    // one.
     const { etag, 'last-modified': modified, 'cache-control': cache } = headersOf(version);
     return { status: 304, headers: defined({ etag, 'last-modified': modified, 'cache-control': cache }) };
   }
@@ -313,6 +373,7 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
   }
   const part = partNumber === undefined ? undefined : await partFor(s3, version, partNumber);
   const range = part === undefined ? rangeFor(call, version) : { offset: part.offset, length: part.length };
+  // The object's checksum is valid only for a response that contains the whole object.
   const checksum = part?.checksum ?? (range === undefined || range.length === bytes ? info.checksum : undefined);
   const headers: Record<string, string> = {
     ...headersOf(version),
@@ -322,14 +383,14 @@ async function getVersion(s3: S3, call: Call): Promise<S3Response> {
     ...headersFromQuery(call),
   };
   headers['content-length'] = String(range?.length ?? bytes);
-  // A part can be empty, but HTTP has no range without bytes.
+  // A part can be empty, but `Content-Range` cannot express an empty range.
   const isPartial = range !== undefined && range.length > 0;
   if (isPartial) headers['content-range'] = `bytes ${range.offset}-${range.offset + range.length - 1}/${bytes}`;
   const status = isPartial ? 206 : 200;
   return { status, headers, ...(isRead && { body: await s3.store.read(version, range, signal) }) };
 }
 
-/** The headers that parameters such as `response-content-type` replace. */
+/** Returns the response headers that the request overrides with parameters such as `response-content-type`. */
 function headersFromQuery({ query, user }: Call): Record<string, string> {
   const headers: Record<string, string> = {};
   for (const name of replacedHeaders) {
@@ -341,14 +402,19 @@ function headersFromQuery({ query, user }: Call): Record<string, string> {
   return headers;
 }
 
+/** The result of a delete: the id of the version that was erased or added, and whether it is a delete marker. */
 interface Deleted {
   readonly version?: string;
   readonly isMarker: boolean;
 }
 
-/** Deletes an object or one of its versions. In a bucket with versions, the object gets a deletion marker. */
+/**
+ * Erases the version with this id. Without an id, it erases the whole object, or adds a delete marker if versioning is
+ * enabled or suspended. Deleting something that does not exist is not an error.
+ */
 function remove(s3: S3, call: Call, bucket: Bucket, versionId: string | undefined): Promise<Deleted> {
   const to = { bucket };
+  // `writeTo` updates `to.bucket` before it retries, so each attempt must read it again.
   return writeTo(s3, to, (ifBucket) => removeFrom(s3, call, to.bucket, { versionId, ifBucket }));
 }
 
@@ -370,15 +436,16 @@ async function removeFrom(
   }
   const isVersioned = givesIds(bucket);
   const removal = versioning === undefined ? { erase: 0 } : { attributes: encodeAttributes({ isVersioned }) };
-  // With a condition, an object that has never existed gets no deletion marker.
-  const removed = await changeIf(s3, call, true, async (condition) =>
+  // `ifVersion` is 0 if the request is conditional and the object has no versions. No delete marker is added then.
+  const removed = await changeIf(s3, call, /* isRepeatable */ true, async (condition) =>
     condition.ifVersion === 0 ? undefined : s3.store.remove(name, { ...condition, ...removal, ifBucket }),
   );
   if (versioning === undefined || removed === undefined) return { isMarker: false };
-  await afterChange(s3, bucket, name, removed.version);
+  await removeOlderNullVersion(s3, bucket, name, removed.version);
   return { version: isVersioned ? idOfNumber(removed.version, bucket) : 'null', isMarker: true };
 }
 
+/** Handles DeleteObject. */
 export async function deleteObject(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const { version, isMarker } = await remove(s3, call, bucket, call.query.get('versionId'));
@@ -386,7 +453,10 @@ export async function deleteObject(s3: S3, call: Call): Promise<S3Response> {
   return { status: 204, headers };
 }
 
-/** Deletes up to 1,000 objects. */
+/**
+ * Handles DeleteObjects. An S3 error for one object, such as a failed condition, is reported in the response and does
+ * not stop the others. Any other error fails the whole request.
+ */
 export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'write');
   const document = await readDocument(call, 'Delete', {
@@ -402,6 +472,7 @@ export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
   const deleteOne = async (object: XmlElement, index: number): Promise<void> => {
     const key = textIn(object, 'Key') ?? '';
     const versionId = textIn(object, 'VersionId');
+    // Express the entry's conditions as the headers of a single DeleteObject request, so that `remove` can check them.
     const conditions = {
       'if-match': textIn(object, 'ETag'),
       'x-amz-if-match-last-modified-time': textIn(object, 'LastModifiedTime'),
@@ -419,15 +490,17 @@ export async function deleteObjects(s3: S3, call: Call): Promise<S3Response> {
       results[index] = ['Error', { ...fields, Code: cause.code, Message: cause.message }];
     }
   };
-  for (let from = 0; from < objects.length; from += atOnce) {
-    await Promise.all(objects.slice(from, from + atOnce).map((object, index) => deleteOne(object, from + index)));
+  for (let from = 0; from < objects.length; from += concurrentDeletes) {
+    await Promise.all(
+      objects.slice(from, from + concurrentDeletes).map((object, index) => deleteOne(object, from + index)),
+    );
   }
   const listed = (wanted: string) => results.filter(([name]) => name === wanted).map(([, fields]) => fields);
   const body = { ...(!isQuiet && { Deleted: listed('Deleted') }), Error: listed('Error') };
   return { body: xmlDocument('DeleteResult', body) };
 }
 
-/** `GET ?attributes` */
+/** Handles GetObjectAttributes, which returns the fields that the header `x-amz-object-attributes` lists. */
 export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, 'read');
   const version = await versionFor(s3, bucket, wantedBy(call));
@@ -452,6 +525,7 @@ export async function getAttributes(s3: S3, call: Call): Promise<S3Response> {
   return { headers, body: xmlDocument('GetObjectAttributesResponse', fields) };
 }
 
+/** Returns one page of the element `ObjectParts`, or undefined if the object did not come from a multipart upload. */
 async function fetchParts(s3: S3, call: Call, version: StoredVersion) {
   if (parseInfo(version).partCount === undefined) return undefined;
   const markerName = 'x-amz-part-number-marker';
@@ -475,7 +549,7 @@ async function fetchParts(s3: S3, call: Call, version: StoredVersion) {
   };
 }
 
-/** `?acl` of an object: who else may read it. */
+/** Handles GetObjectAcl and PutObjectAcl. */
 export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   const bucket = await bucketFor(s3, call, call.method === 'GET' ? 'read' : 'write');
   const version = await versionFor(s3, bucket, wantedBy(call));
@@ -486,7 +560,7 @@ export async function objectAcl(s3: S3, call: Call): Promise<S3Response> {
   return { status: 200 };
 }
 
-/** `?tagging` of an object. */
+/** Handles GetObjectTagging, PutObjectTagging and DeleteObjectTagging. */
 export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
   const { method } = call;
   const bucket = await bucketFor(s3, call, method === 'GET' ? 'read' : 'write');
@@ -495,12 +569,10 @@ export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
     const tags = parseInfo(version).tags?.map(([Key, Value]) => ({ Key, Value }));
     return { headers: foundHeader(bucket, version), body: xmlDocument('Tagging', { TagSet: { Tag: tags } }) };
   }
-  const set =
-    method === 'PUT'
-      ? (await readDocument(call, 'Tagging', { TagSet: { Tag: texts('Key', 'Value') } })).children.find(
-          ({ name }) => name === 'TagSet',
-        )
-      : undefined;
+  // A DELETE is treated like a PUT without tags.
+  const document =
+    method === 'PUT' ? await readDocument(call, 'Tagging', { TagSet: { Tag: texts('Key', 'Value') } }) : undefined;
+  const set = document?.children.find(({ name }) => name === 'TagSet');
   const pairs = (set?.children ?? []).map((tag) => [textIn(tag, 'Key') ?? '', textIn(tag, 'Value') ?? ''] as const);
   const tagged = await annotate(
     s3,
@@ -511,7 +583,13 @@ export async function objectTags(s3: S3, call: Call): Promise<S3Response> {
   return { status: method === 'PUT' ? 200 : 204, headers: foundHeader(bucket, tagged) };
 }
 
-/** Changes some attributes, and begins again if somebody else was faster. Returns the version. @throws S3Error SlowDown */
+/**
+ * Merges `change` into a version's attributes. If another request has changed them since the lookup, it looks the
+ * version up again and retries, so that concurrent changes of the tags and the ACL do not undo each other.
+ *
+ * Returns the version that it changed, which after a retry can be newer than `found.version`.
+ * @throws S3Error SlowDown
+ */
 async function annotate(
   s3: S3,
   call: Call,
@@ -519,8 +597,9 @@ async function annotate(
   change: ObjectInfo,
 ): Promise<StoredVersion> {
   let { version } = found;
-  for (let tries = 0; tries < annotationsMax; tries++) {
-    // A plain file keeps the id and the ETag that it had.
+  for (let tries = 0; tries < annotateTriesMax; tries++) {
+    // A file that was stored without S3 has a derived id and ETag (see object-info.ts). Record them along with its
+    // first S3 attributes, so that clients keep seeing the same ones.
     const identity = isPlainFile(version) && { isVersioned: true, etag: etagOf(version) };
     const attributes = encodeAttributes({ ...identity, ...change }, version.attributes);
     try {
@@ -531,13 +610,17 @@ async function annotate(
     }
 
     version = await versionFor(s3, found.bucket, wantedBy(call));
-    await refresh(s3, { bucket: found.bucket }); // the user has no rights to a later bucket with this name
+    // This throws if the bucket was deleted and created again. The user's rights were checked only for the old bucket.
+    await refresh(s3, { bucket: found.bucket });
   }
   throw new S3Error('SlowDown', 'Too many requests change this object at once.');
 }
 
 const groups = 'http://acs.amazonaws.com/groups/global/';
-/** What a document opens to groups, and the canned ACL that does the same. */
+/**
+ * Maps the grants of an ACL document to the equivalent canned ACL, which is S3's term for a predefined one. Each key
+ * lists the grants to anyone but the owner, as `GROUP PERMISSION`, sorted and joined with commas.
+ */
 const cannedBy: Readonly<Record<string, CannedAcl>> = {
   '': 'private',
   'AllUsers READ': 'public-read',
@@ -550,23 +633,28 @@ const aclShape = {
   AccessControlList: { Grant: { Grantee: texts('ID', 'DisplayName', 'URI', 'EmailAddress'), Permission: {} } },
 };
 
-/** The canned ACL that a request names in a header, or describes in a document. @throws S3Error NotImplemented */
+/**
+ * Returns the canned ACL that a request names in `x-amz-acl`, or that is equivalent to the ACL document in its body.
+ * @throws S3Error NotImplemented if no canned ACL is equivalent, AccessDenied if the document names a different owner
+ */
 export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl> {
   const named = parseAcl(call);
   if (named !== undefined) {
-    await call.payload.expectNothing(true);
+    await call.payload.expectNothing(/* hasChecksum */ true);
     return named;
   }
   const policy = await readDocument(call, 'AccessControlPolicy', aclShape);
   const claimed = policy.children.find(({ name }) => name === 'Owner');
   const list = policy.children.find(({ name }) => name === 'AccessControlList');
-  if (((claimed && textIn(claimed, 'ID')) || owner) !== owner) {
+  const claimedId = claimed && textIn(claimed, 'ID');
+  if (claimedId && claimedId !== owner) {
     throw new S3Error('AccessDenied', `An ACL cannot change the owner, who is ${owner}.`);
   }
   const grants = (list?.children ?? []).flatMap((grant) => {
     const grantee = grant.children.find(({ name }) => name === 'Grantee');
     const id = grantee && textIn(grantee, 'ID');
     const group = grantee && textIn(grantee, 'URI');
+    // The owner always has all rights, so ignore grants to the owner. A grant to any other user matches no canned ACL.
     return id === owner ? [] : [`${group?.replace(groups, '')} ${textIn(grant, 'Permission')}`];
   });
   const acl = cannedBy[[...new Set(grants)].toSorted().join(',')];
@@ -574,7 +662,7 @@ export async function aclAsked(call: Call, { owner }: Bucket): Promise<CannedAcl
   return acl;
 }
 
-/** The owner, and what is open to everybody. */
+/** Renders a canned ACL as an XML document, with its grants to groups and full control for the bucket's owner. */
 export function aclDocument({ owner }: Bucket, acl = 'private'): string {
   const schema = 'xmlns:xsi="http://www.w3.org/2001/XMLSchema-instance"';
   const group = acl === 'authenticated-read' ? 'AuthenticatedUsers' : 'AllUsers';

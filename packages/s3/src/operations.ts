@@ -1,3 +1,10 @@
+// The table of supported S3 operations, and `resolveOperation`, which server.ts calls to route a request.
+//
+// S3 selects an operation by the method, the URL's path, and often a query parameter or header. Many operations differ
+// from PutObject or DeleteObject only in such a detail, and AWS adds new ones every year. If the server ignored what it
+// does not know, it could mistake a new operation for a put and overwrite the object. So the table is an allowlist: a
+// request with an unlisted parameter or `x-amz-` header gets NotImplemented. The main exception is that reads, which
+// can do no damage, may have parameters that mean nothing to S3.
 import * as buckets from './buckets.ts';
 import type { S3Response, Call, S3 } from './calls.ts';
 import { checksumAlgorithms } from './checksums.ts';
@@ -7,29 +14,30 @@ import { S3Error } from './errors.ts';
 import * as multipart from './multipart.ts';
 import * as objects from './objects.ts';
 
-// The requests that the server knows. Many requests of S3 differ from PutObject or DeleteObject only by a parameter or a header,
-// and there are new ones every year. So everything that is not listed here is refused, except for unknown parameters of reads.
-
-/** A request of S3. */
+/** An S3 operation: how to recognize its requests, what they may contain, and its handler. */
 export interface Operation {
-  /** As in the API of S3. */
+  /** The operation's name in the S3 API reference. */
   readonly name: string;
   readonly method: string;
+  /** What the URL addresses: the whole store (`/`), a bucket or an object. */
   readonly about: 'store' | 'bucket' | 'object';
-  /** The parameter that distinguishes it from the plain request with this method. */
+  /** The query parameter that selects this operation, such as `acl` in `GET /BUCKET?acl`. */
   readonly chosenBy?: string;
-  /** It has the header `x-amz-copy-source`. */
+  /** Set if the header `x-amz-copy-source` selects this operation. */
   readonly isCopy?: true;
-  /** It reads the content of the request, and checks its checksums. */
+  /** Set if the handler reads the request's body and verifies its checksums. */
   readonly hasContent?: true;
-  /** Further parameters that it obeys. */
+  /** The query parameters that it supports, besides `chosenBy`. */
   readonly parameters?: readonly string[];
-  /** The headers that it obeys. */
+  /** The `x-amz-` headers and the preconditions for writes that it supports, besides those accepted `everywhere`. */
   readonly headers?: readonly string[];
   readonly run: (s3: S3, call: Call) => Promise<S3Response>;
 }
 
-/** Accepted in every request. docs/s3.md lists them. */
+/**
+ * Headers and parameters of S3 that the server accepts but ignores. A test checks that docs/s3.md lists them all. The
+ * headers are accepted in every request, and the parameters only in reads.
+ */
 export const withoutEffect = {
   headers: [
     'x-amz-storage-class',
@@ -49,7 +57,7 @@ export const withoutEffect = {
 
 const owner = 'x-amz-expected-bucket-owner';
 const metadata = 'x-amz-meta-*';
-/** They describe a new object. Some clients repeat them in all their requests. */
+/** The headers that describe a new object. Some clients send them with every request, so all operations accept them. */
 const description = [
   'x-amz-metadata-directive',
   'x-amz-tagging-directive',
@@ -78,6 +86,7 @@ const ofSource = [
 const ofList = ['prefix', 'delimiter', 'encoding-type'];
 const version = ['versionId'];
 
+/** The fields that GetObject and HeadObject share. */
 const readsObject = {
   about: 'object',
   parameters: [...version, 'partNumber', ...objects.replacedHeaders.map((name) => `response-${name}`)],
@@ -85,7 +94,7 @@ const readsObject = {
   run: objects.getObject,
 } as const;
 
-/** The operations of S3 that the server knows. */
+/** All supported operations. */
 export const operations: readonly Operation[] = [
   {
     name: 'ListBuckets',
@@ -297,17 +306,22 @@ export const operations: readonly Operation[] = [
   },
 ];
 
+/** All query parameters that select an operation. */
 const choices = new Set(operations.flatMap(({ chosenBy }) => chosenBy ?? []));
+/** The headers that every operation accepts. */
 const everywhere = new Set<string>([...withoutEffect.headers, ...ofSignature, ...description, owner]);
 
 type Request = Pick<Call, 'method' | 'bucket' | 'key' | 'query' | 'headers'>;
 
-/** Whether the request can change nothing. */
+/** Whether the request is read-only. */
 export function isRead({ method }: Pick<Request, 'method'>): boolean {
   return method === 'GET' || method === 'HEAD';
 }
 
-/** The operation that understands all of a request. @throws S3Error NotImplemented, MethodNotAllowed */
+/**
+ * Returns the operation that a request asks for, after checking that it supports the request's parameters and headers.
+ * @throws S3Error NotImplemented, MethodNotAllowed
+ */
 export function resolveOperation(request: Request): Operation {
   const { method, bucket, key, query, headers } = request;
   const about = bucket === '' ? 'store' : key === '' ? 'bucket' : 'object';
@@ -328,13 +342,17 @@ export function resolveOperation(request: Request): Operation {
   if (parameter !== undefined) throw unsupported(`${method} with the parameter ${parameter}`);
   const header = Object.keys(headers).find((name) => !takesHeader(operation, name));
   if (header !== undefined) throw unsupported(`${operation.name} with the header ${header}`);
-  // SDKs add the name of the operation. A client that only wants the headers uses the URL of GetObject.
+  // AWS SDKs put the operation's name into `x-id`. A different name means that the client wants an operation other than
+  // the one found here. HEAD is exempt, because a client may send it to a URL that was made for GetObject.
   const named = query.get('x-id') ?? operation.name;
   if (named !== operation.name && method !== 'HEAD') throw unsupported(named);
   return operation;
 }
 
-/** The words that make a read another request of S3, which the server does not have. */
+/**
+ * The query parameters that select a read operation that this server does not implement. They must be rejected, or `GET
+ * /BUCKET?policy`, for example, would be answered with a list of objects.
+ */
 const otherReads: Readonly<Record<Operation['about'], readonly string[]>> = {
   store: [],
   bucket: [
@@ -368,18 +386,23 @@ function takesParameter(operation: Operation, name: string, value: string): bool
   const { about, chosenBy, parameters = [], run } = operation;
   if (name === chosenBy || parameters.includes(name)) return true;
   if (/^x-amz-/i.test(name)) return false;
-  // S3 leaves the names with `x-` to its clients.
+  // S3 ignores other parameters that begin with `x-`, so that clients can use them for their own purposes.
   if (name.startsWith('x-')) return true;
-  // A read changes nothing, and web pages add `?download` or `?v=3` to the URL of a file.
-  const isRequest = choices.has(name) || otherReads[about].includes(name);
-  return isRead(operation) && (!isRequest || (run === objects.getObject && value !== ''));
+  // Web pages add parameters such as `?download` or `?v=3` to a file's URL, so a read accepts any name that does not
+  // select another operation. A download even accepts one of `otherReads` if it has a value, as in `?torrent=1`.
+  const selectsOperation = choices.has(name) || otherReads[about].includes(name);
+  return isRead(operation) && (!selectsOperation || (run === objects.getObject && value !== ''));
 }
 
-/** Headers of HTTP that would limit a change. A read that does not obey them only responds with more than is needed. */
-const limiting = /^(?:if-(?:match|none-match|modified-since|unmodified-since|range)|(?:content-)?range)$/;
+/**
+ * Standard HTTP headers that restrict a request by a precondition or a range. A write that ignored one would change
+ * more than the client intended, so it must support the header or be rejected. A read that ignores one merely returns
+ * more than the client needs.
+ */
+const restrictingHeaders = /^(?:if-(?:match|none-match|modified-since|unmodified-since|range)|(?:content-)?range)$/;
 
 function takesHeader(operation: Operation, sent: string): boolean {
-  if (!sent.startsWith('x-amz-') && (isRead(operation) || !limiting.test(sent))) return true;
+  if (!sent.startsWith('x-amz-') && (isRead(operation) || !restrictingHeaders.test(sent))) return true;
   const name = sent.startsWith('x-amz-meta-') ? metadata : sent;
   const { headers = [], hasContent = false } = operation;
   return everywhere.has(name) || headers.includes(name) || (hasContent && ofContent.includes(name));

@@ -1,3 +1,19 @@
+// Reads the body of an S3 request and verifies it. server.ts creates a `Payload` for each request, and the operation's
+// handler reads it, either into memory or as a stream of blocks.
+//
+// The header `x-amz-content-sha256` says how the body is sent. It is the body's SHA-256, or `UNSIGNED-PAYLOAD`, or a
+// value that begins with `STREAMING-`. The last means that the body has the `aws-chunked` encoding, in which the
+// signatures and the trailers (headers that follow the content) are optional:
+//
+//   HEX-LENGTH;chunk-signature=SIGNATURE
+//   DATA
+//   ...more chunks...
+//   0;chunk-signature=SIGNATURE
+//   x-amz-checksum-crc32:CHECKSUM
+//   x-amz-trailer-signature:SIGNATURE
+//
+// In this file, a "piece" is a buffer of any size as it arrives, a "chunk" is a unit of that encoding, and a "block" is
+// a buffer of up to 1 MiB into which the decoded content is copied for hashing and storing.
 import { createHash } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { Readable } from 'node:stream';
@@ -14,39 +30,47 @@ import { md5Here, type Md5Thread } from './md5.ts';
 import type { ObjectChecksum, ObjectInfo } from './attributes.ts';
 import { sha256, unsignedPayload, type Signed, type Signer } from './signature.ts';
 
-/** What is known about the content of a request after it was read: its MD5, and the checksum that the client wants. */
+/** The digests of content that has been read: its MD5 as the ETag, and the checksum that the client asked for. */
 export type Digests = Pick<ObjectInfo, 'etag' | 'checksum'>;
 
 export interface PayloadOptions {
-  /** The memory of each piece is freed after its use. */
+  /** The raw body. The payload frees each buffer's memory after use, so the caller must not keep the buffers. */
   readonly body: AsyncIterable<Buffer>;
   readonly headers: IncomingHttpHeaders;
-  /** Undefined: the request is not signed. */
+  /** The request's signature, or undefined for an anonymous request. */
   readonly authorization: Signed | undefined;
+  /** Computes the expected signatures of chunks and trailers. Only requests with Signature Version 4 have one. */
   readonly signer: Signer | undefined;
-  /** Called before the content is read: some clients wait for it. */
+  /** Called just before the body is read. The server then sends `100 Continue` to a client that is waiting for it. */
   readonly onRead: () => void;
-  /** For large content. */
+  /** Computes the MD5 of large content on a worker thread. Without it, the current thread does the work. */
   readonly md5Thread?: Md5Thread;
 }
 
 const streaming = 'STREAMING-';
-const descriptions = /^(?:[\da-f]{64}|UNSIGNED-PAYLOAD|STREAMING-(?:UNSIGNED|AWS4-HMAC-SHA256)-PAYLOAD(?:-TRAILER)?)$/;
+const contentSha256Values =
+  /^(?:[\da-f]{64}|UNSIGNED-PAYLOAD|STREAMING-(?:UNSIGNED|AWS4-HMAC-SHA256)-PAYLOAD(?:-TRAILER)?)$/;
 const checksumPrefix = 'x-amz-checksum-';
 /** Large content is passed on in pieces of this size. */
 const blockBytes = 1_048_576;
-/** Blocks that are with the thread for MD5 while the next one is read. Content that is not longer needs no thread. */
+/**
+ * How many blocks may be in flight to the MD5 thread while the next one is read. Content that fits into this many
+ * blocks is hashed on the current thread.
+ */
 const blocksAhead = 2;
 const lineMax = 4_096;
 const chunkBytesMax = 1_073_741_824;
 const trailerBytesMax = 8_192;
 
 /**
- * The content of a request. While it is read, it is taken out of its chunks, and compared with everything that the client
- * says about it. If something differs, the reading fails, so wrong content is never stored.
+ * The content of a request. Reading it decodes any chunks, and verifies the length, hashes, checksums and signatures
+ * that the client has sent.
+ *
+ * Most mismatches can be detected only at the end, so a reader must not commit the content until it has read all of it
+ * without an error.
  */
 export class Payload {
-  /** The length of the content. Undefined: the client has not said it. */
+  /** The declared length of the decoded content, or undefined if the client has not declared a valid one. */
   readonly length: number | undefined;
   readonly #options: PayloadOptions;
   readonly #headers: IncomingHttpHeaders;
@@ -55,7 +79,7 @@ export class Payload {
   /** The result of `read`. */
   #all: Buffer | undefined;
   #isSha256Taken = false;
-  /** The checksum for `digests`, whichever the client sends. */
+  /** Set this before reading to make `digests` use this checksum algorithm, whichever checksums the client sends. */
   algorithm: ChecksumAlgorithm | undefined;
 
   constructor(options: PayloadOptions) {
@@ -66,31 +90,34 @@ export class Payload {
     this.length = length === undefined || !/^\d{1,15}$/.test(String(length)) ? undefined : Number(length);
   }
 
-  /** The result of reading everything. Call it after the last of the `blocks`. */
+  /** The content's digests. They are available only after the content has been read to its end. */
   get digests(): Digests {
     if (this.#digests === undefined) throw new S3Error('IncompleteBody', 'The content ended too early.');
     return this.#digests;
   }
 
-  /** The SHA-256 of the content, if it is signed. From now on, only the caller compares it. */
+  /**
+   * Returns the SHA-256 that the client has declared, if any, and makes the caller responsible for verifying it. The
+   * store computes a SHA-256 anyway, so this avoids hashing the content twice.
+   */
   takeSha256(): string | undefined {
     this.#isSha256Taken = true;
-    return /^[\da-f]{64}$/.test(this.#described) ? this.#described : undefined;
+    return /^[\da-f]{64}$/.test(this.#contentSha256) ? this.#contentSha256 : undefined;
   }
 
-  /** `x-amz-content-sha256`: the hash of the content, or how it is sent. */
-  get #described(): string {
+  /** The validated value of `x-amz-content-sha256`: the content's hash, or a keyword that says how it is sent. */
+  get #contentSha256(): string {
     const text =
       this.#options.authorization?.payload ?? String(this.#headers['x-amz-content-sha256'] ?? unsignedPayload);
     const described = text.length === 64 ? text.toLowerCase() : text;
-    if (descriptions.test(described)) return described;
+    if (contentSha256Values.test(described)) return described;
     throw new S3Error(
       'InvalidArgument',
       `x-amz-content-sha256 must be a SHA-256 in hexadecimal digits, or ${unsignedPayload}.`,
     );
   }
 
-  /** For requests that take no content. @throws S3Error UnexpectedContent, and as `blocks` */
+  /** Checks that the body is empty. @throws S3Error UnexpectedContent, and the errors of `blocks` */
   async expectNothing(hasChecksum = false): Promise<void> {
     for await (const _ of this.blocks(hasChecksum)) {
       throw new S3Error('UnexpectedContent', 'This request takes no content.');
@@ -98,9 +125,9 @@ export class Payload {
   }
 
   /**
-   * Reads all of it into memory. Later calls return the same.
-   * @param hasChecksum false: the checksum in the headers is not that of this content
-   * @throws S3Error EntityTooLarge, and as `blocks`
+   * Reads the whole content into memory. Later calls return the same buffer, which allows a put to be retried.
+   * @param hasChecksum false if the `x-amz-checksum-` headers describe something other than this content
+   * @throws S3Error EntityTooLarge, and the errors of `blocks`
    */
   async read(bytesMax: number, hasChecksum = true): Promise<Buffer> {
     if (this.#all !== undefined) return this.#all;
@@ -114,23 +141,28 @@ export class Payload {
       if (length > bytesMax) throw tooLarge();
       pieces.push(piece);
     }
-    return (this.#all = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces));
+    this.#all = pieces.length === 1 ? (pieces[0] as Buffer) : Buffer.concat(pieces);
+    return this.#all;
   }
 
-  /** Frees the result of `read`. Much memory that waits for the garbage collector would make it run again and again. */
+  /** Frees the buffer that `read` returned. Leaving such buffers to the garbage collector would make it run often. */
   free(): void {
     if (this.#all !== undefined) freeMemory(this.#all);
   }
 
-  /** The content, without the marks of its chunks. @throws S3Error if it is not what the client says */
+  /**
+   * Yields the decoded content in blocks, and then verifies it and sets `digests`. The body can be read only once.
+   * @throws S3Error if the content does not match what the client has declared
+   */
   async *blocks(hasChecksum = true): AsyncGenerator<Buffer> {
     const { body, onRead, md5Thread } = this.#options;
-    const payload = this.#described;
+    const payload = this.#contentSha256;
     const signed = !this.#isSha256Taken && /^[\da-f]{64}$/.test(payload) ? createHash('sha256') : undefined;
     const checksums = new Map((hasChecksum ? this.#algorithms() : []).map((one) => [one, createChecksum(one)]));
     const isLarge = md5Thread !== undefined && (this.length ?? 0) > blocksAhead * blockBytes;
     const md5 = isLarge ? md5Thread.begin() : md5Here();
-    const counting: Promise<Buffer>[] = [];
+    // A block's memory is transferred to the MD5 thread and back, so it can be yielded only once its promise resolves.
+    const hashing: Promise<Buffer>[] = [];
     let digest: Promise<Buffer>;
     try {
       onRead();
@@ -140,19 +172,21 @@ export class Payload {
       )) {
         signed?.update(block);
         for (const checksum of checksums.values()) checksum.update(block);
-        counting.push(md5.update(block));
-        if (counting.length > (isLarge ? blocksAhead : 0)) yield await (counting.shift() as Promise<Buffer>);
+        hashing.push(md5.update(block));
+        if (hashing.length > (isLarge ? blocksAhead : 0)) yield await (hashing.shift() as Promise<Buffer>);
       }
-      for (const block of counting) yield await block;
+      for (const block of hashing) yield await block;
     } finally {
+      // Call this even after an error, so that the MD5 thread discards its state for this content.
       digest = md5.digest();
     }
     if (signed !== undefined && signed.digest('hex') !== payload) {
       throw new S3Error('XAmzContentSHA256Mismatch', 'The content does not match x-amz-content-sha256.');
     }
-    this.#digests = { etag: this.#checkedMd5(await digest), checksum: this.#checked(checksums) };
+    this.#digests = { etag: this.#checkedMd5(await digest), checksum: this.#verifyChecksums(checksums) };
   }
 
+  /** Compares the MD5 with `Content-MD5`, if the client has sent that header, and returns it in hexadecimal. */
   #checkedMd5(md5: Buffer): string {
     const expected = this.#headers['content-md5'];
     if (expected === undefined) return md5.toString('hex');
@@ -163,7 +197,7 @@ export class Payload {
     throw new S3Error('BadDigest', 'The content does not match Content-MD5.');
   }
 
-  /** The names of the headers that the client sends after the content. */
+  /** The names of the trailers that the client has announced in `x-amz-trailer`. */
   get #announced(): readonly string[] {
     return (
       String(this.#headers['x-amz-trailer'] ?? '')
@@ -172,7 +206,7 @@ export class Payload {
     );
   }
 
-  /** The checksums to compute. The first one is kept with the object. @throws S3Error NotImplemented */
+  /** Returns the checksum algorithms to compute. The first one's result is stored. @throws S3Error NotImplemented */
   #algorithms(): readonly ChecksumAlgorithm[] {
     const headers = this.#headers;
     const names = [
@@ -185,7 +219,8 @@ export class Payload {
     return names.flatMap((name) => algorithmNamed(name) ?? []);
   }
 
-  #checked(checksums: ReadonlyMap<ChecksumAlgorithm, Checksum>): ObjectChecksum | undefined {
+  /** Compares the computed checksums with the headers and trailers. Returns the first one, which is to be stored. */
+  #verifyChecksums(checksums: ReadonlyMap<ChecksumAlgorithm, Checksum>): ObjectChecksum | undefined {
     const values = [...checksums].map(([algorithm, checksum]) => [algorithm, checksum.digest()] as const);
     const missing = this.#announced.find((name) => !this.#trailers.has(name));
     if (missing !== undefined) throw new S3Error('IncompleteBody', `The trailing header ${missing} is missing.`);
@@ -204,7 +239,12 @@ export class Payload {
     return kept && { algorithm: kept[0], value: kept[1], type: 'FULL_OBJECT' };
   }
 
-  /** Content in chunks, each with its length and perhaps a signature, and further headers after the last one. */
+  /**
+   * Decodes the `aws-chunked` encoding and reads the trailers.
+   *
+   * Each chunk's signature also covers the previous signature, starting with that of the request, so chunks cannot be
+   * dropped or reordered. A chunk's data is yielded before its signature has been checked.
+   */
   async *#unchunked(body: AsyncIterable<Buffer>, payload: string): AsyncGenerator<Buffer> {
     const { signer, authorization } = this.#options;
     const isSigned = payload.startsWith(`${streaming}AWS4-HMAC-SHA256`);
@@ -234,11 +274,16 @@ export class Payload {
     await this.#readTrailers(reader, isSigned ? signer : undefined, signature);
   }
 
+  /**
+   * Reads the trailers into `#trailers`. With a `signer`, also verifies their signature.
+   * @param before the signature of the last chunk
+   */
   async #readTrailers(reader: LineReader, signer: Signer | undefined, before: string): Promise<void> {
     let text = '';
     let length = 0;
     let signature: string | undefined;
-    // minio-go sends an empty line before the signature, so only the end of the content ends the headers.
+    // Read to the end of the body instead of stopping at an empty line, because minio-go sends one before the
+    // signature.
     while (!(await reader.isAtEnd())) {
       const line = (await reader.line()).trim();
       length += line.length + 1;
@@ -259,12 +304,13 @@ export class Payload {
 }
 
 /**
- * Copies the pieces into blocks, and frees them.
- * @param length of all pieces together, if it is known
- * @throws S3Error IncompleteBody
+ * Copies the pieces into blocks of `blockBytes` (the last may be shorter), and frees each piece afterwards.
+ * @param length the expected total length, if it is known
+ * @throws S3Error IncompleteBody if the actual length differs
  */
 async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefined): AsyncGenerator<Buffer> {
-  // Short content may share its memory with other buffers, which is faster.
+  // Blocks of large content need their own memory, because they may be transferred to the MD5 thread. Small content can
+  // use Node's shared buffer pool, which is faster.
   const allocate = (size: number): Buffer =>
     (length ?? 0) > blockBytes ? Buffer.allocUnsafeSlow(size) : Buffer.allocUnsafe(size);
   let block: Buffer | undefined;
@@ -282,7 +328,8 @@ async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefin
       filled += count;
       if (filled < block.length) continue;
       yield block;
-      [block, filled] = [undefined, 0];
+      block = undefined;
+      filled = 0;
     }
     freeMemory(piece);
   }
@@ -292,7 +339,10 @@ async function* inBlocks(pieces: AsyncIterable<Buffer>, length: number | undefin
   if (block !== undefined) yield block.subarray(0, filled);
 }
 
-/** Content of the store that is stored again, perhaps with a checksum. */
+/**
+ * Wraps content that was read from the store in a `Payload`, so that a copy can be stored like an upload.
+ * @param algorithm the checksum to compute for the copy, if any
+ */
 export function copied(
   content: AsyncIterable<Buffer> | Uint8Array,
   bytes: number,
@@ -309,11 +359,12 @@ function malformedChunk(): S3Error {
 
 const nothing = Buffer.alloc(0);
 
-/** Reads lines and bytes in turn. */
+/** Reads a stream in which lines of text alternate with binary data. */
 class LineReader {
   readonly #pieces: AsyncIterator<Buffer>;
-  /** The last piece, and the rest of it that was not read yet. */
+  /** The most recent piece, which is kept so that its memory can be freed when the next one arrives. */
   #last: Buffer = nothing;
+  /** The unread rest of `#last`. */
   #held: Buffer = nothing;
 
   constructor(body: AsyncIterable<Buffer>) {
@@ -321,7 +372,7 @@ class LineReader {
   }
 
   async isAtEnd(): Promise<boolean> {
-    return this.#held.length === 0 && !(await this.#more());
+    return this.#held.length === 0 && !(await this.#readMore());
   }
 
   async line(): Promise<string> {
@@ -332,14 +383,14 @@ class LineReader {
         this.#held = this.#held.subarray(end + 1);
         return line.endsWith('\r') ? line.slice(0, -1) : line;
       }
-      if (this.#held.length > lineMax || !(await this.#more())) throw malformedChunk();
+      if (this.#held.length > lineMax || !(await this.#readMore())) throw malformedChunk();
     }
   }
 
-  /** Each piece is valid until the next one is read. */
+  /** Yields the next `length` bytes. Each piece is valid only until the next one is requested, which may free it. */
   async *bytes(length: number): AsyncGenerator<Buffer> {
     for (let left = length; left > 0;) {
-      if (this.#held.length === 0 && !(await this.#more())) throw malformedChunk();
+      if (this.#held.length === 0 && !(await this.#readMore())) throw malformedChunk();
       const piece = this.#held.subarray(0, left);
       this.#held = piece.length === this.#held.length ? nothing : this.#held.subarray(piece.length);
       left -= piece.length;
@@ -347,12 +398,13 @@ class LineReader {
     }
   }
 
-  /** Adds the next piece to what is held, and frees the one before. False: there is none. */
-  async #more(): Promise<boolean> {
+  /** Appends the next piece to `#held`, and frees the previous piece. Returns false at the end of the body. */
+  async #readMore(): Promise<boolean> {
     const { value, done } = await this.#pieces.next();
     if (done === true) return false;
     const before = this.#last;
-    this.#last = this.#held = this.#held.length === 0 ? value : Buffer.concat([this.#held, value]);
+    this.#held = this.#held.length === 0 ? value : Buffer.concat([this.#held, value]);
+    this.#last = this.#held;
     freeMemory(before);
     return true;
   }

@@ -1,3 +1,9 @@
+// `ObjectStore`, the interface between the S3 server and its storage, and helpers that page through its listings.
+// @grp/dfs-server implements it on grp's file store, and test/memory-store.ts is a small implementation in memory.
+//
+// A store holds named files. Each file has one or more versions, and each version has content and a string of
+// attributes. The server keeps all its data in this form. An object is the file `BUCKET/KEY`, and buckets, access keys
+// and multipart uploads are files under `/s3/`. See docs/adr/0016-objects-are-files.md.
 import type { Readable } from 'node:stream';
 import { setImmediate as othersFirst } from 'node:timers/promises';
 
@@ -6,144 +12,188 @@ export interface StoredVersion {
   readonly name: string;
   /** Later versions have higher numbers. */
   readonly version: number;
-  /** It only says that the file was removed. */
+  /** True for a delete marker: a version without content, which records that the file was removed. */
   readonly isDeleted: boolean;
   readonly bytes: number;
-  /** 64 hexadecimal digits; empty in a deletion marker. */
+  /** The content's SHA-256 as 64 hexadecimal digits. It is empty in a delete marker. */
   readonly sha256: string;
-  /** Milliseconds since 1970. */
+  /** When the version was stored, in Unix milliseconds. */
   readonly at: number;
+  /** The server's metadata for this version. The store keeps it without interpreting it. */
   readonly attributes?: string | undefined;
   readonly parts?: StoredParts | undefined;
 }
 
-/** Content in parts: all files whose names begin with `prefix`, in the order of their names. */
+/**
+ * Describes content that consists of other files, called parts: all files whose names begin with `prefix`, in the order
+ * of their names. `bytes` is their total size. The version owns its parts, so deleting it must delete them too.
+ */
 export interface StoredParts {
   readonly prefix: string;
   readonly bytes: number;
 }
 
-/** A part of an object, in bytes. */
+/** A range of bytes within an object. */
 export interface ByteRange {
   readonly offset: number;
   readonly length: number;
 }
 
-/** Which versions to list. */
+/** A request for one page of the files whose names begin with `prefix`, in the order of the names' UTF-8 bytes. */
 export interface Browse {
   readonly prefix: string;
-  /** Names after this one. */
+  /** Lists only the names that sort after this one. */
   readonly after?: string | undefined;
-  /** With `history`: continues with the older versions of `after`. */
+  /** With `history`, the page starts with the versions of the file `after` that are older than this version. */
   readonly afterVersion?: number | undefined;
-  /** Names that have it after the prefix are one entry, their common beginning. */
+  /**
+   * Groups the names that contain this string after the prefix. For example, with the prefix `a/` and the delimiter
+   * `/`, the files `a/b/1` and `a/b/2` are listed as the single entry `a/b/` in `prefixes`.
+   */
   readonly delimiter?: string | undefined;
+  /** The maximum number of entries in the page, counting both versions and prefixes. */
   readonly limit: number;
-  /** All versions, newest first, instead of the newest one. */
+  /**
+   * Lists all versions of each file, newest first, including delete markers. By default, only the newest version is
+   * listed, and a file is left out if that version is a delete marker.
+   */
   readonly history?: boolean | undefined;
-  /** The last changes may be missing. */
+  /** Allows a stale result, which may lack the latest changes. */
   readonly mayLag?: boolean | undefined;
 }
 
-/** One page of versions. `more`: there is another page. */
+/** One page of a listing. `prefixes` has the groups made by `delimiter`, and `more` says whether a page follows. */
 export interface Browsed {
   readonly versions: readonly StoredVersion[];
   readonly prefixes: readonly string[];
   readonly more: boolean;
 }
 
-/** A change takes place only if this holds at that time. */
+/**
+ * Conditions that the store checks atomically with a change. If one does not hold, the change fails as a `conflict`.
+ */
 export interface StoreCondition {
-  /** The newest version; 0: there is none. */
+  /** The number that the file's newest version must have, or 0 if the file must have no versions. */
   readonly ifVersion?: number | undefined;
   /**
-   * The bucket as the server has seen it. Read its fields after the content, because they follow the bucket until then.
-   * With `versioning`, an object keeps all versions. If a store ignores this, a write can act on outdated settings.
+   * The state that the bucket must still have: the same creation time and the same `versioning`. If `versioning` is
+   * set, the object keeps all its versions. A store that ignores this condition lets writes act on outdated settings.
+   *
+   * Read the fields only after you have consumed the content, because the server updates them during an upload.
    */
   readonly ifBucket?:
     | {
         readonly name: string;
-        /** Its `createdAt`, as text. */
+        /** The bucket's `createdAt` as a string, which distinguishes it from a later bucket with the same name. */
         readonly created: string;
         readonly versioning?: string | undefined;
-        /** It must have neither files nor uploads. */
+        /** If true, the bucket must contain neither files nor multipart uploads. */
         readonly isEmpty?: boolean | undefined;
       }
     | undefined;
 }
 
+/** The options of `ObjectStore.put`. */
 export interface StorePut extends StoreCondition {
-  /** A function is called when all content was read. */
+  /** The new version's attributes. If this is a function, call it only after you have read all the content. */
   readonly attributes: string | (() => string);
-  /** Keeps all versions and deletion markers (default: only this version). */
+  /** Keeps the file's earlier versions and delete markers. By default, the new version replaces them. */
   readonly keepsAll?: boolean | undefined;
+  /** Makes the new version the owner of these parts. Reading it then returns their content instead of its own. */
   readonly parts?: StoredParts | undefined;
   /**
-   * The file that must own the parts. With `parts`, this file takes them over, and the other one is deleted. Without, this
-   * file becomes one of them.
+   * The name of a multipart upload's file, which must still exist and own the parts. Otherwise, the put is a
+   * `conflict`.
+   * - Without `parts`, the new file becomes one of that upload's parts.
+   * - With `parts`, the new version takes over the parts, and the upload's file is deleted in the same step.
    */
   readonly partsOf?: string | undefined;
-  /** No part may be newer than this version. */
+  /** When taking over parts, the put is a `conflict` if any of them has a higher version number than this. */
   readonly partsAt?: number | undefined;
+  /** The content's length in bytes, if it is known in advance. */
   readonly length?: number | undefined;
-  /** In hexadecimal digits. Other content is refused with the error DFS_SOURCE_CHANGED. */
+  /**
+   * The expected SHA-256 in hexadecimal. The store must reject content that differs, with the error code
+   * DFS_SOURCE_CHANGED, because the server does not verify this hash itself.
+   */
   readonly sha256?: string | undefined;
   readonly signal?: AbortSignal | undefined;
 }
 
+/** The options of `ObjectStore.remove`. */
 export interface StoreRemoval extends StoreCondition {
-  /** Deletes this version at once; 0: all. Undefined: adds a deletion marker with `attributes`, and keeps all versions. */
+  /**
+   * The number of the version to delete permanently, or 0 to delete all versions. If it is undefined, the store keeps
+   * all versions and adds a delete marker with `attributes`.
+   */
   readonly erase?: number | undefined;
   readonly attributes?: string | undefined;
 }
 
-/** How much a bucket contains. */
+/** The space that a bucket uses. `objects` and `bytes` count only the newest version of each object. */
 export interface BucketSpace {
   readonly objects: number;
   readonly bytes: number;
-  /** Of versions that are not the newest ones. */
+  /** The total size of all older versions. */
   readonly olderBytes: number;
-  /** Of multipart uploads that were not completed. */
+  /** The total size of the parts of incomplete multipart uploads. */
   readonly uploadBytes: number;
 }
 
 /**
- * The store of files that the server needs. Every call sees all changes that were confirmed before. Errors are
- * `GrpError`s: of kind `conflict` if a condition does not hold.
+ * The store of versioned files behind an `S3Server`. It must be strongly consistent: unless `mayLag` is set, every call
+ * sees all changes that were acknowledged before it began.
+ *
+ * Report failures as `GrpError`s, and use the kind `conflict` if a condition does not hold.
  */
 export interface ObjectStore {
   /**
-   * The newest version, or this one; also a deletion marker. With `isRead`, its content is read next. With `mayLag`, the
-   * last changes may be missing.
+   * Returns the given version of a file, or by default its newest, or undefined if there is none. The result may be a
+   * delete marker. `isRead` is a hint that the content will be read next, and `mayLag` allows a stale result.
    */
   find(
     name: string,
     options?: { readonly version?: number; readonly isRead?: boolean; readonly mayLag?: boolean },
   ): Promise<StoredVersion | undefined>;
-  /** All versions of a file, newest first. There may be 100,000, so they are best read in pages. */
+  /** Yields all versions of a file, newest first. There may be 100,000, so it is best to fetch them in pages. */
   versions(name: string): AsyncIterable<StoredVersion>;
+  /** Returns one page of a listing. */
   browse(request: Browse): Promise<Browsed>;
-  /** Resolves when the first bytes are there. The reader may free the memory of each piece of a stream. */
+  /**
+   * Reads a version's content, or a range of it. Resolves when the first bytes are available. The server may free the
+   * memory of each buffer that a stream yields, so the store must not use those buffers again.
+   */
   read(version: StoredVersion, range: ByteRange | undefined, signal?: AbortSignal): Promise<Readable | Uint8Array>;
-  /** May free the memory of each piece of a stream. When it has ended, it no longer uses the content. */
+  /**
+   * Stores a new version and returns its number. The store may free the memory of each buffer that it reads from a
+   * stream. It must not use `content` after the promise has settled, because the server may free it then.
+   */
   put(name: string, content: Uint8Array | Readable, put: StorePut): Promise<{ readonly version: number }>;
-  /** Replaces the attributes of a version, without its content. It should be a `conflict` if they have changed since `find`. */
+  /**
+   * Replaces a version's attributes, and leaves its content unchanged. It should fail as a `conflict` if the stored
+   * attributes no longer equal `version.attributes`, so that concurrent changes do not undo each other.
+   */
   annotate(version: StoredVersion, attributes: string): Promise<void>;
-  /** Undefined: there was nothing to remove. */
+  /**
+   * Deletes versions or adds a delete marker. Returns the version number of this change, or undefined if there was
+   * nothing to remove.
+   */
   remove(name: string, removal: StoreRemoval): Promise<{ readonly version: number } | undefined>;
   /**
-   * The length of all versions in a directory: a bucket such as `photos/`, or the prefix of some parts. Without this function, each
-   * put into a bucket with a quota lists the bucket.
+   * Returns the total size of all versions in a directory, which is a bucket such as `photos/` or the prefix of an
+   * upload's parts. If the store has neither this method nor `space`, each put into a bucket with a quota lists the
+   * whole bucket.
    */
   bytesIn?(folder: string): Promise<number>;
   /**
-   * What a bucket takes. With this function, `bytesIn` is not needed. Without it, each such put also lists the unfinished uploads.
-   * @param mayLag the result may lack the last changes
+   * Returns the space that a bucket uses. A store with this method does not need `bytesIn`. Without it, each put into a
+   * bucket with a quota also lists the bucket's incomplete uploads.
+   * @param mayLag allows a stale result
    */
   space?(bucket: string, mayLag: boolean): Promise<BucketSpace>;
 }
 
-/** The newest version of a file that fulfils a condition. */
+/** Returns the newest version of a file for which `isWanted` is true. */
 export async function versionWith(
   store: Pick<ObjectStore, 'versions'>,
   name: string,
@@ -155,7 +205,10 @@ export async function versionWith(
 
 const pageLimit = 1_000;
 
-/** All versions with a prefix, for counts. Other work continues in between, because there may be millions. */
+/**
+ * Yields every version of every file with this prefix. By default, the result may be stale. There may be millions of
+ * versions, so this lets the event loop run between pages.
+ */
 export async function* versionsWith(store: ObjectStore, prefix: string, mayLag = true): AsyncGenerator<StoredVersion> {
   const request = { prefix, limit: pageLimit, history: true, mayLag };
   for (let last: StoredVersion | undefined; ; await othersFirst()) {
@@ -166,7 +219,7 @@ export async function* versionsWith(store: ObjectStore, prefix: string, mayLag =
   }
 }
 
-/** The newest versions of all files with a prefix. One response of the store may not have them all. */
+/** Returns the newest version of each file with this prefix, from as many pages as it takes. Omits deleted files. */
 export async function filesWith(store: ObjectStore, prefix: string): Promise<readonly StoredVersion[]> {
   const all: StoredVersion[] = [];
   for (let after: string | undefined; ;) {
@@ -177,7 +230,7 @@ export async function filesWith(store: ObjectStore, prefix: string): Promise<rea
   }
 }
 
-/** The length of all versions in a directory. */
+/** Returns the total size of all versions in a directory. */
 export async function sumBytes(store: ObjectStore, folder: string): Promise<number> {
   if (store.bytesIn !== undefined) return store.bytesIn(folder);
   let bytes = 0;

@@ -1,3 +1,15 @@
+// `S3Server`, the HTTP server that speaks the S3 protocol on top of an `ObjectStore` (ports.ts). @grp/dfs-server runs
+// one on each node that offers S3. Buckets, objects and access keys are all in the store, so several servers can share
+// them.
+//
+// A request goes through these steps:
+// 1. `#respond` enforces the limit on concurrent requests, and turns any later error into an S3 error response.
+// 2. `#call` finds the bucket and key in the URL, handles CORS, and verifies the signature (signature.ts).
+// 3. `#run` picks the operation (operations.ts) and runs it. Each operation checks the user's rights itself.
+// 4. `#send` writes the response. For a slow copy, `#sendLate` keeps the client waiting until the result is known.
+//
+// Between `listen` and `close`, two background loops delete abandoned multipart uploads and abort running requests
+// whose access key has been revoked.
 import { randomUUID } from 'node:crypto';
 import { once } from 'node:events';
 import type { IncomingMessage, Server, ServerResponse } from 'node:http';
@@ -61,32 +73,42 @@ import { xmlDeclaration, xmlDocument } from './xml.ts';
 
 /** Limits of the S3 server. */
 export const s3Config = defineConfig({
-  /** Requests at the same time. More get SlowDown. An upload needs up to 12 MiB of memory. */
+  /**
+   * The maximum number of concurrent requests. Further requests get the error SlowDown. Each upload needs up to 12 MiB
+   * of memory.
+   */
   requestsMax: setting(256, 'count', [1, 100_000]),
-  /** Connections of clients. Further ones are closed. */
+  /** The maximum number of client connections. Further connections are closed. */
   connectionsMax: setting(2_048, 'count', [1, 1_000_000]),
-  /** How long a client may send or read nothing before it is disconnected. */
+  /** How long a client may go without sending or reading any data before it is disconnected. */
   stallMs: setting(60_000, 'ms', [1_000, 3_600_000]),
-  /** How long an incomplete multipart upload is kept without a new part. */
+  /** How long an incomplete multipart upload is kept after it last received a part. */
   uploadKeepMs: setting(604_800_000, 'ms', [1_000, 31_536_000_000]),
 });
 
-/** What an S3 server needs. */
+/** The options of `new S3Server`. */
 export interface S3ServerOptions extends OpenOptions {
-  /** If one of its functions throws anything but a `GrpError`, the client gets the status 500, and `onError` the error. */
+  /**
+   * The store that holds the objects, buckets and access keys. If one of its methods throws anything but a `GrpError`,
+   * the client gets the status 500 and the error is passed to `onError`.
+   */
   readonly store: ObjectStore;
-  /** Default: the system's. */
+  /** Defaults to the system clock. */
   readonly clock?: Clock | undefined;
   readonly config?: Partial<ConfigOf<typeof s3Config.table>> | undefined;
-  /** Names of this server: `BUCKET.NAME` is then the host of a bucket. `localhost` always is one. */
+  /**
+   * The server's domain names, for virtual-hosted-style URLs: a request to the host `BUCKET.DOMAIN` addresses that
+   * bucket. `localhost` is always included.
+   */
   readonly domains?: readonly string[] | undefined;
-  /** In PEM. Without them, the server speaks plain HTTP. */
+  /** The certificate and private key, in PEM format. Without them, the server speaks plain HTTP. */
   readonly tls?: { readonly cert: string | Buffer; readonly key: string | Buffer } | undefined;
-  /** The listener of a node. With it, the server opens no socket of its own, and the listener does TLS. */
+  /** A grp node's listener, which then accepts the connections and handles TLS for the server. `tls` is ignored. */
   readonly listener?: ClientListener<Socket> | undefined;
 }
 
-// Node.js gets the whole object, so it may have further options of TLS.
+// The whole object is passed on to Node.js, so it may have other TLS options, such as `pfx` instead of `cert` and
+// `key`.
 const isTls = secret(
   is.such('an object with cert and key in PEM', (value) => {
     const { cert, key, pfx } = (value ?? {}) as Readonly<Record<string, unknown>>;
@@ -105,22 +127,24 @@ const serverChecks: OptionChecks<S3ServerOptions> = {
 };
 
 const isHost = is.such('a host name or an IP address', (host) => typeof host === 'string' && host.length <= 255);
-/** Programs take it from the environment as digits. */
+/** Accepts a string of digits too, because programs often take the port from an environment variable. */
 const isPort = is.such('a port from 0 to 65535', (value) => /^\d{1,5}$/.test(String(value)) && Number(value) <= 65_535);
 
-/** What an S3 server reports. */
+/** The event that an S3 server emits whenever a request has ended. */
 export interface S3Event {
-  /** A request has ended. */
   readonly type: 'request';
-  /** The header `x-amz-request-id` of its response. */
+  /** The request's id, which the client receives in the header `x-amz-request-id`. */
   readonly id: string;
   readonly method: string;
-  /** Without the parameters, which can contain a signature. */
+  /** The URL's path. The query is left out, because it can contain a signature. */
   readonly path: string;
   readonly status: number;
 }
 
-/** Bucket and key, from `/BUCKET/KEY` or from the host `BUCKET.DOMAIN`. */
+/**
+ * Extracts the bucket and key from a path-style URL (`/BUCKET/KEY`) or a virtual-hosted-style URL
+ * (`BUCKET.DOMAIN/KEY`). `isHost` is set for the latter.
+ */
 function parseTarget(
   path: string,
   hostHeader: string,
@@ -134,29 +158,36 @@ function parseTarget(
   return at === -1 ? { bucket: rest, key: '' } : { bucket: rest.slice(0, at), key: rest.slice(at + 1) };
 }
 
-/** Content that is read after an error, so that the client reads the response instead of failing to send. */
+/** How long the server keeps discarding a rejected request's body before it closes the connection. See `#refuse`. */
 const drainMs = 1_000;
+/** How often the server checks whether the access keys of running requests have been revoked. */
 const keyPollMs = 1_000;
+/** How often the server looks for abandoned multipart uploads. */
 const expiryMs = 3_600_000;
-/** Clients wait 30 s or more for the next byte of a response. */
+/** The longest that a slow copy leaves its client without a byte. Clients wait 30 s or more before they time out. */
 const silenceMsMax = 10_000;
-/** A timer of Node.js with a longer time ends at once. */
+/** The longest delay that Node.js supports. A timer with a longer delay fires immediately. */
 const timerMsMax = 2_147_483_647;
 
+/** An error response. */
 interface Refusal {
   readonly status: number;
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string;
 }
 
-/** Counts of the server since its start. */
+/** The number of requests that are running now, and of all finished requests by HTTP method and status. */
 export interface S3Status {
   readonly running: number;
   readonly requests: readonly (readonly [kind: { readonly method: string; readonly status: string }, count: number])[];
 }
 
-/** Responds to requests of S3 clients with the files of a store. */
+/**
+ * An S3-compatible HTTP server for the files of an `ObjectStore`. Create access keys with `access`, and then call
+ * `listen`.
+ */
 export class S3Server implements Closable, Listenable<S3Event> {
+  /** Manages the access keys and buckets. */
   readonly access: Access;
   /** Calls the listener for each event with this name, until the returned function is called. */
   readonly on: Listenable<S3Event>['on'];
@@ -173,11 +204,13 @@ export class S3Server implements Closable, Listenable<S3Event> {
   readonly #hasTls: boolean;
   readonly #listener: ClientListener<Socket> | undefined;
   #port: ClientPort | undefined;
+  /** Counts the finished requests under keys such as `GET 200`. */
   readonly #requests = new Map<string, number>();
+  /** Aborted as soon as `close` is called, whereas `closed` resolves only when the shutdown has finished. */
   readonly #closed = new AbortController();
   readonly #signingKeys: SigningKeys = new Map();
   readonly #md5Thread = new Md5Thread();
-  /** The id of the key of each request that runs. */
+  /** The access key id of each running request that is signed, for `#endRevoked`. */
   readonly #signed = new Map<ServerResponse, string>();
   #running = 0;
 
@@ -197,7 +230,8 @@ export class S3Server implements Closable, Listenable<S3Event> {
     this.#listener = listener;
     this.#logger = guardedLogger(checked.logger);
     this.#domains = [...domains.map((name) => name.toLowerCase()), 'localhost'];
-    // Large objects take longer than the usual limit for a request, so only connections without data are closed.
+    // A large upload can take longer than Node's default limit for a request. Disable that limit, and rely on the
+    // inactivity timeout `stallMs` instead.
     const options = { requestTimeout: 0, keepAliveTimeout: this.#config.stallMs, noDelay: true };
     this.#server =
       tls === undefined
@@ -206,12 +240,14 @@ export class S3Server implements Closable, Listenable<S3Event> {
     this.#server.maxConnections = this.#config.connectionsMax;
     this.#server.setTimeout(this.#config.stallMs);
     this.#server.on('request', (request, response) => void this.#respond(request, response, () => {}));
+    // A client that sends `Expect: 100-continue` is told to continue only when the handler starts to read the body. If
+    // the request is rejected before that, the client does not have to upload it.
     this.#server.on('checkContinue', (request: IncomingMessage, response: ServerResponse) => {
       void this.#respond(request, response, () => response.writeContinue());
     });
   }
 
-  /** Resolves with the port. */
+  /** Starts to accept connections. Resolves with the port, which is useful if you pass 0 to get a free one. */
   async listen(host: string, port: number): Promise<number> {
     if (host !== undefined) checkValue('listen', 'host', host, isHost);
     checkValue('listen', 'port', port, isPort);
@@ -219,25 +255,26 @@ export class S3Server implements Closable, Listenable<S3Event> {
       const accept = (socket: Socket): void => void this.#server.emit('connection', socket);
       const service = { accept, protocols: ['http/1.1'], connectionsMax: this.#config.connectionsMax };
       this.#port = await this.#listener.listen({ host, port }, service);
-      this.#server.emit('listening'); // from now on, it ends slow requests
-      this.#begin();
+      // Node.js starts to track a server's connections on this event, and `closeAllConnections` depends on that.
+      this.#server.emit('listening');
+      this.#startBackgroundLoops();
       return this.#port.port;
     }
     await once(this.#server.listen({ host, port }), 'listening');
-    // For example, the process has no descriptor for a new connection. The server continues.
+    // Accepting can fail, for example if the process runs out of file descriptors. Report that and keep serving.
     this.#server.on('error', (cause) => this.#report(callbackError('Accepting a connection', cause)));
-    this.#begin();
+    this.#startBackgroundLoops();
     return (this.#server.address() as { readonly port: number }).port;
   }
 
-  /** New connections get this certificate. Does nothing on a server that speaks plain HTTP. */
+  /** Replaces the certificate for new connections. Does nothing if the server speaks plain HTTP or has a `listener`. */
   setTls(tls: NonNullable<S3ServerOptions['tls']>): void {
     checkValue('setTls', 'tls', tls, isTls);
     const { cert, key } = tls;
     if (this.#hasTls) (this.#server as TlsServer).setSecureContext({ cert, key });
   }
 
-  /** The events from now on. The iteration ends when the server does. */
+  /** Iterates over the events from now on. The iteration ends when the server is closed. */
   events(options?: IterateOptions): AsyncIterableIterator<S3Event> {
     return this.#events.iterate(options);
   }
@@ -250,7 +287,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return { running: this.#running, requests };
   }
 
-  /** Accepts no more connections, and closes each after its present request, at the latest after `graceMs`. */
+  /**
+   * Stops accepting connections, and gives running requests up to `graceMs` to finish. Each connection is closed after
+   * its current request, or when that time is up.
+   */
   async close(graceMs = 0): Promise<void> {
     checkValue('close', 'graceMs', graceMs, is.number({ min: -Infinity, max: Infinity }));
     this.#closed.abort();
@@ -269,12 +309,15 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return this.close();
   }
 
-  #begin(): void {
-    void this.#expire();
+  #startBackgroundLoops(): void {
+    void this.#expireUploads();
     void this.#endRevoked();
   }
 
-  /** Ends long uploads and downloads whose key was removed, on whichever server. */
+  /**
+   * Aborts long uploads and downloads whose access key has been revoked. It polls the store, because the key may have
+   * been revoked through another server. Only requests that have run for a whole poll interval are checked.
+   */
   async #endRevoked(): Promise<void> {
     const { signal } = this.#closed;
     while (!signal.aborted) {
@@ -282,27 +325,32 @@ export class S3Server implements Closable, Listenable<S3Event> {
       await pause(keyPollMs, undefined, { signal, ref: false }).catch(() => {});
       for (const [response, id] of before) {
         if (signal.aborted || !this.#signed.has(response)) continue;
-        // If the store cannot respond now, the next poll tries again.
+        // `undefined` means that the key is gone. A failed lookup gives `null`, and is retried at the next poll.
         if ((await this.access.key(id).catch(() => null)) === undefined) response.destroy();
       }
     }
   }
 
-  /** Looks for abandoned uploads now and every hour. All servers do it, which does no harm. */
-  async #expire(): Promise<void> {
+  /** Deletes abandoned multipart uploads, now and then every hour. It is harmless that every server does this. */
+  async #expireUploads(): Promise<void> {
     const { signal } = this.#closed;
     const expiry = new UploadExpiry(this.#s3, this.#config.uploadKeepMs);
     while (!signal.aborted) {
       try {
         await expiry.sweep();
       } catch (cause) {
-        // After a `GrpError`, the store has no majority at the moment.
+        // A `GrpError` is expected while the store is unavailable, for example without a quorum. The next sweep
+        // retries.
         if (!(cause instanceof GrpError)) this.#report(callbackError('Deleting abandoned uploads', cause));
       }
       await pause(expiryMs, undefined, { signal, ref: false }).catch(() => {});
     }
   }
 
+  /**
+   * Handles one request from start to finish.
+   * @param onRead called just before the request's body is read
+   */
   async #respond(request: IncomingMessage, response: ServerResponse, onRead: () => void): Promise<void> {
     const id = randomUUID();
     const gone = new AbortController();
@@ -310,13 +358,14 @@ export class S3Server implements Closable, Listenable<S3Event> {
       if (!response.writableFinished) gone.abort();
       if (this.#closed.signal.aborted) request.socket.destroySoon();
     });
-    // The time in which the server works is no silence of the client.
+    // The socket also times out while the server itself is slow. Disconnect only if the server is waiting for the
+    // client, either to send more of the body or to read the response. Otherwise, restart the timer.
     response.on('timeout', () => {
       const isClientsTurn = (!request.complete && request.readableLength === 0) || request.socket.writableLength > 0;
       if (isClientsTurn) request.socket.destroy();
       else request.socket.setTimeout(this.#config.stallMs);
     });
-    // The body reports its errors to its reader; without one, nobody needs them.
+    // Whoever reads the body gets its errors from the iterator. If nobody reads it, they can be ignored.
     request.on('error', () => {});
     response.setHeader('x-amz-request-id', id);
     this.#running++;
@@ -329,14 +378,15 @@ export class S3Server implements Closable, Listenable<S3Event> {
         await this.#sendLate(response, reply.lateBody.catch(refusal));
       }
     } catch (cause) {
-      // A write can fail before the connection is closed.
+      // Send no error to a client that has gone. A failed write can set `errored` before the `close` event aborts
+      // `gone`.
       if (!gone.signal.aborted && !request.socket.errored) {
         await this.#refuse(request, response, this.#refusal(request, cause, id, gone.signal));
       }
     } finally {
       this.#running--;
       this.#signed.delete(response);
-      // Node.js accepts only known methods, so there are few kinds.
+      // Node.js rejects unknown HTTP methods, so clients cannot make this map grow without bound.
       const kind = `${request.method} ${response.statusCode}`;
       this.#requests.set(kind, (this.#requests.get(kind) ?? 0) + 1);
       if (this.#events.listenerCount > 0) {
@@ -346,6 +396,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     }
   }
 
+  /** Parses and authenticates a request, and runs it. A request without a signature runs as the anonymous user `''`. */
   async #call(
     request: IncomingMessage,
     response: ServerResponse,
@@ -360,7 +411,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     if (method === 'OPTIONS' || headers.origin !== undefined) {
       const allowed = corsHeaders(await this.access.bucket(target.bucket), method, headers);
       if (method === 'OPTIONS') return { status: 200, headers: allowed };
-      // Also for errors, so that the page can read them.
+      // Set the CORS headers now, so that a web page can read error responses too.
       for (const [name, value] of Object.entries(allowed)) response.setHeader(name, value);
     }
     const sent = { method, url, rawHeaders, hostBucket: isHost && target.bucket };
@@ -377,6 +428,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
       if (authorization.isPresigned) headers = headersFor(sent, authorization, headers);
     }
     checkKey(target.key);
+    // The request must stay open if the handler stops reading early, so that the client still gets the error response.
     const body = request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>;
     const payload = new Payload({ body, headers, authorization, signer, onRead, md5Thread: this.#md5Thread });
     const call: Call = {
@@ -394,7 +446,7 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return this.#run(call, accessKey);
   }
 
-  /** The scheme and the host that the client has used, also behind a proxy. */
+  /** Returns the scheme and host that the client used, even if a proxy in between has terminated TLS. */
   #originOf(headers: IncomingMessage['headers']): string {
     const isSecure = this.#listener?.isSecure ?? this.#hasTls;
     const scheme = isSecure || headers['x-forwarded-proto'] === 'https' ? 'https' : 'http';
@@ -413,26 +465,33 @@ export class S3Server implements Closable, Listenable<S3Event> {
     return reply;
   }
 
+  /**
+   * Writes a response. If it has a `lateBody`, this only sets the status and headers, and `#sendLate` does the rest.
+   */
   async #send(response: ServerResponse, { status, headers = {}, body, lateBody }: S3Response): Promise<void> {
     response.statusCode = status ?? 200;
-    // The client then sends its next request to another server.
+    // During shutdown, tell the client not to reuse the connection, so that its next request can go to another server.
     if (this.#closed.signal.aborted) response.setHeader('connection', 'close');
     for (const [name, value] of Object.entries(headers)) response.setHeader(name, value);
     if (typeof body === 'string' || lateBody !== undefined) response.setHeader('content-type', 'application/xml');
     if (lateBody !== undefined) return;
     if (typeof body === 'string' || body === undefined) return void response.end(body);
-    // If Node.js knows the length of the content when it writes Content-Disposition, it encodes this header again.
+    // Write the headers before calling `end(body)`. If Node.js already knows the content's length when it writes
+    // `Content-Disposition`, it encodes that header a second time.
     response.writeHead(response.statusCode);
     if (body instanceof Uint8Array) return void response.end(body);
     for await (const piece of body as AsyncIterable<Buffer>) {
       await written(response, piece);
-      // Content that waits for the garbage collector would make it run after every few objects.
+      // Free the buffer now. Otherwise, the garbage collector would have to run after every few objects.
       freeMemory(piece);
     }
     response.end();
   }
 
-  /** Sends blanks until the document is there. As with S3, it can be an error in spite of the status 200. */
+  /**
+   * Starts the response, and sends a space at intervals until the document is ready, so that the client does not time
+   * out. As in S3, the document may then describe an error, although the status 200 has already been sent.
+   */
   async #sendLate(response: ServerResponse, document: Promise<string>): Promise<void> {
     response.write(xmlDeclaration);
     const blanks = setInterval(() => response.write(' '), this.#s3.silenceMsMax);
@@ -440,7 +499,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
     response.end(text.slice(xmlDeclaration.length));
   }
 
-  /** The response for an error. Logs those of the server, unless the client has caused them by leaving. */
+  /**
+   * Builds the response for an error. It also reports a status 403 to the node's listener, and logs server errors,
+   * unless the client has disconnected and may thereby have caused them.
+   */
   #refusal(request: IncomingMessage, cause: unknown, id: string, gone: AbortSignal): Refusal {
     const { code, message, status, headers } = s3ErrorOf(cause);
     if (status === 403) this.#listener?.refused(request.socket.remoteAddress, 'denied', code);
@@ -452,10 +514,10 @@ export class S3Server implements Closable, Listenable<S3Event> {
       }
     }
     const fields = { Code: code, Message: message, Resource: request.url, RequestId: id, HostId: 'grp' };
-    return { status, headers, body: xmlDocument('Error', fields, true) };
+    return { status, headers, body: xmlDocument('Error', fields, /* isPlain */ true) };
   }
 
-  /** After the first byte of a response, an error can only end the connection. */
+  /** Sends an error response. If a response has already begun, the only way to signal an error is to disconnect. */
   async #refuse(request: IncomingMessage, response: ServerResponse, { status, headers, body }: Refusal): Promise<void> {
     if (response.headersSent) return void response.destroy();
     if (request.complete || request.method === 'HEAD') {
@@ -464,13 +526,17 @@ export class S3Server implements Closable, Listenable<S3Event> {
     const length = String(Buffer.byteLength(body));
     const all = { ...headers, 'content-type': 'application/xml', 'content-length': length, connection: 'close' };
     response.writeHead(status, all).write(body);
-    // With the end of the response, the connection closes. If more content arrived then, some clients would not read the response.
+    // The client is still uploading, and ending the response closes the connection. Some clients would then fail on
+    // their next write and never read the error. So first discard the rest of the body, for up to `drainMs`.
     await Promise.race([finished(request.resume()).catch(() => {}), pause(drainMs, undefined, { ref: false })]);
     response.end();
   }
 }
 
-/** Resolves when the system has the piece. Rejects if the connection ends before. */
+/**
+ * Writes a buffer, and resolves once it has been handed to the operating system, so that its memory can be freed.
+ * Rejects if the connection closes first.
+ */
 function written(response: ServerResponse, piece: Buffer): Promise<void> {
   return new Promise((resolve, reject) => {
     const onClose = (): void => reject(new Error('the connection was closed'));

@@ -1,3 +1,14 @@
+// Verifies the signatures with which S3 clients authenticate their requests. A client builds a canonical text from its
+// request and signs it with an HMAC that is based on its secret key. The server does the same and compares the results.
+//
+// Three forms are supported:
+// - AWS Signature Version 4 (SigV4) in the `Authorization` header.
+// - SigV4 in the query of a presigned URL, which this file calls a "link".
+// - The older Version 2 (SigV2), but only in a link.
+//
+// server.ts calls `parseAuthorization` to learn which access key the request claims, looks up that key's secret, and
+// then calls `checkSignature`. The body is verified later, while it is read (payload.ts). This file also has the
+// helpers that encode and decode URLs and headers in the way that S3 does.
 import { createHmac, createSecretKey, hash, timingSafeEqual, type KeyObject } from 'node:crypto';
 import type { IncomingHttpHeaders } from 'node:http';
 import { checksumAlgorithms, createChecksum } from './checksums.ts';
@@ -8,52 +19,56 @@ export interface SentRequest {
   readonly method: string;
   /** The path and the query of the URL. */
   readonly url: string;
-  /** Names and values in turn, as `rawHeaders` of Node.js. */
+  /** Alternating names and values, as in Node's `rawHeaders`. */
   readonly rawHeaders: readonly string[];
-  /** The bucket, if it is the host and not in the path. */
+  /** The bucket's name, if the request has it in the host name instead of the path. */
   readonly hostBucket?: string | undefined;
 }
 
-/** What a request says about its signature. */
+/** What a request claims about its signature, in either version. Parsing it does not verify it. */
 export interface Signed {
   readonly keyId: string;
   readonly signature: string;
-  /** The signature is in the URL, so the headers need not be signed. */
+  /** True if the signature is in the URL instead of the `Authorization` header. */
   readonly isPresigned: boolean;
-  /** The hash of the content, or how it is sent. */
+  /** The value of `x-amz-content-sha256`: the body's hash, or a keyword such as `UNSIGNED-PAYLOAD`. */
   readonly payload: string;
 }
 
-/** Version 4. */
+/** A SigV4 signature, from a header or a link. */
 export interface Authorization extends Signed {
-  /** `20260131T235959Z` */
+  /** When the request was signed, in a form such as `20260131T235959Z`. */
   readonly time: string;
   readonly region: string;
   readonly service: string;
   readonly signedHeaders: readonly string[];
 }
 
-/** A link with version 2, which `aws s3 presign`, boto3 and `s3cmd signurl` still create. */
+/** The signature of a SigV2 link. `aws s3 presign`, boto3 and `s3cmd signurl` still create such links. */
 export interface OldLink extends Signed {
-  /** Unix seconds. */
+  /** When the link expires, in Unix seconds. */
   readonly expires: string;
 }
 
 export const unsignedPayload = 'UNSIGNED-PAYLOAD';
 const algorithm = 'AWS4-HMAC-SHA256';
+/** How far a client's clock may differ from the server's: 15 minutes, as in S3. */
 const skewMsMax = 900_000;
+/** The longest lifetime of a SigV4 link, in seconds: seven days. */
 const expiresMax = 604_800;
 
 /**
- * Reads the signature of a request. Undefined: it has none.
- * @throws S3Error AuthorizationHeaderMalformed, AuthorizationQueryParametersError, AccessDenied, RequestTimeTooSkewed
+ * Parses a request's signature and checks that it is valid at this time, but does not verify it. Returns undefined if
+ * the request is not signed.
+ * @throws S3Error AuthorizationHeaderMalformed, AuthorizationQueryParametersError, AccessDenied, InvalidRequest,
+ * RequestTimeTooSkewed
  */
 export function parseAuthorization(request: SentRequest, nowMs: number): Authorization | OldLink | undefined {
   const headers = headersOf(request);
   const header = headers.get('authorization');
   const query = new Map(parseQuery(request.url));
-  if (query.has('X-Amz-Signature') || query.has('X-Amz-Algorithm')) return presigned(query, headers, nowMs);
-  if (query.has('Signature')) return oldLink(query, nowMs);
+  if (query.has('X-Amz-Signature') || query.has('X-Amz-Algorithm')) return parseLink(query, headers, nowMs);
+  if (query.has('Signature')) return parseOldLink(query, nowMs);
   if (header?.startsWith('AWS ') === true) {
     throw new S3Error('InvalidRequest', `Without a link, the signature must have version 4: use ${algorithm}.`);
   }
@@ -63,7 +78,7 @@ export function parseAuthorization(request: SentRequest, nowMs: number): Authori
   const time = headers.get('x-amz-date') ?? basicTime(headers.get('date'));
   const credential = given.get('Credential');
   const signed = given.get('SignedHeaders');
-  const found = authorization(credential, signed, given.get('Signature'), time);
+  const found = parseV4Fields(credential, signed, given.get('Signature'), time);
   if (found === undefined) throw new S3Error('AuthorizationHeaderMalformed', 'The authorization header is not valid.');
   if (Math.abs(parseTime(found.time) - nowMs) > skewMsMax) {
     throw new S3Error(
@@ -74,14 +89,14 @@ export function parseAuthorization(request: SentRequest, nowMs: number): Authori
   return { ...found, isPresigned: false, payload: headers.get('x-amz-content-sha256') ?? unsignedPayload };
 }
 
-function presigned(
+function parseLink(
   query: ReadonlyMap<string, string>,
   headers: ReadonlyMap<string, string>,
   nowMs: number,
 ): Authorization {
   const credential = query.get('X-Amz-Credential');
   const signed = query.get('X-Amz-SignedHeaders');
-  const found = authorization(credential, signed, query.get('X-Amz-Signature'), query.get('X-Amz-Date'));
+  const found = parseV4Fields(credential, signed, query.get('X-Amz-Signature'), query.get('X-Amz-Date'));
   const expires = Number(query.get('X-Amz-Expires'));
   if (found === undefined || query.get('X-Amz-Algorithm') !== algorithm) {
     throw new S3Error('AuthorizationQueryParametersError', 'The signature in the URL is not complete.');
@@ -96,7 +111,7 @@ function presigned(
   return { ...found, isPresigned: true, payload };
 }
 
-function oldLink(query: ReadonlyMap<string, string>, nowMs: number): OldLink {
+function parseOldLink(query: ReadonlyMap<string, string>, nowMs: number): OldLink {
   const keyId = query.get('AWSAccessKeyId');
   const signature = query.get('Signature');
   const expires = query.get('Expires') ?? '';
@@ -107,13 +122,14 @@ function oldLink(query: ReadonlyMap<string, string>, nowMs: number): OldLink {
   return { keyId, signature, expires, isPresigned: true, payload: unsignedPayload };
 }
 
-function authorization(
+/** Parses the fields that both forms of SigV4 have. Returns undefined if one is missing or malformed. */
+function parseV4Fields(
   credential = '',
   signedHeaders = '',
   signature = '',
   time = '',
 ): Omit<Authorization, 'isPresigned' | 'payload'> | undefined {
-  // The id of a key may contain slashes.
+  // The credential is `KEY-ID/DATE/REGION/SERVICE/aws4_request`, and the key id may itself contain slashes.
   const [, keyId = '', date, region = '', service = ''] =
     /^(.+?)\/(\d{8})\/([^/]+)\/([^/]+)\/aws4_request$/.exec(credential) ?? [];
   if (keyId === '' || signedHeaders === '' || !/^[\da-f]{64}$/.test(signature)) return undefined;
@@ -121,6 +137,7 @@ function authorization(
   return { keyId, time, region, service, signedHeaders: signedHeaders.split(';'), signature };
 }
 
+/** Converts an HTTP `Date` header to the form `20260131T235959Z`. */
 function basicTime(date: string | undefined): string | undefined {
   const ms = Date.parse(date ?? '');
   return Number.isNaN(ms) ? undefined : new Date(ms).toISOString().replaceAll(/[-:]|\.\d+/g, '');
@@ -131,7 +148,11 @@ function parseTime(time: string): number {
   return Date.parse(`${part(0, 4)}-${part(4)}-${part(6)}T${part(9)}:${part(11)}:${part(13)}Z`);
 }
 
-/** Checks the signature of a request. Returns the signer of its chunks. @throws S3Error SignatureDoesNotMatch */
+/**
+ * Verifies a request's signature. For SigV4, returns the `Signer` with which to verify the chunks of its body.
+ * @param known a cache of signing keys
+ * @throws S3Error SignatureDoesNotMatch
+ */
 export function checkSignature(
   request: SentRequest,
   authorization: Authorization | OldLink,
@@ -151,11 +172,11 @@ export function checkSignature(
   return signer;
 }
 
-/** Parameters that a signature of version 2 covers. */
+/** The query parameters that a SigV2 signature covers as part of the resource's path. */
 const oldParameters =
   /^(?:acl|cors|delete|lifecycle|location|partNumber|policy|response-[a-z-]+|tagging|uploads|uploadId|version(?:s|ing|Id))$/;
 
-/** The text that is signed in a link of version 2. */
+/** Returns the text that a SigV2 link signs. */
 function oldText({ method, url, rawHeaders, hostBucket }: SentRequest, { expires }: OldLink): string {
   const headers = new Map([...linkHeaders(url, 2), ...headersOf({ rawHeaders })]);
   const amz = [...headers]
@@ -171,7 +192,10 @@ function oldText({ method, url, rawHeaders, hostBucket }: SentRequest, { expires
 
 type Field = readonly [name: string, value: string];
 
-/** The order in signatures: by name, then by value. So `user` comes before `user-id`, although `-` comes before `=`. */
+/**
+ * Compares by name, and then by value. Sorting the joined `name=value` strings would be wrong: `user` must come before
+ * `user-id`, but `-` sorts before `=`.
+ */
 function byName([name, value]: Field, [otherName, otherValue]: Field): number {
   const [a, b] = name === otherName ? [value, otherValue] : [name, otherName];
   return Number(a > b) - Number(a < b);
@@ -180,13 +204,16 @@ function byName([name, value]: Field, [otherName, otherValue]: Field): number {
 const signatureParameters =
   /^x-amz-(?:algorithm|credential|date|expires|signedheaders|signature|security-token|content-sha256)$/;
 
-/** Parameters of a link that stand for headers, by the version of its signature. Each version signs all of its own. */
+/**
+ * The query parameters of a link that stand for request headers, for each signature version. SigV2 has fewer of them,
+ * because only a parameter that the signature covers may act as a header.
+ */
 const headerParameters = {
   2: /^(?:x-amz-.*|content-(?:type|md5))$/i,
   4: /^(?:x-amz-.*|content-(?:type|md5|disposition|encoding|language)|cache-control)$/i,
 };
 
-/** Headers of a request that its link contains as parameters. */
+/** Returns the headers that a link carries as query parameters, with their names in lower case. */
 function linkHeaders(url: string, version: 2 | 4): readonly Field[] {
   return parseQuery(url)
     .map(([name, value]) => [name.toLowerCase(), value] as const)
@@ -197,7 +224,7 @@ function versionOf(authorization: Authorization | OldLink): 2 | 4 {
   return 'expires' in authorization ? 2 : 4;
 }
 
-/** The parameters of a request, without those that a link has for its signature and its headers. */
+/** Returns a request's query parameters. For a link, it omits those that hold the signature or stand for headers. */
 export function parametersFor(
   { url }: SentRequest,
   authorization: Authorization | OldLink | undefined,
@@ -208,17 +235,23 @@ export function parametersFor(
   return new Map(all.filter(([name]) => !ofLink.test(name) && !/^(?:AWSAccessKeyId|Signature|Expires)$/.test(name)));
 }
 
-/** SDKs that create a link for an upload do not have its content, and put the checksum of nothing into the link. */
+/**
+ * Whether this is a checksum header with the checksum of empty content. SDKs put one into each link for an upload,
+ * because they do not have the content yet. It must be ignored, or every non-empty upload would fail.
+ */
 function isChecksumOfNothing([name, value]: Field): boolean {
   const found = checksumAlgorithms.find((one) => name === `x-amz-checksum-${one}`);
   return found !== undefined && value === createChecksum(found).digest();
 }
 
-/** These say nothing about the request, or are compared with the content. */
+/** The `x-amz-` headers that anyone may add to a link. They either have no effect or are verified against the body. */
 const freeHeaders = /^x-amz-(?:content-sha256|date|user-agent|cf-id)$/;
 
 /**
- * The headers of a request with a link. Those who only have the link must not add others that change what it does.
+ * Returns the effective headers of a request that uses a link: those that were sent, plus those in the link's query.
+ *
+ * Whoever holds a link must not be able to change what it does, for example by adding `x-amz-acl: public-read`. So each
+ * `x-amz-` header must be signed, have the same value in the link, or be one of the `freeHeaders`.
  * @throws S3Error AccessDenied
  */
 export function headersFor(
@@ -228,7 +261,7 @@ export function headersFor(
 ): IncomingHttpHeaders {
   const inLink = linkHeaders(url, versionOf(authorization)).filter((field) => !isChecksumOfNothing(field));
   const fixed = new Map(inLink.map(([name, value]) => [name, headerValue(value)]));
-  // Version 2 signs all of them.
+  // SigV2 has no list of signed headers, because it signs every `x-amz-` header.
   const signed = 'expires' in authorization ? undefined : authorization.signedHeaders;
   const added = Object.keys(headers).find(
     (name) =>
@@ -237,19 +270,24 @@ export function headersFor(
       !freeHeaders.test(name) &&
       fixed.get(name) !== headers[name],
   );
+  // A header that was sent overrides the link's value, except for `Content-MD5`, with which a link pins the content.
   const md5 = fixed.get('content-md5');
   if (added === undefined) return { ...Object.fromEntries(fixed), ...headers, ...(md5 && { 'content-md5': md5 }) };
   throw new S3Error('AccessDenied', `The link does not allow the header ${added}. Create the link with this header.`);
 }
 
-/** Keys that were derived from a secret, each for one day. To derive one takes longer than the rest of a signature. */
+/**
+ * A cache of SigV4 signing keys. Each is derived from a secret for one day, region and service. Deriving a key takes
+ * longer than the rest of the signature check.
+ */
 export type SigningKeys = Map<string, KeyObject>;
 
 const signingKeysMax = 1_000;
 
-/** Signs what belongs to one request: first the request itself, then each chunk of its content. */
+/** Computes the SigV4 signatures for one request: that of the request itself, and those of its chunks and trailers. */
 export class Signer {
   readonly #key: KeyObject;
+  /** The request's time and credential scope, which are the second and third line of every signed text. */
   readonly #head: string;
 
   constructor(
@@ -268,6 +306,7 @@ export class Signer {
     if (known.size > signingKeysMax) known.delete(known.keys().next().value as string);
   }
 
+  /** Returns a signature in hexadecimal. `kind` is the first line of the signed text, such as `AWS4-HMAC-SHA256`. */
   sign(kind: string, ...lines: readonly string[]): string {
     return hmac(this.#key, [kind, this.#head, ...lines].join('\n')).toString('hex');
   }
@@ -277,12 +316,12 @@ function hmac(key: Buffer | KeyObject, text: string): Buffer {
   return createHmac('sha256', key).update(text).digest();
 }
 
-/** The SHA-256 hash, as SigV4 uses it. */
+/** Returns the SHA-256 in lower-case hexadecimal, as SigV4 requires. */
 export function sha256(content: string | Uint8Array): string {
   return hash('sha256', content, 'hex');
 }
 
-/** The text that a client hashes and signs. */
+/** Returns SigV4's "canonical request", the normalized form of a request whose hash is signed. */
 export function canonicalRequest(
   request: SentRequest,
   { signedHeaders, payload }: Pick<Authorization, 'signedHeaders' | 'payload'>,
@@ -296,7 +335,7 @@ export function canonicalRequest(
     .map((field) => field.join('='));
   return [
     request.method,
-    encoded(decoded(path), true),
+    encoded(decoded(path), /* keepsSlashes */ true),
     query.join('&'),
     ...signedHeaders.map((name) => `${name}:${headers.get(name) ?? ''}`),
     '',
@@ -305,7 +344,10 @@ export function canonicalRequest(
   ].join('\n');
 }
 
-/** The headers by their names in lower case. Several with the same name are joined. */
+/**
+ * Normalizes the headers for signing. Names are in lower case, values are trimmed and have each run of whitespace
+ * reduced to one space, and the values of a repeated header are joined with commas.
+ */
 function headersOf({ rawHeaders }: Pick<SentRequest, 'rawHeaders'>): ReadonlyMap<string, string> {
   const headers = new Map<string, string>();
   for (let at = 0; at < rawHeaders.length; at += 2) {
@@ -321,7 +363,10 @@ function headersOf({ rawHeaders }: Pick<SentRequest, 'rawHeaders'>): ReadonlyMap
   return headers;
 }
 
-/** The text of a header: Node.js gives each byte as a character, but clients send and sign UTF-8. */
+/**
+ * Decodes a header's value. Node.js delivers one character per byte, but clients send and sign UTF-8. A value that is
+ * not valid UTF-8 is returned unchanged.
+ */
 export function headerText(value: string): string {
   if (/^[ -~]*$/.test(value)) return value;
   const bytes = Buffer.from(value, 'latin1');
@@ -329,14 +374,17 @@ export function headerText(value: string): string {
   return text.includes('\uFFFD') ? value : text;
 }
 
-/** A text as Node.js sends it: each byte of its UTF-8 as a character. @throws S3Error InvalidArgument */
+/**
+ * The inverse of `headerText`: returns one character per UTF-8 byte, so that Node.js sends the text as UTF-8.
+ * @throws S3Error InvalidArgument if the text contains control characters
+ */
 export function headerValue(text: string): string {
   // oxlint-disable-next-line no-control-regex -- a header cannot contain them
   if (!/[\u0000-\u0008\u000A-\u001F\u007F]/.test(text)) return Buffer.from(text, 'utf8').toString('latin1');
   throw new S3Error('InvalidArgument', 'A header cannot contain control characters such as line breaks.');
 }
 
-/** The parameters of a URL, decoded, in their order. @throws S3Error InvalidURI */
+/** Returns a URL's decoded query parameters, in their original order. @throws S3Error InvalidURI */
 export function parseQuery(url: string): readonly (readonly [name: string, value: string])[] {
   const at = url.indexOf('?');
   const fields = at === -1 ? [] : url.slice(at + 1).split('&');
@@ -348,7 +396,7 @@ export function parseQuery(url: string): readonly (readonly [name: string, value
     });
 }
 
-/** @throws S3Error InvalidURI */
+/** Decodes percent-encoded text. @throws S3Error InvalidURI */
 export function decoded(text: string): string {
   try {
     return decodeURIComponent(text);
@@ -357,7 +405,7 @@ export function decoded(text: string): string {
   }
 }
 
-/** As S3 encodes URLs: everything except letters, digits and `-._~`. */
+/** Percent-encodes text as S3 does: every character except ASCII letters, digits and `-._~`. */
 export function encoded(text: string, keepsSlashes = false): string {
   const all = encodeURIComponent(text).replaceAll(
     /[!'()*]/g,

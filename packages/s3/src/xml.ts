@@ -1,6 +1,11 @@
+// A minimal XML writer and parser for the documents of the S3 API. `xmlDocument` renders a response from plain objects.
+// `parseXml` reads a request's body into a tree, and `checkShape` rejects elements that the operation does not support.
 import { S3Error } from './errors.ts';
 
-/** The content of an element: a text, or elements by name. A list repeats its element; undefined leaves it out. */
+/**
+ * The content of an element: text, or child elements by name. An array repeats its element, and undefined omits it. For
+ * example, `{ Key: ['a', 'b'], Size: undefined }` becomes `<Key>a</Key><Key>b</Key>`.
+ */
 export type XmlContent = string | number | boolean | undefined | readonly XmlContent[] | XmlFields;
 export interface XmlFields {
   readonly [name: string]: XmlContent;
@@ -10,7 +15,11 @@ const namespace = 'http://s3.amazonaws.com/doc/2006-03-01/';
 
 export const xmlDeclaration = '<?xml version="1.0" encoding="UTF-8"?>\n';
 
-/** A document with one element in the namespace of S3. If its content is a list, the items follow each other in it. */
+/**
+ * Renders a document with the root element `name`. If `content` is an array, its items are rendered one after another
+ * inside that element.
+ * @param isPlain omits the S3 namespace, which error documents do not have
+ */
 export function xmlDocument(name: string, content: XmlContent, isPlain = false): string {
   const attribute = isPlain ? '' : ` xmlns="${namespace}"`;
   return `${xmlDeclaration}<${name}${attribute}>${inner(content)}</${name}>`;
@@ -27,7 +36,7 @@ function inner(content: XmlContent): string {
 function element(name: string, content: XmlContent): string {
   if (content === undefined) return '';
   if (Array.isArray(content)) return (content as readonly XmlContent[]).map((one) => element(name, one)).join('');
-  // The name may have attributes.
+  // `name` may include attributes, as in `Grantee xsi:type="Group"`. The closing tag must not repeat them.
   return `<${name}>${inner(content)}</${name.split(' ', 1)[0]}>`;
 }
 
@@ -38,7 +47,7 @@ function escaped(text: string): string {
   return text.replaceAll(/[&<>"\u0000-\u001F]/g, (char) => entities[char] ?? `&#x${char.charCodeAt(0).toString(16)};`);
 }
 
-/** An element of a request, without its attributes and namespace. */
+/** A parsed element. Its attributes and namespace prefix are dropped. */
 export interface XmlElement {
   readonly name: string;
   readonly text: string;
@@ -46,6 +55,11 @@ export interface XmlElement {
 }
 
 const depthMax = 16;
+/**
+ * Matches the next token, which is one of: a declaration, a comment, a CDATA section, a tag, or text. The groups
+ * capture the CDATA content, a closing tag's slash, the tag's name, its attributes, a self-closing tag's slash, and the
+ * text.
+ */
 const tokens =
   /<\?[^>]*\?>|<!--[^]*?-->|<!\[CDATA\[([^]*?)\]\]>|<(\/?)([\w:.-]+)((?:\s+[\w:.-]+\s*=\s*(?:"[^"<]*"|'[^'<]*'))*)\s*(\/?)>|([^<]+)/y;
 const named: ReadonlyMap<string, string> = new Map(
@@ -53,12 +67,13 @@ const named: ReadonlyMap<string, string> = new Map(
 );
 
 /**
- * Reads a document of a client. Document types and entities of their own are refused, because they can make a small
- * document large.
+ * Parses a document from a client, and returns its root element. DOCTYPE declarations and custom entities are rejected,
+ * because entity expansion can turn a small document into a huge one.
  * @throws S3Error MalformedXML
  */
 export function parseXml(document: string): XmlElement {
   const root = { name: '', text: '', children: [] as XmlElement[] };
+  // The stack of elements that are not closed yet. `root` is only a holder for the document's real root element.
   const open = [root];
   tokens.lastIndex = 0;
   const source = document.trim();
@@ -102,22 +117,25 @@ function malformed(): S3Error {
   return new S3Error('MalformedXML', 'The XML of the request is not valid, or not what this request takes.');
 }
 
-/** The text of a child. Undefined: there is none. */
+/** Returns the text of the first child with this name, or undefined if there is no such child. */
 export function textIn({ children }: XmlElement, name: string): string | undefined {
   return children.find((child) => child.name === name)?.text;
 }
 
-/** The elements that a document may contain, by name. */
+/** The child elements that an element may contain. Each name maps to the shape of that child. */
 export interface XmlShape {
   readonly [name: string]: XmlShape;
 }
 
-/** Elements that contain only text. */
+/** Returns the shape of an element whose children have these names and contain only text. */
 export function texts(...names: readonly string[]): XmlShape {
   return Object.fromEntries(names.map((name) => [name, {}]));
 }
 
-/** @throws S3Error NotImplemented if the element contains one that would be ignored */
+/**
+ * Checks that an element contains only what `shape` allows, so that no part of a request is silently ignored.
+ * @throws S3Error NotImplemented
+ */
 export function checkShape({ name: parent, children }: XmlElement, shape: XmlShape): void {
   for (const child of children) {
     const known = Object.hasOwn(shape, child.name) ? shape[child.name] : undefined;
