@@ -1,3 +1,16 @@
+// One server of the key-value store. The HTTP API, the etcd API and a `Kv` in the same process all send their requests
+// to `KvService`, which connects them to the replicated log (normally Raft) and to this server's replica (`KvMachine`).
+//
+// - A write is encoded as a command and proposed to the log, and every server applies it once it is committed. While
+//   there is no leader, the service retries. Each log entry of a client's write carries a request id, so that a retry
+//   is not applied twice. Concurrent writes usually share an entry (batcher.ts).
+// - A read is served from the local replica. By default it first waits at a read barrier until the replica has
+//   everything that was committed before the read began, which makes it linearizable (ReadIndex, Ongaro 2014, §6.4). A
+//   `serializable` read, in etcd's terms, skips the barrier and may return stale data.
+// - A watch reads the history of the local replica (watchers.ts).
+//
+// The service also starts the background tasks that expire leases (lease-keeper.ts), remove abandoned leases
+// (lease-releaser.ts), and keep revisions increasing after a loss of data (clock-revisions.ts).
 import { GrpError, systemRandom, type Clock, type Millis, type Random } from '@grp/core';
 import { sharedAbortController, shareSignal } from '@grp/core/compat';
 import { checkOptions, detached, is, mayRetry, required, retryUntil, type OptionChecks } from '@grp/core/edge';
@@ -48,9 +61,15 @@ export interface KvServiceOptions {
   readonly clock: Clock;
   readonly random?: Random;
   readonly config?: Partial<KvServiceConfig>;
-  /** The store takes its first revision from the leader's clock, so that it is greater than those of any earlier store. */
+  /**
+   * If true, a new store takes its first revision from the leader's clock instead of counting from 1, so that its
+   * revisions are greater than those of any earlier store.
+   */
   readonly clockRevisions?: boolean | undefined;
-  /** Without it, a lease of this process ends when the process is blocked. */
+  /**
+   * Tells a worker thread how to reach the other servers, so that it can renew a lease while this process is blocked.
+   * Without this option, such a lease expires if the process is blocked for too long.
+   */
   readonly leaseRoute?: () => Promise<LeaseRoute>;
 }
 
@@ -64,15 +83,17 @@ const serviceChecks: OptionChecks<KvServiceOptions> = {
   leaseRoute: is.function,
 };
 
-/** Space for the request id and the other bytes before the first command. */
+/** The bytes that a batch reserves for its request id and the rest of its header. */
 const batchHeadBytes = 64;
+/** The size of an empty key with an empty value. With less room than this, no key can be added. */
 const smallestEntryBytes = sizeOf({ key: '', content: '' });
 
-/** One server of the store. Every server accepts all requests. */
+/** One server of the store. Every server accepts all requests, whether or not it is the leader. */
 export class KvService implements KvBackend {
   readonly leaseRoute: () => Promise<LeaseRoute | undefined>;
   readonly #machine: KvMachine;
   readonly #log: ReplicatedLog;
+  /** Proposes writes to `#log` together with a `position`. */
   readonly #writes: PositionedLog;
   readonly #clock: Clock;
   readonly #random: Random;
@@ -83,8 +104,8 @@ export class KvService implements KvBackend {
   readonly #batcher: Batcher;
   readonly #clockStart: ClockStart | undefined;
   readonly #dropped: DroppedRevisions;
-  readonly #over = sharedAbortController();
-  /** A barrier that has not begun. */
+  readonly #closing = sharedAbortController();
+  /** The shared read barrier that is scheduled but has not started yet, so that more reads can still join it. */
   #nextBarrier: Promise<void> | undefined;
 
   constructor(options: KvServiceOptions) {
@@ -99,15 +120,15 @@ export class KvService implements KvBackend {
     this.#config = kvServiceConfig.resolve(config);
     this.#batcher = new Batcher({
       clock,
-      propose: async (command) => this.#propose(command, {}, false),
+      propose: async (command) => this.#propose(command, {}, { hasCallersId: false }),
       newRequestId: () => this.newRequestId(),
       entryBytesMax: this.#config.commandBytesMax - batchHeadBytes,
       waitingBytesMax: this.#config.waitingBytesMax,
     });
     this.#clockStart = clockRevisions === true ? new ClockStart(log, () => this.store) : undefined;
-    void this.#clockStart?.run(clock, this.#over.signal);
+    void this.#clockStart?.run(clock, this.#closing.signal);
     this.#dropped = new DroppedRevisions(log, () => this.store);
-    void this.#dropped.run(clock, this.#over.signal);
+    void this.#dropped.run(clock, this.#closing.signal);
     this.#watchers = new Watchers(machine, this.#config.watchersMax, () => {
       if (log.differs?.() === true) throw this.#unavailable();
     });
@@ -129,12 +150,15 @@ export class KvService implements KvBackend {
     return this.#machine.state.store.revision;
   }
 
-  /** An index of the log that is committed. A client names it in its next writes. */
+  /**
+   * A log index that is known to be committed. A client sends it with its next writes. The leader can then tell whether
+   * a write is so old that the store may have forgotten its request id, and refuses it rather than apply it twice.
+   */
   get position(): number | undefined {
     return this.#writes.position;
   }
 
-  /** This server's replica; do not change it. After a snapshot, it is another object. */
+  /** This server's replica. Do not modify it or keep a reference, because restoring a snapshot replaces the object. */
   get store(): Store {
     return this.#machine.state.store;
   }
@@ -154,9 +178,10 @@ export class KvService implements KvBackend {
   }
 
   /**
-   * Executes a command once. If it is sent again with the same `requestId`, also to another server, nothing changes.
-   * Without a `position`, this holds only while the store remembers the id.
-   * @throws GrpError KV_* if the store refuses it, KV_UNAVAILABLE
+   * Executes a command and returns its response. If the command is sent again with the same `requestId`, even to
+   * another server, it is not applied a second time. Without a `position`, this holds only while the store remembers
+   * the id.
+   * @throws GrpError KV_* if the store refuses the command, KV_UNAVAILABLE
    */
   async execute<Request extends CommandRequest>(
     asked: Request,
@@ -166,28 +191,35 @@ export class KvService implements KvBackend {
     if (asked.case === 'txn' && isReadOnly(asked.value)) {
       return (await this.#readOnlyTxn(asked.value, { signal, timeoutMs })) as Carried<Request>;
     }
-    const isWithoutId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
-    const request = isWithoutId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
-    const isAlone = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
-    let command = codec.encodeCommand(request, isAlone ? (requestId ?? this.newRequestId()) : undefined);
+    const needsLeaseId = asked.case === 'leaseGrant' && asked.value.ID === 0n;
+    const request = needsLeaseId ? { ...asked, value: { ...asked.value, ID: newLeaseId(this.#random) } } : asked;
+    // The commands of a batch share one request id and one timeout, and cannot be aborted individually.
+    const needsOwnEntry = requestId !== undefined || signal !== undefined || timeoutMs !== undefined;
+    let command = codec.encodeCommand(request, needsOwnEntry ? (requestId ?? this.newRequestId()) : undefined);
     if (request.case === 'txn' && this.#wantsCountsReturned(request.value)) {
       command = await this.#withCountsReturned(command);
     }
-    const bytes = isAlone
-      ? await this.#propose(command, options, requestId !== undefined)
+    const bytes = needsOwnEntry
+      ? await this.#propose(command, options, { hasCallersId: requestId !== undefined })
       : await this.#batcher.add(command, hasLongResult(request));
     return unwrapResult(bytes);
   }
 
-  /** Executes the commands of a client once. They are encoded with `encodeBatch`, and so are the responses. */
+  /**
+   * Executes a batch that a client has encoded with `encodeBatch`, and returns the encoded responses. The batch carries
+   * the client's request id, so it can be sent again as with `execute`.
+   */
   async batch(commands: Uint8Array, options: WriteOptions = {}): Promise<Uint8Array> {
     if (!codec.isBatchOfClient(commands)) {
       throw kvError('KV_REQUEST_INVALID', { context: { problem: 'its commands cannot be read' } });
     }
-    return this.#propose(commands, options, true);
+    return this.#propose(commands, options, { hasCallersId: true });
   }
 
-  /** Responds to a transaction without writes from this server's replica. Only linearizable reads need a majority. */
+  /**
+   * Runs a transaction without writes on this server's replica, without a log entry. It waits for the read barrier
+   * unless all its reads are `serializable`.
+   */
   async #readOnlyTxn(txn: TxnRequest, options: ReadOptions): Promise<AtRevision<TxnResponse>> {
     const isLocal = operationsOf(txn).every(
       ({ request }) => request.case === 'requestRange' && request.value.serializable,
@@ -196,12 +228,18 @@ export class KvService implements KvBackend {
     for (const { request } of operationsOf(txn)) {
       if (request.case === 'requestRange') this.store.checkNotLost(Number(request.value.revision));
     }
-    const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, true);
+    // Only this server evaluates the transaction, so it can use `counts_returned` whatever the format level is.
+    const countsReturned = true;
+    const { answer } = this.#machine.state.apply({ case: 'txn', value: txn }, countsReturned);
     if (answer.case === 'refusal') throw codec.errorOfRefusal(answer.value);
     return { revision: this.revision, value: answer.value as TxnResponse };
   }
 
-  /** Like `executeEncoded`, for a transaction that the caller has also decoded. Undefined: it has only plain puts. */
+  /**
+   * Like `executeEncoded`, for a transaction.
+   * @param request the decoded form of `encoded`. It may be undefined if the transaction consists only of puts that
+   *   have nothing but a key and a value.
+   */
   async txn(request: TxnRequest | undefined, encoded: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     if (request !== undefined && isReadOnly(request)) {
       const { revision, value } = await this.#readOnlyTxn(request, {});
@@ -213,26 +251,36 @@ export class KvService implements KvBackend {
     return codec.splitEncodedResult('txn', await this.#batcher.add(command, isLong));
   }
 
-  /** The format level rules out a downgrade, so it rises only for a transaction that would otherwise be refused. */
+  /**
+   * Whether to propose a transaction with the flag `counts_returned`. Without the flag, the limit on the response size
+   * counts the whole range of each read, even if the read has a limit or asks only for keys.
+   *
+   * Older releases do not know the flag, so it needs a higher format level of the log (docs/adr/0020-format-levels.md).
+   * Raising the level rules out a downgrade. So until the level has risen, the flag is used only for a transaction that
+   * would otherwise be refused.
+   */
   #wantsCountsReturned(txn: TxnRequest): boolean {
     const { levels } = this.#log;
     if (levels === undefined || !readsPartly(txn)) return false;
     return levels.risen() >= codec.growthLevel || this.#machine.state.needsCountsReturned(txn);
   }
 
-  /** Flags a transaction so that its reads count with what they return, if all servers can reach the level for that. */
+  /**
+   * Raises the format level if necessary, and adds `counts_returned` to an encoded transaction. Returns the transaction
+   * unchanged if the level cannot be raised.
+   */
   async #withCountsReturned(txn: Uint8Array): Promise<Uint8Array> {
     return (await this.#log.levels?.obtain(codec.growthLevel)) === true ? codec.countingReturned(txn) : txn;
   }
 
-  /** Like `execute`, for encoded requests. Neither the request nor the response is decoded here. */
+  /** Like `execute`, but takes an encoded request and returns an encoded response, without decoding either. */
   async executeEncoded(kind: EncodedKind, request: Uint8Array): Promise<{ revision: number; body: Uint8Array }> {
     const command = codec.encodedCommand(kind, request);
     return codec.splitEncodedResult(kind, await this.#batcher.add(command, codec.wantsPrevious(kind, request)));
   }
 
   /**
-   * Reads a range. The read is linearizable, unless `serializable` requests this server's replica.
+   * Reads a range. The read is linearizable, unless the request sets `serializable` to accept possibly stale data.
    * @throws GrpError as `execute`
    */
   async range(request: RangeRequest, options: ReadOptions = {}): Promise<AtRevision<RangeResponse>> {
@@ -240,12 +288,18 @@ export class KvService implements KvBackend {
     return this.read(request);
   }
 
-  /** Resolves when `read` may respond to this request. @throws GrpError as `execute` */
+  /**
+   * Resolves when it is safe to call `read` for this request.
+   * @throws GrpError as `execute`
+   */
   mayRead({ serializable }: Pick<RangeRequest, 'serializable'>, options?: ReadOptions): Promise<void> {
     return serializable ? this.#mustServe() : this.barrier(options);
   }
 
-  /** Reads a range of this server's replica at once. Await `mayRead` first. @throws GrpError KV_* if the request is invalid */
+  /**
+   * Reads a range synchronously from this server's replica. Await `mayRead` first.
+   * @throws GrpError KV_* if the request is invalid
+   */
   read(request: RangeRequest): AtRevision<RangeResponse> {
     const { store, config } = this.#machine.state;
     if (request.key.length === 0 || request.key.length > config.keyBytesMax) {
@@ -257,12 +311,14 @@ export class KvService implements KvBackend {
 
   /** Resolves when this server's replica has everything that was acknowledged before the call. */
   barrier({ signal, timeoutMs }: ReadOptions = {}): Promise<void> {
-    // At once, and with the code at which a client switches to another server.
+    // A replica that has diverged from the majority must not be read. Fail immediately with KV_UNAVAILABLE, which makes
+    // the client switch to another server.
     if (this.#log.differs?.() === true) return Promise.reject(this.#unavailable());
     const begin = () =>
       this.#retrying(() => this.#log.readBarrier(signal === undefined ? {} : { signal }), signal, timeoutMs);
     if (signal !== undefined || timeoutMs !== undefined) return begin();
-    // Reads that arrive together share one, which begins after the last of them has arrived.
+    // Reads that arrive together share one barrier, which starts in a microtask. A read must not join a barrier that
+    // has already started, because it could then miss a write that was committed in between.
     this.#nextBarrier ??= Promise.resolve().then(() => {
       this.#nextBarrier = undefined;
       return begin();
@@ -270,14 +326,17 @@ export class KvService implements KvBackend {
     return this.#nextBarrier;
   }
 
-  /** Resolves when this server's replica has a revision from a response. The leader has it at once. */
+  /**
+   * Resolves when this server's replica has reached `revision`, which must come from an earlier response. This only has
+   * to wait on a server that lags behind.
+   */
   async reach(revision: number, options: ReadOptions = {}): Promise<void> {
     if (this.revision < revision) await this.barrier(options);
   }
 
   /**
-   * Returns the changes of a range, each once and in order, and all of one revision together. Without a start, these
-   * are the changes after the call.
+   * Yields each change of a range once and in order. The changes of one revision always arrive together. Without
+   * `fromRevision`, the watch starts with the first change after the iteration has begun.
    * @throws GrpError KV_COMPACTED, KV_WATCHERS_FULL, KV_UNAVAILABLE
    */
   async *watch(range: WatchedRange, { signal }: WatchOptions = {}) {
@@ -291,16 +350,18 @@ export class KvService implements KvBackend {
       }
       fromRevision = this.revision + 1;
     }
-    // Before the first line, because HTTP cannot report an error after it: the client would only connect again.
+    // Check the start before the first `yield`. Once an HTTP response has begun, it can no longer report an error, and
+    // the client would just reconnect.
     const watcher = this.beginWatcher({ ...range, fromRevision });
-    // Not `anySignal`, whose weak references are slow: each waiter for a lock opens a watch.
-    const ends = signal === undefined ? [this.#over.signal] : [shareSignal(signal), this.#over.signal];
+    // Listen to the signals directly. `anySignal` uses weak references, which are too slow here, because every waiter
+    // for a lock opens a watch.
+    const ends = signal === undefined ? [this.#closing.signal] : [shareSignal(signal), this.#closing.signal];
     let wakeUp: () => void = () => {};
-    const onAbort = (): void => wakeUp();
-    watcher.onReady = onAbort;
-    for (const end of ends) end.addEventListener('abort', onAbort);
+    const wake = (): void => wakeUp();
+    watcher.onReady = wake;
+    for (const end of ends) end.addEventListener('abort', wake);
     try {
-      // Reports the start at once, so that a reader that connects again knows where to continue.
+      // Report the start immediately, so that a client that has to reconnect knows where to resume.
       yield { revision: fromRevision - 1, events: [] as readonly Event[] };
       while (!ends.some(({ aborted }) => aborted)) {
         const ready = new Promise<void>((resolve) => (wakeUp = resolve));
@@ -309,14 +370,14 @@ export class KvService implements KvBackend {
         else yield { revision: batch.revision, events: batch.changes.map((change) => eventOf(change, range.prevKv)) };
       }
     } finally {
-      for (const end of ends) end.removeEventListener('abort', onAbort);
+      for (const end of ends) end.removeEventListener('abort', wake);
       watcher.close();
     }
   }
 
   /**
-   * Reads changes without a promise for each one, for servers of other protocols. If the history no longer has the start,
-   * the first read fails.
+   * Opens a watcher that the caller reads synchronously, which saves the promises of `watch`. It is meant for protocol
+   * servers, such as that of the etcd API. If `fromRevision` has been compacted, the first `read` fails.
    * @throws GrpError KV_WATCHERS_FULL
    */
   openWatcher({ key, rangeEnd, fromRevision = this.revision + 1 }: WatchedRange): Watcher {
@@ -324,7 +385,8 @@ export class KvService implements KvBackend {
   }
 
   /**
-   * `openWatcher` for a protocol that cannot report an error later: it checks the replica and the start now.
+   * Like `openWatcher`, for a protocol that cannot report an error later. It fails immediately if this replica has
+   * diverged or the history no longer reaches back to `fromRevision`.
    * @throws GrpError as `watch`
    */
   beginWatcher(range: WatchedRange): Watcher {
@@ -335,7 +397,7 @@ export class KvService implements KvBackend {
     return watcher;
   }
 
-  /** Returns the remaining time of a lease on this server. */
+  /** Returns a lease's remaining time in seconds, as this server measures it. `TTL` is -1 if there is no such lease. */
   async timeToLive(request: LeaseTimeToLiveRequest, options: ReadOptions = {}) {
     await this.barrier(options);
     const lease = this.#machine.state.leases.get(request.ID);
@@ -366,20 +428,24 @@ export class KvService implements KvBackend {
   }
 
   get closed(): AbortSignal {
-    return this.#over.signal;
+    return this.#closing.signal;
   }
 
-  /** Ends all watches. The log stays as it is. */
+  /** Ends all watches and background tasks. It does not close the log. */
   close(): void {
-    this.#over.abort(kvError('KV_CLOSED'));
+    this.#closing.abort(kvError('KV_CLOSED'));
     this.#keeper.stop();
     this.#releaser.stop();
   }
 
+  /**
+   * Proposes a command as one log entry, with retries, and returns the encoded response. `hasCallersId` means that the
+   * caller chose the request id, and so may have sent the same command to other servers too.
+   */
   #propose(
     command: Uint8Array,
     { signal, timeoutMs, position }: WriteOptions,
-    hasCallersId: boolean,
+    { hasCallersId }: { readonly hasCallersId: boolean },
   ): Promise<Uint8Array> {
     const { commandBytesMax } = this.#config;
     if (command.length > commandBytesMax) {
@@ -388,6 +454,8 @@ export class KvService implements KvBackend {
     const options = signal === undefined ? {} : { signal };
     const attempts = this.#writes.begin(command, { hasCallersId, position });
     const propose = (leftMs: Millis): Promise<Uint8Array> => {
+      // Hold writes back while the store's revision still has to jump ahead (clock-revisions.ts). The error is
+      // transient, so the write is retried.
       const problem = this.#clockStart?.obstacle ?? this.#dropped.obstacle;
       if (problem !== undefined) throw new GrpError({ code: 'KV_UNAVAILABLE', kind: 'no-quorum', message: problem });
       return attempts.propose({ ...options, timeoutMs: leftMs });
@@ -403,7 +471,12 @@ export class KvService implements KvBackend {
     return kvError('KV_UNAVAILABLE', { context: { problem: this.#log.notReady?.() ?? 'this server reads its log' } });
   }
 
-  /** Tries again while there is no leader. A command that was already applied is not applied again. */
+  /**
+   * Calls `ask` until it succeeds, and retries after transient errors, such as a missing leader. Retrying a write is
+   * safe, because the state machine recognizes its request id.
+   * @param write the attempts of a write. Retries stop if the leader has refused it for good.
+   * @throws GrpError KV_UNAVAILABLE after `timeoutMs`, KV_CLOSED
+   */
   #retrying<Value>(
     ask: (leftMs: Millis) => Promise<Value>,
     signal: AbortSignal | undefined,
@@ -417,15 +490,16 @@ export class KvService implements KvBackend {
 
     const attempt = (waitedMs: Millis): Promise<Value> => {
       signal?.throwIfAborted();
-      if (this.#over.signal.aborted) throw kvError('KV_CLOSED');
+      if (this.#closing.signal.aborted) throw kvError('KV_CLOSED');
       return ask(Math.max(0, timeoutMs - waitedMs));
     };
-    // The log may open a connection to the leader, which later requests share.
+    // The log may open a connection to the leader that later requests share. It must not inherit this request's async
+    // context.
     return detached(() => retryUntil(retry, attempt));
   }
 }
 
-/** A change as an event of etcd's API. */
+/** Converts a change to an event of etcd's API. */
 export function eventOf(change: Version, withPrevious = false): Event {
   const { previous } = change;
   const type = change.version === 0 ? eventTypes.delete : eventTypes.put;
@@ -433,7 +507,10 @@ export function eventOf(change: Version, withPrevious = false): Event {
   return { type, kv: keyValueOf(change), prevKv };
 }
 
-/** A log of another author has its own codes, so the contract of `ReplicatedLog` also counts. */
+/**
+ * Whether an error of the log is worth a retry. A third-party log has error codes that `mayRetry` does not know, so
+ * this also accepts the failures that `ReplicatedLog.propose` documents: conflicts and overload.
+ */
 function isTransient(error: GrpError): boolean {
   const isOverloaded = typeof error.context['retryAfterMs'] === 'number';
   return isOverloaded || error.kind === 'conflict' || mayRetry(error, { isRepeatable: true });

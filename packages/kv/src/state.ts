@@ -1,3 +1,15 @@
+// The rules of the store's commands: puts, deletions, transactions, compaction and leases, modelled on those of etcd.
+// `KvMachine` decodes each committed command and passes it to `KvState.apply`, which checks it and then changes the
+// keys (store.ts) and the leases (leases.ts).
+//
+// Every replica must reach the same result, including the same refusals. So nothing here may depend on a clock or on
+// anything else that differs between servers.
+//
+// There is no rollback, so a command is checked completely before it changes anything. A transaction takes four steps:
+// 1. `checkTxn` checks its shape: its length, its depth, and that no branch writes a key twice.
+// 2. `planTxn` evaluates the comparisons and selects the operations to run.
+// 3. `#check` checks those operations against the limits and the current state.
+// 4. `#run` executes them. All their changes get the same revision.
 import { GrpError, invariant } from '@grp/core';
 import {
   bytesOf,
@@ -34,12 +46,14 @@ type Request = Command['request'];
 /** The response to a command. */
 export type ResultBody = Answer['answer'];
 
-/** Why every release refuses a command without a kind. */
+/**
+ * The reason with which every release refuses a command of a missing or unknown kind. memory.ts looks for this text.
+ */
 export const unknownKind = 'its kind is unknown';
 
 const noBytes = new Uint8Array(0);
 
-/** Keys, history and leases. `apply` is the only way to change them. */
+/** The keys, their history and the leases of one replica. Only committed commands and snapshots may change them. */
 export class KvState {
   readonly config: KvConfig;
   readonly store: Store;
@@ -52,8 +66,10 @@ export class KvState {
   }
 
   /**
-   * Executes a command, or refuses it and changes nothing.
-   * @param countsReturned as `counts_returned` in `log.proto`
+   * Executes a command, and returns its response and the versions that it has written. A refused command changes
+   * nothing, and its error is returned as a response of the kind `refusal`.
+   * @param countsReturned the flag `counts_returned` of a transaction in `log.proto`. With it, the limit on the
+   *   response size counts only what the reads can return, instead of their whole ranges.
    */
   apply(
     request: Request,
@@ -71,8 +87,9 @@ export class KvState {
   }
 
   /**
-   * A fast function for the most frequent commands: puts with only a key and a value. Undefined: something is wrong or unusual,
-   * and nothing has changed; `apply` returns the reason.
+   * A fast path for the most frequent commands, which consist of puts with only a key and a value. Writes them in one
+   * revision and returns the changes. If a limit might be exceeded or anything else is unusual, it changes nothing and
+   * returns undefined. The caller must then use `apply`, which makes the exact checks.
    */
   putAll(puts: readonly PlainPut[]): readonly Version[] | undefined {
     const { store, leases, config } = this;
@@ -82,21 +99,23 @@ export class KvState {
       if (key.length === 0 || key.length > config.keyBytesMax || value.length > config.valueBytesMax) return undefined;
     }
     if (puts.length === 0 || puts.length > config.txnOpsMax || bytes > config.stateBytesMax) return undefined;
+    // No key may appear twice. Strictly ascending keys prove that without the cost of a set.
     const isSorted = puts.every(({ key }, at) => at === 0 || (puts[at - 1] as PlainPut).key < key);
     if (!isSorted && new Set(puts.map(({ key }) => key)).size < puts.length) return undefined;
     for (const { key, value } of puts) {
+      // A put without a lease detaches the key from its previous lease.
       if (leases.size > 0) leases.move(key, store.get(key)?.lease ?? 0n, 0n);
       store.put(key, value, 0n);
     }
     return store.commit();
   }
 
-  /** Whether a transaction would be refused as too large now, but not with `counts_returned`. */
+  /** Whether a transaction's response would be refused as too large now, but would fit with `counts_returned`. */
   needsCountsReturned(txn: TxnRequest): boolean {
     try {
       checkTxn(txn, this.config);
       const { ops } = planTxn(this.store, txn);
-      return !this.#responseFits(ops, false) && this.#responseFits(ops, true);
+      return !this.#responseFits(ops, { countsReturned: false }) && this.#responseFits(ops, { countsReturned: true });
     } catch (cause) {
       if (cause instanceof GrpError) return false;
       throw cause;
@@ -108,6 +127,7 @@ export class KvState {
     return this.putAll([{ key, value }]);
   }
 
+  /** Adds a version from a snapshot, and moves its key to that version's lease. */
   restoreVersion(version: RestoredVersion): void {
     const { key, lease } = version;
     if (this.leases.size > 0) this.leases.move(key, this.store.get(key)?.lease ?? 0n, lease);
@@ -162,34 +182,42 @@ export class KvState {
     return { case: 'responseRange', value: readRange(this.store, op.request, Infinity) };
   }
 
-  /** Checks all operations before the first one changes anything. */
+  /** Throws if any of the operations must be refused. This runs before the first of them changes anything. */
   #check(ops: readonly PlannedOp[], countsReturned = false): void {
     let added = 0;
-    for (const op of flat(ops)) {
+    for (const op of flatten(ops)) {
       if (op.type === 'put') added += this.#checkPut(op);
       else this.#checkKey(op.request.key);
       if (op.type === 'range' && op.request.revision > 0n) this.store.checkRevision(Number(op.request.revision));
     }
 
     const { answerBytesMax, stateBytesMax } = this.config;
-    if (!(countsReturned && this.#responseFits(ops, true)) && !this.#responseFits(ops, false)) {
+    const fitsAsReturned = countsReturned && this.#responseFits(ops, { countsReturned: true });
+    if (!fitsAsReturned && !this.#responseFits(ops, { countsReturned: false })) {
       throw kvError('KV_ANSWER_TOO_LARGE', { context: { max: answerBytesMax } });
     }
     const { liveBytes } = this.store;
+    // A full store still accepts commands that do not make it grow, so that clients can make room.
     if (added > 0 && liveBytes + added > stateBytesMax) {
       throw kvError('KV_FULL', { context: { bytes: liveBytes, max: stateBytesMax } });
     }
   }
 
-  #responseFits(ops: readonly PlannedOp[], countsReturned: boolean): boolean {
+  /**
+   * Whether the response is sure to fit into `answerBytesMax`. The operations have not run yet, so this uses an upper
+   * bound. A read counts with its whole range, or, with `countsReturned`, only with what its limit, its filters and
+   * `keysOnly` let it return.
+   */
+  #responseFits(ops: readonly PlannedOp[], { countsReturned }: { readonly countsReturned: boolean }): boolean {
     if (!countsReturned && this.#fitsWithAllKeys(ops)) return true;
 
     const { store, config } = this;
     const changed: KeyRange[] = [];
     const isChanged = (key: string): boolean => changed.some((range) => isWithin(range, key));
+    // The bytes of existing keys in the response, the bytes that the puts write, and the number of reads.
     const needs = { answer: 0, written: 0, reads: 0 };
 
-    for (const op of flat(ops)) {
+    for (const op of flatten(ops)) {
       const { key } = op.request;
       if (op.type === 'range') {
         needs.reads++;
@@ -210,14 +238,17 @@ export class KvState {
       if (op.type === 'put' && op.request.ignoreValue) needs.written += store.get(op.name)?.content.length ?? 0;
     }
 
-    // A transaction may also read what it writes.
+    // A read also sees the transaction's earlier writes, so assume that each read returns everything that is written.
     return needs.answer + needs.written * needs.reads <= config.answerBytesMax;
   }
 
-  /** Whether the response would fit even if each operation returned all keys. Then no range must be read for the check. */
+  /**
+   * Whether the response would fit even if each operation that returns keys returned the whole store. This shortcut
+   * saves scanning the ranges. It does not apply to reads of past revisions, when the store may have been larger.
+   */
   #fitsWithAllKeys(ops: readonly PlannedOp[]): boolean {
     let [readers, written] = [0, 0];
-    for (const op of flat(ops)) {
+    for (const op of flatten(ops)) {
       if (op.type === 'range' && op.request.revision > 0n) return false;
       if (op.type === 'range' || op.request.prevKv) readers++;
       if (op.type === 'put') written += sizeOf({ key: '', content: op.request.value }) + op.request.key.length;
@@ -225,18 +256,18 @@ export class KvState {
     return readers * (this.store.liveBytes + written) <= this.config.answerBytesMax;
   }
 
-  /** Returns the number of added bytes. */
+  /** Throws if a put must be refused. Otherwise returns by how many bytes it grows the store, which may be negative. */
   #checkPut({ name, request: { key, value, lease, ignoreValue, ignoreLease } }: PlannedPut): number {
     this.#checkKey(key);
     const { valueBytesMax } = this.config;
     if (value.length > valueBytesMax) {
-      const context = { key: shown(name), bytes: value.length, max: valueBytesMax };
+      const context = { key: quoteKey(name), bytes: value.length, max: valueBytesMax };
       throw kvError('KV_VALUE_TOO_LARGE', { context });
     }
     if (ignoreValue && value.length > 0) throw kvError('KV_VALUE_GIVEN');
     if (ignoreLease && lease !== 0n) throw kvError('KV_LEASE_GIVEN');
     if ((ignoreValue || ignoreLease) && this.store.get(name) === undefined) {
-      throw kvError('KV_KEY_NOT_FOUND', { context: { key: shown(name) } });
+      throw kvError('KV_KEY_NOT_FOUND', { context: { key: quoteKey(name) } });
     }
     if (lease !== 0n) this.leases.require(lease);
     const before = this.store.get(name);
@@ -275,6 +306,7 @@ export class KvState {
 
   #compact(revision: number): ResultBody {
     const { store } = this;
+    // For a future revision, `checkRevision` throws KV_REVISION_FUTURE.
     if (revision > store.revision) store.checkRevision(revision);
     if (revision <= store.compactedRevision) {
       throw kvError('KV_COMPACTED', { context: { revision, oldest: store.compactedRevision } });
@@ -289,6 +321,10 @@ export class KvState {
     return { case: 'leaseGrant', value: { ID: id, TTL: BigInt(lease.ttl) } };
   }
 
+  /**
+   * Counts a renewal. The lease's time is measured outside the replicated state, in lease-keeper.ts. As in etcd, an
+   * unknown lease is reported with a TTL of 0 and not as an error.
+   */
   #renew(id: bigint): ResultBody {
     const lease = this.leases.get(id);
     if (lease !== undefined) lease.renewals++;
@@ -296,13 +332,17 @@ export class KvState {
     return { case: 'leaseKeepAlive', value };
   }
 
+  /**
+   * Ends a lease that the leader has found to be expired. The command carries the number of renewals that the leader
+   * had seen. If another renewal has reached the log first, the lease stays, because its holder relies on it.
+   */
   #expire({ ID: id, renewals }: LeaseExpiry): ResultBody {
     const lease = this.leases.get(id);
     if (lease !== undefined && BigInt(lease.renewals) === renewals) this.#end(lease);
     return { case: 'leaseRevoke', value: {} };
   }
 
-  /** Deletes all keys of a lease in one revision. */
+  /** Removes a lease, and deletes all its keys in one revision. Sorting gives every replica the same order. */
   #end(lease: Lease): void {
     for (const key of [...lease.keys].toSorted((a, b) => (a < b ? -1 : 1))) {
       invariant(this.store.get(key)?.lease === lease.id, 'a lease deletes only its own keys');
@@ -312,9 +352,10 @@ export class KvState {
   }
 }
 
-function* flat(ops: readonly PlannedOp[]): Generator<Exclude<PlannedOp, { type: 'txn' }>, void, void> {
+/** Yields the operations in order, with each nested transaction replaced by its own operations. */
+function* flatten(ops: readonly PlannedOp[]): Generator<Exclude<PlannedOp, { type: 'txn' }>, void, void> {
   for (const op of ops) {
-    if (op.type === 'txn') yield* flat(op.plan.ops);
+    if (op.type === 'txn') yield* flatten(op.plan.ops);
     else yield op;
   }
 }
@@ -323,13 +364,14 @@ function invalid(problem: string): GrpError {
   return kvError('KV_REQUEST_INVALID', { context: { problem } });
 }
 
-function shown(key: string): string {
+/** Formats the first 80 bytes of a key for an error message. */
+function quoteKey(key: string): string {
   return JSON.stringify(new TextDecoder().decode(bytesOf(key.slice(0, 80))));
 }
 
 /**
- * The operations of a transaction. All comparisons, also those of inner transactions, are evaluated before anything
- * changes.
+ * The branch of a transaction that will run. All comparisons, including those of nested transactions, are evaluated
+ * before anything changes.
  */
 interface TxnPlan {
   readonly succeeded: boolean;
@@ -338,7 +380,7 @@ interface TxnPlan {
 
 interface PlannedPut {
   readonly type: 'put';
-  /** The key as the store has it. */
+  /** The key as a string with one character per byte (`keyOf`), which is how the store holds it. */
   readonly name: string;
   readonly request: PutRequest;
 }
@@ -365,7 +407,10 @@ function planTxn(store: Store, { compare, success, failure }: TxnRequest): TxnPl
   return { succeeded, ops };
 }
 
-/** Checks the limits for all branches. @throws GrpError KV_TXN_TOO_LONG, KV_TXN_TOO_DEEP, KV_KEY_TWICE */
+/**
+ * Checks the shape of a transaction. This covers all branches, including those that will not run.
+ * @throws GrpError KV_TXN_TOO_LONG, KV_TXN_TOO_DEEP, KV_KEY_TWICE
+ */
 function checkTxn(txn: TxnRequest, config: Pick<KvConfig, 'txnOpsMax' | 'txnDepthMax'>, depth = 1): void {
   const { txnOpsMax, txnDepthMax } = config;
   if (depth > txnDepthMax) throw kvError('KV_TXN_TOO_DEEP', { context: { max: txnDepthMax } });
@@ -383,7 +428,11 @@ interface Changes {
   readonly deletes: readonly KeyRange[];
 }
 
-/** The keys that a branch can change. @throws GrpError KV_KEY_TWICE */
+/**
+ * Returns the keys that a branch may put and the ranges that it may delete. A key has at most one version per revision,
+ * so a branch must not put a key twice, or both put and delete it. Deletions may overlap.
+ * @throws GrpError KV_KEY_TWICE
+ */
 function collectChanges(branch: readonly RequestOp[]): Changes {
   const puts = new Set<string>();
   const deletes: KeyRange[] = [];
@@ -401,7 +450,7 @@ function collectChanges(branch: readonly RequestOp[]): Changes {
       for (const put of puts) if (isWithin(range, put)) throw keyTwice(put);
       deletes.push(range);
     } else if (request.case === 'requestTxn') {
-      // Only one of the branches is executed, so they can change the same keys.
+      // Only one branch of the nested transaction runs, so its two branches may change the same keys.
       const one = collectChanges(request.value.success);
       const other = collectChanges(request.value.failure);
       const own = { puts: [...one.puts, ...other.puts], deletes: [...one.deletes, ...other.deletes] };
@@ -419,8 +468,8 @@ function keyTwice(key: string): GrpError {
 }
 
 /**
- * Whether a comparison is true. For a range, it must be true for all keys. A missing key has the numbers 0 and no
- * value.
+ * Whether a comparison is true. For a range, it must be true for every key, and an empty range is compared like a
+ * missing key. A missing key has no value, and its version, revisions and lease are 0.
  */
 function holds(store: Store, compare: Compare): boolean {
   const range = rangeOf(compare.key, compare.rangeEnd);
@@ -434,7 +483,7 @@ function holds(store: Store, compare: Compare): boolean {
 }
 
 function holdsFor(version: Version | undefined, { result, target, targetUnion }: Compare): boolean {
-  // A missing value is not equal to any value, not even to an empty one.
+  // As in etcd, every comparison with the value of a missing key is false, even `notEqual`.
   if (version === undefined && target === compareTargets.value) return false;
   const difference = differenceOf(version, target, targetUnion);
   if (result === compareResults.equal) return difference === 0;
@@ -442,6 +491,7 @@ function holdsFor(version: Version | undefined, { result, target, targetUnion }:
   return result === compareResults.greater ? difference > 0 : difference < 0;
 }
 
+/** Returns a negative number, 0 or a positive number if the key's `target` is below, equal to or above `wanted`. */
 function differenceOf(version: Version | undefined, target: number, wanted: Compare['targetUnion']): number {
   if (target === compareTargets.value) {
     const value = wanted.case === 'value' ? wanted.value : new Uint8Array(0);

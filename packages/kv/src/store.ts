@@ -1,3 +1,18 @@
+// The in-memory, multi-version storage of one replica, with the data model of etcd. `KvState` writes to it, and reads,
+// watches and snapshots are served from it.
+//
+// The store has one counter, the revision, which increases with each command that changes a key. Each put or deletion
+// creates a `Version` of its key at that revision. The version for a deletion is a tombstone. Versions can be found in
+// two ways:
+// - By key. Sorted maps hold the newest version of each key, called its "tip", and each version links to the previous
+//   one. A read at a past revision follows these links.
+// - By revision. `#changes` lists the versions in the order in which they were written. Watchers read this list.
+//
+// Compaction drops the history before `compactedRevision`. It happens on request, and automatically when the history
+// exceeds its limits.
+//
+// There are two measures of size. `sizeOf` is a fixed formula for the limits on which all replicas must agree.
+// `addMemory` estimates the memory that is really used.
 import { invariant } from '@grp/core';
 import type { MemorySize } from '@grp/core/edge';
 import { bytesOf, contentOf, isWithin, textBytesMax, type Content, type KeyRange } from './bytes.ts';
@@ -5,31 +20,37 @@ import type { KvConfig } from './config.ts';
 import { kvError, skippedError } from './errors.ts';
 import { SortedMap } from './sorted-map.ts';
 
-/** The version of a key from one revision on. */
+/** The state of a key from one revision until the key's next change. */
 export interface Version {
   readonly key: string;
-  /** The revision of this version. */
+  /** The revision that wrote this version. */
   readonly revision: number;
-  /** The revision that created the key; 0 for a deletion. */
+  /** The revision that created the key. It is 0 in a tombstone, except in the marker that `skipTo` writes. */
   readonly createdRevision: number;
-  /** The number of puts since then; 0: the key was deleted. */
+  /** The number of puts since the key was created, starting at 1. It is 0 in a tombstone. */
   readonly version: number;
   readonly value: Uint8Array;
-  /** The id of its lease; 0: none. */
+  /** The id of the key's lease, or 0 if it has none. */
   readonly lease: bigint;
-  /** The version before, as long as it can still be read. */
+  /** The key's previous version, until compaction removes it. */
   previous: Version | undefined;
 }
 
-/** What a version counts in the limits of the log, without its key and value. It is part of the format. */
+/**
+ * The overhead that `sizeOf` adds for each version. It is part of the log's format: with a different value, replicas
+ * would disagree about when the store is full and when the history is compacted.
+ */
 const versionBytes = 200;
-/** What it takes in the heap, as measured with Node.js 24. A value that is an array adds the second figure. */
+/**
+ * The heap overhead of a version, and the additional overhead if its value is a `Uint8Array` instead of a string. Both
+ * were measured with Node.js 24.
+ */
 const [versionHeapBytes, arrayHeapBytes] = [150, 180];
 
-/** Versions that `changedBetween` scans before it gives up. */
+/** The maximum number of versions that `changedBetween` scans before it gives up. */
 const boundStepsMax = 1_000;
 
-/** A version in memory. */
+/** A version as the store holds it. `content` is the value, kept as a string if it is short, to save memory. */
 export class StoredVersion implements Version {
   readonly key: string;
   readonly revision: number;
@@ -43,7 +64,7 @@ export class StoredVersion implements Version {
     { key, content, lease, revision, createdRevision, version }: Omit<StoredVersion, 'value' | 'previous'>,
     previous: StoredVersion | undefined,
   ) {
-    this.key = previous?.key ?? key; // the same text again would only use memory
+    this.key = previous?.key ?? key; // share one string between all versions of a key
     this.revision = revision;
     this.createdRevision = createdRevision;
     this.version = version;
@@ -57,48 +78,47 @@ export class StoredVersion implements Version {
   }
 }
 
-/** Takes the place of a removed change, so that its value leaves the memory at once. */
-const forgotten = new StoredVersion(
+/** Fills the slot of a compacted change in `#changes`, so that the change can be freed before the array is cut. */
+const placeholder = new StoredVersion(
   { key: '', revision: 0, createdRevision: 0, version: 0, content: '', lease: 0n },
   undefined,
 );
 
 /** A put with only a key and a value. */
 export interface PlainPut {
-  /** In the form of `keyOf`. */
+  /** The key as a string with one character per byte (`keyOf`). */
   readonly key: string;
   readonly value: Content;
 }
 
-/** A version of a snapshot. */
+/** A version that was read from a snapshot. */
 export type RestoredVersion = Omit<Version, 'previous'> | Omit<StoredVersion, 'previous' | 'value'>;
 
-/**
- * Keys with their versions. `revision` increases by one with each command that changes something. All versions from
- * `compactedRevision` on can be read and watched.
- */
+/** Keys and their history. Every revision from `compactedRevision` on can be read and watched. */
 export class Store {
   readonly #config: Pick<KvConfig, 'historyChangesMax' | 'historyBytesMax'>;
-  /** The last version of each key is in one of these maps. Deletions are apart, so that reads need not pass over them. */
+  /** The tips of the keys that exist. */
   readonly #live = new SortedMap<StoredVersion>();
+  /** The tips that are tombstones. They have their own map, so that reads of the present need not skip them. */
   readonly #deleted = new SortedMap<StoredVersion>();
-  /** All changes from `compactedRevision` on, oldest first. Those before `#start` are removed. */
+  /** All changes from `compactedRevision` on, oldest first, starting at index `#start`. Earlier slots are unused. */
   #changes: StoredVersion[] = [];
   #start = 0;
   revision = 1;
   compactedRevision = 0;
-  /** The size of the existing keys. */
+  /** The total `sizeOf` of the existing keys. */
   liveBytes = 0;
+  /** The total `sizeOf` of the superseded versions and the tombstones. */
   #historyBytes = 0;
-  /** The memory that the existing keys and their history really take. */
+  /** An estimate of the memory that the existing keys and their history really use. */
   readonly memory = { live: { heapBytes: 0, memoryBytes: 0 }, history: { heapBytes: 0, memoryBytes: 0 } };
   #hasChanged = false;
-  /** Revisions that a restore or a recovery has skipped, oldest first. */
+  /** The ranges of revisions that `skipTo` has skipped after a restore or a recovery, oldest first. */
   readonly #lost: { readonly first: number; readonly last: number }[] = [];
   /** The number of snapshots that are being read. */
-  #captures = 0;
-  /** Versions whose previous version is removed when no snapshot needs it any more. */
-  #toCut: StoredVersion[] = [];
+  #openSnapshots = 0;
+  /** Compacted changes whose `previous` link must stay until no snapshot is being read any more. */
+  #toUnlink: StoredVersion[] = [];
 
   constructor(config: Pick<KvConfig, 'historyChangesMax' | 'historyBytesMax'>) {
     this.#config = config;
@@ -124,8 +144,9 @@ export class Store {
     let count = this.#live.count(range.from, range.to);
     if (revision === Infinity) return count;
 
-    // Undoes the later changes, unless they are more than the keys.
     const later = this.#indexOf(revision + 1);
+    // Start from the current count and undo the later changes. If there are more such changes than keys in the range,
+    // it is cheaper to count the keys directly.
     if (this.#changes.length - later > count + this.#deleted.count(range.from, range.to)) {
       return [...this.range(range, revision)].length;
     }
@@ -140,7 +161,7 @@ export class Store {
     return this.#live.get(key);
   }
 
-  /** The keys of a range at a revision (default: now). */
+  /** Yields the keys of a range as they were at a revision (default: now), in key order. */
   *range(range: KeyRange, revision = Infinity): Generator<StoredVersion, void, void> {
     const live = this.#live.range(range.from, range.to);
     for (const [, tip] of revision === Infinity ? live : merged(live, this.#deletedAfter(range, revision))) {
@@ -150,7 +171,11 @@ export class Store {
     }
   }
 
-  /** At least the keys of a range that were deleted after a revision and do not exist now, in their order. */
+  /**
+   * Returns, in key order, the tombstones of the keys in a range that were deleted after `revision` and do not exist
+   * now. It scans either the range's tombstones or the later changes, whichever are fewer, so the result may also
+   * include older tombstones.
+   */
   #deletedAfter(range: KeyRange, revision: number): Iterable<Tip> {
     const later = this.#indexOf(revision + 1);
     if (this.#changes.length - later >= this.#deleted.count(range.from, range.to)) {
@@ -176,9 +201,12 @@ export class Store {
   }
 
   /**
-   * Continues at this revision, because those in between may have been given out and lost. The history notes this as
-   * the deletion of a key that never existed, with the first lost revision where other deletions have 0. Every release
-   * keeps that note in its snapshots, and drops it at the same compaction.
+   * Jumps ahead to `revision` after a loss of data, because clients may already have seen the revisions in between
+   * (docs/adr/0022-revisions-from-the-clock.md).
+   *
+   * The gap is recorded in the history by a marker: the tombstone of a key that never existed. Its `createdRevision` is
+   * the first skipped revision, and its `revision` is the last. Every release keeps such a tombstone in its snapshots
+   * and drops it at the same compaction, so replicas of different releases stay identical.
    */
   skipTo(revision: number): void {
     const note = { key: `\0lost/${revision}`, content: '', lease: 0n, version: 0 };
@@ -186,7 +214,11 @@ export class Store {
     this.revision = revision;
   }
 
-  /** Not for commands of the log, because 0.1.0 serves them. @throws GrpError KV_COMPACTED if the revision was lost */
+  /**
+   * Refuses a read of a revision that `skipTo` has skipped. Do not call this while applying a command of the log:
+   * release 0.1.0 serves such a read, so the replicas would diverge.
+   * @throws GrpError KV_COMPACTED
+   */
   checkNotLost(revision: number): void {
     for (const { first, last } of this.#lost) {
       if (revision >= first && revision <= last && last >= this.compactedRevision) {
@@ -224,7 +256,7 @@ export class Store {
     this.#add(new StoredVersion({ key, revision, createdRevision: 0, version: 0, content: '', lease: 0n }, previous));
   }
 
-  /** Ends a command. Returns its changes, which all have the same revision. */
+  /** Ends a command, and advances the revision if the command has changed a key. Returns the command's changes. */
   commit(): readonly StoredVersion[] {
     if (!this.#hasChanged) return [];
     this.#hasChanged = false;
@@ -238,8 +270,8 @@ export class Store {
   }
 
   /**
-   * Returns the changes of a range from this revision on. It stops after the revision in which there are at least
-   * `countMax` changes, or `bytesMax` bytes with their previous values.
+   * Returns the changes of a range from the revision `from` on, and the revision `next` at which to continue. It stops
+   * once it has `countMax` changes or `bytesMax` bytes, counting their previous values, but never splits a revision.
    * @throws GrpError KV_COMPACTED
    */
   changesWithin(
@@ -265,8 +297,12 @@ export class Store {
   }
 
   /**
-   * Bounds for the revisions from `from` on in which a range has changed; `first` is infinite if there are none. It
-   * scans the keys if they are fewer than the changes, so that 10,000 quiet watches do not each read the history.
+   * Returns bounds for the revisions, from `from` on, in which a range has changed. `first` is Infinity if the range is
+   * known to be unchanged.
+   *
+   * This spares each of, say, 10,000 watches on quiet ranges a scan of the whole history. It walks the versions of the
+   * range's keys instead, but for no more steps than that scan would take, and at most `boundStepsMax`. If that is not
+   * enough, it returns the trivial bounds `from` and Infinity.
    */
   changedBetween(range: KeyRange, from: number): { readonly first: number; readonly last: number } {
     const bounds = { first: Infinity, last: 0 };
@@ -286,16 +322,17 @@ export class Store {
     return bounds;
   }
 
-  /** Removes all revisions before this one, which must exist. */
+  /** Drops the history before `revision`, which must not be in the future. */
   compact(revision: number): void {
     invariant(revision <= this.revision, 'the newest revision is never compacted');
     this.compactedRevision = Math.max(this.compactedRevision, revision);
     while (this.#start < this.#changes.length) {
       const change = this.#changes[this.#start] as StoredVersion;
       if (change.revision >= this.compactedRevision) break;
-      this.#changes[this.#start++] = forgotten;
+      this.#changes[this.#start++] = placeholder;
       this.#forget(change);
     }
+    // Cut off the unused slots only when they are more than half of the array, so that the copying is amortized.
     if (this.#start > 1_024 && this.#start * 2 > this.#changes.length) {
       this.#changes = this.#changes.slice(this.#start);
       this.#start = 0;
@@ -307,7 +344,10 @@ export class Store {
     return this.compactionTo({ heapBytes: Infinity, memoryBytes: historyBytes }).revision;
   }
 
-  /** The revision for `compact` after which the history takes at most about this memory, and what that frees. */
+  /**
+   * Plans a compaction without performing it. Returns the revision to pass to `compact` so that the history shrinks to
+   * about `max`, and the memory that this would free. It does not plan beyond `revisionMax`.
+   */
   compactionTo(
     max: MemorySize,
     revisionMax = this.revision,
@@ -327,20 +367,24 @@ export class Store {
   }
 
   /**
-   * Returns the current versions in the order that `restore` needs. They can be read while the store changes. Call
-   * `release` at the end.
+   * Starts a snapshot. `versions` yields the state at this moment, and can be read while the store keeps changing. Call
+   * `release` when done.
+   *
+   * The versions come in the order that `restore` needs: first each key's last version before `compactedRevision`, and
+   * then all changes since.
    */
   capture(): { readonly versions: Iterable<StoredVersion>; readonly release: () => void } {
     invariant(!this.#hasChanged, 'a snapshot is taken between two commands');
     const [live, deleted] = [this.#live.copy(), this.#deleted.copy()];
     const changes = this.#changes.slice(this.#start);
     const compacted = this.compactedRevision;
-    this.#captures++;
+    this.#openSnapshots++;
     let isReleased = false;
     return {
       versions: (function* () {
         for (const [, tip] of merged(live.range(''), deleted.range(''))) {
-          // There may be older ones, which another snapshot still needs.
+          // Take only the newest version before the compacted revision. Older versions may still be linked because
+          // another snapshot needs them.
           let oldest: StoredVersion | undefined = tip;
           while (oldest !== undefined && oldest.revision >= compacted) oldest = oldest.previous;
           if (oldest !== undefined) yield oldest;
@@ -350,33 +394,37 @@ export class Store {
       release: () => {
         if (isReleased) return;
         isReleased = true;
-        invariant(this.#captures > 0, 'each snapshot is released once');
-        this.#captures--;
-        if (this.#captures > 0) return;
-        for (const version of this.#toCut.splice(0)) version.previous = undefined;
+        invariant(this.#openSnapshots > 0, 'each snapshot is released once');
+        this.#openSnapshots--;
+        if (this.#openSnapshots > 0) return;
+        for (const version of this.#toUnlink.splice(0)) version.previous = undefined;
       },
     };
   }
 
-  /** The keys that exist now, without their history. They can be read while the store changes. */
+  /** Yields the keys that exist when the iteration starts, without their history. The store may change meanwhile. */
   *live(): Generator<Version> {
     for (const [, tip] of this.#live.copy().range('')) yield tip;
   }
 
+  /** Sets the revisions from a snapshot's header. Call this before `restore`. */
   restoreHead(revision: number, compacted: number): void {
     this.revision = revision;
     this.compactedRevision = compacted;
   }
 
+  /** Adds a version from a snapshot. Versions must arrive in the order of `capture`. */
   restore(version: RestoredVersion): void {
     const stored = 'content' in version ? version : { ...version, content: contentOf(version.value) };
     this.#add(new StoredVersion(stored, this.#tip(version.key)));
     this.#hasChanged = false;
+    // A tombstone with a `createdRevision` is the marker of `skipTo`.
     if (version.version === 0 && version.createdRevision > 0) {
       this.#lost.push({ first: version.createdRevision, last: version.revision });
     }
   }
 
+  /** Makes a version the tip of its key, and updates the sizes and the list of changes. */
   #add(added: StoredVersion): void {
     const { key, previous } = added;
     if (previous !== undefined && previous.version > 0) {
@@ -392,6 +440,7 @@ export class Store {
       this.#live.delete(key);
       this.#deleted.set(key, added);
     }
+    // Only a version from a snapshot can be older than the compacted revision.
     if (added.revision >= this.compactedRevision) this.#changes.push(added);
     this.#hasChanged = true;
   }
@@ -406,18 +455,24 @@ export class Store {
     addMemory(this.memory.history, version, sign);
   }
 
-  /** Removes the version before a change when it can no longer be read. */
+  /**
+   * Frees what no read can reach once `change` is older than the compacted revision: the version that it replaced, and
+   * the change itself if it is a tombstone and still the tip of its key.
+   */
   #forget(change: StoredVersion): void {
     if (change.previous !== undefined) this.#countHistory(change.previous, -1);
     if (change.version === 0 && this.#deleted.get(change.key) === change) {
       this.#deleted.delete(change.key);
       this.#countHistory(change, -1);
     }
-    if (this.#captures > 0) this.#toCut.push(change);
+    if (this.#openSnapshots > 0) this.#toUnlink.push(change);
     else change.previous = undefined;
   }
 
-  /** Limits the memory for earlier versions. The last revision always stays, so that watchers get it. */
+  /**
+   * Compacts the oldest revisions until the history is within its limits. The newest revision always stays, so that
+   * watchers can read it.
+   */
   #trim(): void {
     const { historyChangesMax, historyBytesMax } = this.#config;
     while (
@@ -429,9 +484,9 @@ export class Store {
     }
   }
 
-  /** The index of the first change of this revision, or of the next one with changes. */
+  /** Returns the index in `#changes` of the first change at or after `revision`. */
   #indexOf(revision: number): number {
-    // Most watchers ask for the newest change.
+    // Most watchers ask for the newest change, so try that before the binary search.
     const last = this.#changes.length - 1;
     if (
       last > this.#start &&
@@ -452,10 +507,10 @@ export class Store {
   }
 }
 
-/** A key with its last version. */
+/** A key with its newest version. */
 type Tip = readonly [string, StoredVersion];
 
-/** Merges two sequences that are in the order of their keys. */
+/** Merges two sequences that are sorted by key. */
 function* merged(one: Iterable<Tip>, other: Iterable<Tip>): Generator<Tip, void, void> {
   const others = other[Symbol.iterator]();
   let next = others.next();
@@ -466,19 +521,22 @@ function* merged(one: Iterable<Tip>, other: Iterable<Tip>): Generator<Tip, void,
   for (; next.done !== true; next = others.next()) yield next.value;
 }
 
-/** Adds the memory that a version really takes to a sum, or subtracts it. */
+/**
+ * Adds the estimated memory of a version to `sum`, or subtracts it if `sign` is -1. `memoryBytes` is the total, which
+ * includes the bytes of long values outside the heap.
+ */
 export function addMemory(
   sum: { heapBytes: number; memoryBytes: number },
   { key, content }: Pick<StoredVersion, 'key' | 'content'>,
   sign: number,
 ): void {
-  const isOutside = content.length > textBytesMax;
-  const heapBytes = versionHeapBytes + key.length + (isOutside ? arrayHeapBytes : content.length);
+  const isOffHeap = content.length > textBytesMax;
+  const heapBytes = versionHeapBytes + key.length + (isOffHeap ? arrayHeapBytes : content.length);
   sum.heapBytes += sign * heapBytes;
-  sum.memoryBytes += sign * (heapBytes + (isOutside ? content.length : 0));
+  sum.memoryBytes += sign * (heapBytes + (isOffHeap ? content.length : 0));
 }
 
-/** The size of a version in the limits of the log. */
+/** The size of a version for the limits in `KvConfig`. It is the same on every replica. */
 export function sizeOf({ key, content }: Pick<StoredVersion, 'key' | 'content'>): number {
   return key.length + content.length + versionBytes;
 }

@@ -1,3 +1,13 @@
+// The watchers of one server. `KvService` opens one for each watch of a client.
+//
+// A watcher has no queue of events. It is only a cursor into the store's history, so a slow client costs no extra
+// memory. If the client falls so far behind that the history is compacted past the cursor, its next read fails with
+// KV_COMPACTED.
+//
+// A watcher is in one of two states:
+// - Reading: there may be unread changes. Its owner calls `read`, and the watcher becomes idle once it has caught up.
+// - Idle: it has read everything. Its cursor is not advanced while other keys change. When a key in its range changes,
+//   `Watchers` moves the cursor to that revision and calls `onReady`, and the watcher is reading again.
 import { invariant } from '@grp/core';
 import { isWithin, keyOf, onlyKey, rangeOf, type KeyRange } from './bytes.ts';
 import { kvError } from './errors.ts';
@@ -11,18 +21,19 @@ export interface ChangeBatch {
   readonly revision: number;
 }
 
-/** A batch ends with the revision in which it reaches one of these sizes. */
+/** A batch ends with the revision in which it reaches this many changes, or `batchBytes` bytes. */
 const batchChanges = 1_000;
 const batchBytes = 524_288;
 
-/** Watches one key or a range. It has no queue, because it reads the store's history from its own position on. */
+/** A cursor over the changes of one key or one range. */
 export class Watcher {
   readonly range: KeyRange;
   readonly #machine: KvMachine;
   readonly #watchers: Watchers;
+  /** The next revision to read. It goes stale while the watcher is idle, which `nextRevision` corrects. */
   #next: number;
   #isIdle = false;
-  /** Called once when there are new changes after `read` has returned all earlier ones. */
+  /** Called when an idle watcher has something to read again. */
   onReady: () => void = () => {};
 
   constructor(machine: KvMachine, watchers: Watchers, range: KeyRange, from: number) {
@@ -32,7 +43,7 @@ export class Watcher {
     this.#next = from;
   }
 
-  /** Whether it has read all changes, so that `onReady` announces the next one. */
+  /** Whether the watcher has read all changes, so that `onReady` will announce the next change. */
   get isIdle(): boolean {
     return this.#isIdle;
   }
@@ -42,7 +53,10 @@ export class Watcher {
     return this.#isIdle ? Math.max(this.#next, this.#watchers.seenRevision + 1) : this.#next;
   }
 
-  /** Returns the next changes. Undefined: there are none now; wait for `onReady`. @throws GrpError KV_COMPACTED, KV_UNAVAILABLE */
+  /**
+   * Returns the next changes, or undefined if there are none and the caller should wait for `onReady`.
+   * @throws GrpError KV_COMPACTED, KV_UNAVAILABLE
+   */
   read(): ChangeBatch | undefined {
     const { store } = this.#machine.state;
     if (this.#isIdle) return undefined;
@@ -58,7 +72,9 @@ export class Watcher {
     return undefined;
   }
 
-  /** Passes over the revisions before the range's next change, so that their compaction does not end this watcher. */
+  /**
+   * Skips revisions in which the range is known not to have changed, so that compacting them does not end the watch.
+   */
   skipQuiet(): void {
     const { store } = this.#machine.state;
     const { first } = store.changedBetween(this.range, this.#next);
@@ -66,7 +82,10 @@ export class Watcher {
     this.#next = Math.max(this.#next, Math.min(first, store.revision + 1));
   }
 
-  /** For `Watchers`: the range has changed, for the first time since `nextRevision`. */
+  /**
+   * Called by `Watchers` to make an idle watcher resume at `revision`. A revision before the cursor is ignored, which
+   * happens if the watch starts in the future.
+   */
   wake(revision: number): void {
     if (!this.#isIdle || revision < this.#next) return;
     this.#next = revision;
@@ -80,15 +99,16 @@ export class Watcher {
   }
 }
 
-/** The start that all keys of a range have in common. It may be empty. */
-function prefixOf({ from, to = '' }: KeyRange): string {
+/** Returns a prefix that all keys of a range share. It may be empty. */
+function commonPrefixOf({ from, to = '' }: KeyRange): string {
   let length = 0;
   while (length < from.length && from[length] === to[length]) length++;
-  // All keys from `a/` to `a0` begin with `a/`.
+  // `to` is exclusive, so the prefix can be one character longer: all keys from `a/` up to `a0` begin with `a/`.
   const isNext = to.length === length + 1 && to.charCodeAt(length) === from.charCodeAt(length) + 1;
   return from.slice(0, isNext ? length + 1 : length);
 }
 
+/** Watchers by their key, or by the common prefix of their range. */
 type Index = Map<string, Set<Watcher>>;
 
 function addTo(index: Index, key: string, watcher: Watcher): Index {
@@ -102,17 +122,21 @@ function deleteFrom(index: Index | undefined, key: string, watcher: Watcher): bo
   return true;
 }
 
-/** All watchers of one server. For each change, only the watchers of its key and of its prefixes are checked. */
+/**
+ * All watchers of one server. They are indexed so that a change only has to look at the watchers of its key and of that
+ * key's prefixes.
+ */
 export class Watchers {
   readonly #machine: KvMachine;
   readonly #max: number;
+  /** The watchers of single keys. */
   readonly #byKey: Index = new Map();
   /** The watchers of ranges, by the length of their prefix and then by the prefix. */
   readonly #ranges = new Map<number, Index>();
   size = 0;
   /** Idle watchers have seen everything up to this revision. */
   seenRevision: number;
-  /** Throws if this server's replica must not be read. */
+  /** Throws if this server's replica must not be read, because it has diverged from the majority. */
   readonly checkCopy: () => void;
 
   constructor(machine: KvMachine, max: number, checkCopy: () => void) {
@@ -132,14 +156,14 @@ export class Watchers {
     const watcher = new Watcher(this.#machine, this, range ?? onlyKey(keyOf(key)), fromRevision);
     if (range === undefined) addTo(this.#byKey, watcher.range.from, watcher);
     else {
-      const prefix = prefixOf(range);
+      const prefix = commonPrefixOf(range);
       this.#ranges.set(prefix.length, addTo(this.#ranges.get(prefix.length) ?? new Map(), prefix, watcher));
     }
     return watcher;
   }
 
   close(watcher: Watcher): void {
-    const prefix = prefixOf(watcher.range);
+    const prefix = commonPrefixOf(watcher.range);
     const ranges = this.#ranges.get(prefix.length);
     if (deleteFrom(this.#byKey, watcher.range.from, watcher) || deleteFrom(ranges, prefix, watcher)) this.size--;
     if (ranges?.size === 0) this.#ranges.delete(prefix.length);
@@ -160,11 +184,14 @@ export class Watchers {
     this.seenRevision = revision;
   }
 
-  /** A snapshot has replaced the state. Watchers that were up to date must read the changes in between. */
+  /**
+   * Called when a snapshot has replaced the state. Nobody was notified of the changes that the snapshot brought, so all
+   * idle watchers must look for them in the history.
+   */
   #restored(): void {
     const { revision } = this.#machine.state.store;
     if (revision <= this.seenRevision) return;
-    // Each from its own position: after a failover, a watcher may be ahead of this server.
+    // Each watcher resumes at its own cursor. If its client came from another server, it may be ahead of this one.
     for (const index of [this.#byKey, ...this.#ranges.values()]) {
       for (const watching of index.values()) for (const watcher of watching) watcher.wake(watcher.nextRevision);
     }

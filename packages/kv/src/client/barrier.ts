@@ -1,3 +1,9 @@
+// Implements `kv.barrier`, at which processes wait until `count` of them have arrived.
+//
+// Each process writes the key `NAME/LEASE` under its own lease. It reads the barrier's keys at the revision of that
+// write, and watches them from there on. It passes as soon as `count` keys exist, and then revokes its lease, which
+// deletes its key. All processes see the same history, so a slow process still finds the revision at which there were
+// enough keys, even if the others have already left.
 import { anySignal } from '@grp/core/compat';
 import { create } from '@grp/core/wire';
 import { eventTypes, keyOf, utf8 } from '../bytes.ts';
@@ -13,20 +19,21 @@ import { rangeOfKeys } from './transactions.ts';
 interface Barrier {
   readonly name: string;
   readonly count: number;
-  /** The keys of the processes that wait, as far as this one knows. */
+  /** The keys of the waiting processes, as far as this process has read the history. */
   readonly waiting: Set<string>;
-  /** The keys with which this client has passed it the last time. */
+  /** The keys that were waiting when this client last passed the barrier. */
   readonly passed: ReadonlySet<string> | undefined;
 }
 
 /**
- * For each client, `passed` of its last barriers by name. In a loop, a fast process is back before the others have
- * deleted their keys. If it counted them again, it would pass the next round alone.
+ * For each client and barrier name, the keys of the last round. When a barrier is used in a loop, a fast process can be
+ * back before the others have deleted their keys. If it counted those keys again, it would pass the next round alone.
  */
 const lastRounds = new WeakMap<Client, Map<string, ReadonlySet<string>>>();
+/** How many barrier names are remembered for each client. The name that was passed longest ago is dropped first. */
 const lastRoundsMax = 1_000;
 
-function noteRound(client: Client, { name, waiting }: Barrier): void {
+function rememberRound(client: Client, { name, waiting }: Barrier): void {
   const rounds = lastRounds.get(client) ?? new Map<string, ReadonlySet<string>>();
   rounds.delete(name);
   lastRounds.set(client, rounds.set(name, waiting));
@@ -34,14 +41,12 @@ function noteRound(client: Client, { name, waiting }: Barrier): void {
   if (rounds.size > lastRoundsMax) rounds.delete(oldest);
 }
 
-/**
- * Waits until `count` processes wait at the same time. Each creates a key, and all read the same history of these keys.
- * So they agree on the revision at which there were enough, even if the first ones have already left.
- */
+/** Resolves when `count` processes, including this one, are waiting at the barrier at the same time. */
 export async function waitForAll(client: Client, name: string, count: number, options: BarrierOptions): Promise<void> {
   const ttl = resolveTtl(options);
   const waiting = new Set<string>();
   const barrier = { name, count, waiting, passed: lastRounds.get(client)?.get(name) };
+  // If this process has not even seen its own key, the timeout is the fault of the store, not of missing processes.
   const timedOut = (): Error =>
     waiting.size === 0
       ? lateError(options.timeoutMs)
@@ -51,13 +56,14 @@ export async function waitForAll(client: Client, name: string, count: number, op
     const over = signal === undefined ? lease.signal : anySignal([signal, lease.signal]);
     const cancelWithdrawal = client.calls.onClose(() => void KvLease.end(lease));
     try {
-      if (await isReached(client, barrier, lease.id, over)) return noteRound(client, barrier);
+      if (await enterAndWait(client, barrier, lease.id, over)) return rememberRound(client, barrier);
     } catch (cause) {
       if (!over.aborted) throw cause;
     } finally {
       cancelWithdrawal();
       await withdraw(client, lease, signal);
     }
+    // The wait was cut short. Throw the most specific reason.
     signal?.throwIfAborted();
     client.calls.throwIfClosing();
     client.backend.closed?.throwIfAborted();
@@ -65,8 +71,11 @@ export async function waitForAll(client: Client, name: string, count: number, op
   });
 }
 
-/** False: the signal has aborted, or the key of this process was deleted. */
-async function isReached(
+/**
+ * Writes this process's key, and waits. Returns true when enough processes have arrived, and false if the watch ends or
+ * the key is deleted first.
+ */
+async function enterAndWait(
   { backend, clock }: Client,
   { name, count, waiting, passed }: Barrier,
   lease: bigint,

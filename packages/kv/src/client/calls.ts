@@ -1,26 +1,33 @@
-// Every call of a `Kv` and its handles passes through here: it is traced, and `close` waits for it.
+// The calls of a `Kv` and of its locks, leases and elections pass through here, so that they are traced and
+// `kv.close()` can wait for them.
 import { sleep, type Cancel, type Clock, type Millis } from '@grp/core';
 import { traced } from '@grp/core/edge';
 import { kvError } from '../errors.ts';
 
-/** Enough to ask a second server and to elect a leader, and far less than the time that platforms give a process to end. */
+/**
+ * How long `close` waits for calls in flight. This is enough to try a second server and to elect a leader, and far less
+ * than the time that hosting platforms give a process to shut down.
+ */
 const finishMs: Millis = 3_000;
 
 /**
- * The calls that have begun. While the store closes, new calls are refused, but a begun one can still send requests. For
- * example, a put with a time to live has just got its lease, and then writes its key.
+ * Tracks the calls in flight. While the store is closing, new calls are refused, but a call in flight can still send
+ * requests. For example, a put with a time to live that has just been granted its lease can still write its key.
  */
 export class Calls {
   readonly #clock: Clock;
   readonly #closeListeners = new Set<() => void>();
   #count = 0;
-  /** Defined once `finish` has had to wait. It aborts when the last call has ended. */
+  /** Set if `finish` found calls in flight. It is aborted when the last of them has ended. */
   #finishing: AbortController | undefined;
 
   constructor(clock: Clock) {
     this.#clock = clock;
   }
 
+  /**
+   * Whether `finish` was called with calls in flight. With none, this stays false and the backend closes right away.
+   */
   get isClosing(): boolean {
     return this.#finishing !== undefined;
   }
@@ -34,7 +41,7 @@ export class Calls {
     return traced(name, options, () => (this.isClosing ? Promise.reject(kvError('KV_CLOSED')) : this.track(work())));
   }
 
-  /** Lets `finish` wait for this promise, too. */
+  /** Makes `finish` wait for this promise too. Unlike `run`, this also works while the store is closing. */
   track<Result>(work: Promise<Result>): Promise<Result> {
     this.#count++;
     work.then(this.#ended, this.#ended);
@@ -46,7 +53,7 @@ export class Calls {
     if (this.isClosing) throw kvError('KV_CLOSED');
   }
 
-  /** Calls the listener when the store begins to close, or now if it has begun. */
+  /** Calls the listener when the store begins to close, or immediately if it is already closing. */
   onClose(listener: () => void): Cancel {
     if (this.isClosing) listener();
     else this.#closeListeners.add(listener);
@@ -54,8 +61,9 @@ export class Calls {
   }
 
   /**
-   * Notifies the listeners, and waits for the calls that have begun. Undefined: there are none.
-   * @param closed the signal of the backend, without which no call can finish
+   * Notifies the `onClose` listeners, and waits up to `finishMs` for the calls in flight. Returns undefined if there is
+   * nothing to wait for.
+   * @param closed the backend's signal. If the backend has already closed, no call can succeed, so this does not wait.
    */
   finish(closed: AbortSignal | undefined): Promise<void> | undefined {
     for (const listener of this.#closeListeners) listener();
@@ -70,7 +78,10 @@ export class Calls {
   };
 }
 
-/** Throws the error that has ended an iteration. It names the reader, and is traced like that of a call. */
+/**
+ * Rejects with the error that has ended an iteration, such as a watch. As with a failed call, the error is traced, and
+ * its stack is extended with the code that was iterating.
+ */
 export function failIteration(name: string, options: unknown, cause: unknown): Promise<never> {
   return traced(name, options, () => Promise.reject(cause));
 }

@@ -1,3 +1,12 @@
+// Leader election for applications, as returned by `kv.election(name)`. It has nothing to do with the Raft election
+// among the store's servers.
+//
+// An election is a lock (lock.ts) whose holder is the leader. Each candidate writes a key `NAME/LEASE` with its value,
+// and the candidate with the oldest key leads. A "term" is one period of leadership, and is represented by the
+// `KvLock`. It ends when the leader closes the lock or loses its lease, and the next candidate in line then takes over.
+//
+// `campaign` wins a single term, and `lead` campaigns in a loop and runs a callback in each term. `leader` and
+// `observe` tell any process who leads.
 import { sleep } from '@grp/core';
 import { anySignal, withResolvers } from '@grp/core/compat';
 import { callbackError, checkOptions, checkValue, is, waitChecks, warn } from '@grp/core/edge';
@@ -13,15 +22,19 @@ import { entryOf, type KvEntry } from './transactions.ts';
 
 const { timeoutMs: _timeoutMs, waitMs: _waitMs, ...leadChecks } = campaignChecks;
 
-/** Work that returns within this time has probably only started a timer or added a listener. */
+/**
+ * If the work of `lead` returns within this time, it has probably only started a timer or added a listener, and its
+ * author did not realize that returning ends the term.
+ */
 const immediateMs = 100;
-/** So many immediate returns in a row give a warning. */
+/** `lead` warns after this many immediate returns in a row. */
 const immediateReturnsMax = 10;
 
-/** What the work of a leader gets. */
+/** The argument of the `work` callback of `lead`. */
 export interface LeaderContext {
-  /** Aborts when this process leads no more, or is to stop. Stop the work then. */
+  /** Aborts when this process no longer leads, or when the `signal` of `lead` aborts. The work must then stop. */
   readonly signal: AbortSignal;
+  /** The lock that represents this term. It provides the fencing token. */
   readonly term: KvLock;
 }
 
@@ -29,31 +42,35 @@ export interface LeaderContext {
 export class KvElection {
   readonly name: string;
   readonly #client: Client;
-  readonly #note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>;
+  /** Registers a term with the `Kv` as held by this process. `lasts` is true for the terms of `lead`. */
+  readonly #trackTerm: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>;
 
   constructor(client: Client, name: string, note: (term: Promise<KvLock>, lasts?: boolean) => Promise<KvLock>) {
     this.#client = client;
-    this.#note = note;
+    this.#trackTerm = note;
     this.name = name;
   }
 
   /**
-   * Waits until this process is the leader. `close` of the result lets the next one lead.
-   * @throws GrpError if the store refuses it; the reason of `signal`
+   * Waits until this process is the leader, and returns its term as a lock. Close the lock to resign.
+   * @param value what `leader` and `observe` report while this process leads, such as its address
+   * @throws GrpError if the store refuses a request; the reason of `signal`
    */
   campaign(value: string | Uint8Array, options: Omit<LockOptions, 'value'> = {}): Promise<KvLock> {
     return this.#client.calls.run('kv.election.campaign', options, () => {
       const checked = checkOptions('election.campaign', options, campaignChecks);
-      return this.#note(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
+      return this.#trackTerm(acquire(this.#client, { name: this.name, permits: 1 }, { ...checked, value }));
     });
   }
 
   /**
-   * Calls `work` each time this process becomes the leader, until `signal` aborts or the store is closed. While no
-   * majority of the servers runs, it tries again. To return from `work` is to resign: the next process leads, and this
-   * one waits again. Ten immediate returns in a row give the process warning KV_LEADER_RETURNED.
-   * @throws GrpError if the store refuses it; the error of `work` if this process still leads. A later
-   *   one goes to `onError`.
+   * Calls `work` each time this process becomes the leader, until `signal` aborts or the store is closed. It keeps
+   * trying while a majority of the servers is unavailable.
+   *
+   * Returning from `work` resigns: the next process leads, and this process campaigns again. If `work` returns
+   * immediately ten times in a row, the process emits the warning KV_LEADER_RETURNED.
+   * @throws GrpError if the store refuses a request; the error of `work`, if it fails while this process still leads.
+   *   If `work` fails after its signal has aborted, the error goes to `onError` instead.
    */
   async lead(
     value: string | Uint8Array,
@@ -74,8 +91,9 @@ export class KvElection {
     while (!isOver()) {
       let term: KvLock;
       try {
+        const isLongLived = true;
         term = await calls.run('kv.election.lead', own, () =>
-          this.#note(acquire(this.#client, { name: this.name, permits: 1 }, own), true),
+          this.#trackTerm(acquire(this.#client, { name: this.name, permits: 1 }, own), isLongLived),
         );
       } catch (cause) {
         const code = codeOf(cause);
@@ -95,7 +113,9 @@ export class KvElection {
     }
   }
 
-  /** Returns whether `work` has returned at once, although its signal has not aborted. */
+  /**
+   * Runs `work` for one term, and then resigns. Returns true if `work` returned immediately without being told to stop.
+   */
   async #runTerm(
     term: KvLock,
     work: (context: LeaderContext) => Promise<unknown>,
@@ -104,7 +124,8 @@ export class KvElection {
     const { calls, clock, report } = this.#client;
     const over = signal === undefined ? term.signal : anySignal([signal, term.signal]);
     const released = withResolvers<void>();
-    // After `stop.abort(); await kv.close()`, the work is about to return. The next leader need not wait for the lease.
+    // After `stop.abort(); await kv.close()`, the work is about to return. Make `close` wait until the term is
+    // released, so that the next leader does not have to wait for the lease to expire.
     const cancelWait = calls.onClose(() => {
       if (signal?.aborted === true) void calls.track(released.promise);
     });
@@ -114,10 +135,10 @@ export class KvElection {
       await work({ signal: over, term });
       return !over.aborted && clock.now() - begunAt < immediateMs;
     } catch (cause) {
-      // While the store closes, it refuses the calls of `work` before it ends the term.
+      // A closing store refuses the calls of `work` before it ends the term, so KV_CLOSED can precede the abort.
       const isClosed = calls.isClosing && codeOf(cause) === 'KV_CLOSED';
       if (!over.aborted && !isClosed) throw cause;
-      if (!isStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
+      if (!isCausedByStop(cause, over)) report(callbackError(`The work of the leader of ${this.name}`, cause));
       return false;
     } finally {
       cancelWait();
@@ -126,14 +147,17 @@ export class KvElection {
     }
   }
 
-  /** Returns the leader's entry with its value; undefined: there is no leader. */
+  /** Returns the leader's entry, which holds its value, or undefined if there is no leader. */
   leader(options: ReadOptions = {}): Promise<KvEntry | undefined> {
     return this.#client.calls.run('kv.election.leader', options, async () => {
       return (await this.#read(checkOptions('election.leader', options, waitChecks))).leader;
     });
   }
 
-  /** Returns the current leader, and then each new leader or new value. Undefined: there is no leader. */
+  /**
+   * Yields the current leader's entry, and again whenever the leader or its value changes. Yields undefined when there
+   * is no leader.
+   */
   observe(options: WatchOptions = {}): AsyncGenerator<KvEntry | undefined, void, void> {
     return untilReturn((orReturn) => this.#observe(options, orReturn));
   }
@@ -144,6 +168,7 @@ export class KvElection {
     let reported: string | undefined;
     try {
       for await (const { leader } of states) {
+        // The keys of waiting candidates change too. Yield only if the leader's own entry is different.
         const mark = `${leader?.revision} ${leader?.key}`;
         if (reported !== mark) yield leader;
         reported = mark;
@@ -159,8 +184,8 @@ export class KvElection {
   }
 }
 
-/** Whether work has only thrown because it was told to stop. */
-function isStop(cause: unknown, signal: AbortSignal): boolean {
+/** Whether an error of the work only reflects that its term has ended, so that it need not be reported. */
+function isCausedByStop(cause: unknown, signal: AbortSignal): boolean {
   const isAbort = cause === signal.reason || (cause as Partial<Error> | null | undefined)?.name === 'AbortError';
   return isAbort || codeOf(cause) === 'KV_LOCK_LOST' || codeOf(cause) === 'KV_CLOSED';
 }

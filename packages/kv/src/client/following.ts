@@ -1,4 +1,9 @@
-// Watches for code that needs the state of keys, not each change. It reads again whenever it may have missed one.
+// Helpers for client code that needs the current state of some keys, and not every single change: `kv.observe`,
+// elections and locks.
+//
+// The pattern is to read the keys, and then to watch them from the next revision. The keys are read again whenever the
+// watch may have missed a change. That is the case after a compaction, and also after a reconnect, because the store
+// may have been restored from a backup or replaced in the meantime.
 import { GrpError, sleep, type Clock, type Millis } from '@grp/core';
 import { anySignal, sharedAbortController } from '@grp/core/compat';
 import { stoppable, namingCaller } from '@grp/core/edge';
@@ -6,7 +11,7 @@ import type { KvBackend, WatchedEvents, WatchedRange, WatchOptions } from '../ba
 import type { Event } from '../messages.ts';
 import type { Calls } from './calls.ts';
 
-/** Pause before the next try without a majority. */
+/** The pause before a retry when a majority of the servers is unavailable. */
 export const againMs: Millis = 1_000;
 
 export function codeOf(cause: unknown): string | undefined {
@@ -14,8 +19,8 @@ export function codeOf(cause: unknown): string | undefined {
 }
 
 /**
- * Resolves with true at the first change that matters. False: the caller must read the range again, because the history
- * was compacted, or the store behind a new connection may be another one; or the watch has ended.
+ * Resolves with true at the first event for which `matters` returns true. Resolves with false if the history was
+ * compacted, or the watch has reconnected or ended. A change may then have been missed, so the caller must read again.
  */
 export async function nextChange(
   backend: KvBackend,
@@ -34,24 +39,28 @@ export async function nextChange(
   return false;
 }
 
-/** How `observed` learns a state. */
+/** Tells `observed` how to read and follow a state. */
 interface Observation<State> {
   readonly read: () => Promise<State>;
+  /** Compares the state after a restart of the watch with the previous state. An equal state is not yielded again. */
   readonly isSame: (one: State, other: State) => boolean;
   /** Derives the later states from the changes of one watch. By default, each change causes a `read`. */
   readonly follow?: (changes: AsyncIterable<WatchedEvents>) => AsyncIterable<State>;
 }
 
 /**
- * Returns what `read` finds, and again after each change, until `signal` aborts or the store is closed. Once it has
- * begun, it waits while no majority of the servers runs. It keeps one watch for as long as that misses nothing.
+ * Yields the result of `read`, and a new state after each change, until `signal` aborts or the store is closed. It
+ * reuses one watch for as long as that watch misses nothing. If the store is unavailable, the first read throws, but
+ * later failures are retried.
  */
 export async function* observed<State extends { readonly revision: number; readonly range: WatchedRange }>(
   { backend, calls, clock }: { readonly backend: KvBackend; readonly calls: Calls; readonly clock: Clock },
   { read, isSame, follow }: Observation<State>,
   signal: AbortSignal | undefined,
 ): AsyncGenerator<State, void, void> {
-  // It counts as a refused call, so that a loop of empty iterations lets the store close.
+  // While the store is closing, this generator ends without any I/O. A caller that restarts it in a loop would starve
+  // the event loop, and the store could never finish closing. So treat this as a failed call, for which `namingCaller`
+  // regularly yields to the event loop.
   if (calls.isClosing) await namingCaller(undefined, () => calls.throwIfClosing()).catch(() => {});
 
   let state: State | undefined;
@@ -102,15 +111,21 @@ async function* readAfterEach<State extends { readonly revision: number }>(
   }
 }
 
-/** A read can be ahead of the watch: after the event of revision 7, it may find 9. Then 8 and 9 need no further read. */
+/**
+ * Whether any event is newer than the last read, which can be ahead of the watch. For example, the read after the event
+ * of revision 7 may already see revision 9. The events of 8 and 9 then need no further read.
+ */
 function hasEventAfter(events: readonly Event[], revision: number): boolean {
   return events.some(({ kv }) => (kv?.modRevision || Infinity) > revision);
 }
 
-/** Returns a signal that also aborts when the reader calls `return`. */
+/** Returns a signal that aborts when `signal` does, or when the consumer of the iteration calls `return`. */
 export type OrReturn = (signal: AbortSignal | undefined) => AbortSignal;
 
-/** An iteration that its reader can end while it waits for a change. */
+/**
+ * Creates a generator that its consumer can end even while it waits for a change. A plain async generator would queue
+ * `return` until the next value arrives. `begin` must wait with a signal that it gets from `orReturn`.
+ */
 export function untilReturn<Value>(
   begin: (orReturn: OrReturn) => AsyncGenerator<Value, void, void>,
 ): AsyncGenerator<Value, void, void> {

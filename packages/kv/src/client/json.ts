@@ -1,10 +1,11 @@
-// Lets `JSON.stringify` write results that have the id of a lease, which is a bigint.
+// `JSON.stringify` throws on a bigint, and lease ids are bigints. This file makes results that contain them
+// serializable.
 
 const descriptor: PropertyDescriptor = { value: toJSON, writable: true, configurable: true };
 
 /**
- * Adds a `toJSON` that writes bigints as decimal strings, which all methods accept as the id of a lease. It is neither
- * enumerable nor inherited, so the result still equals a plain object, and `structuredClone` can copy it.
+ * Adds a `toJSON` method that writes bigints as decimal strings, which the client also accepts as lease ids. The method
+ * is neither enumerable nor inherited, so the result still equals a plain object, and `structuredClone` can copy it.
  */
 export function withToJson<Result extends object>(result: Result): Result {
   return Object.defineProperty(result, 'toJSON', descriptor);
@@ -15,7 +16,7 @@ function toJSON(this: object): unknown {
   return Object.fromEntries(Object.entries(this).map(([name, value]) => [name, jsonValue(value)]));
 }
 
-/** A program that has given bigints a `toJSON` keeps its format. */
+/** Converts a bigint to a string, unless the application has chosen a format with `BigInt.prototype.toJSON`. */
 function jsonValue(value: unknown): unknown {
   return typeof value === 'bigint' && !('toJSON' in BigInt.prototype) ? value.toString() : value;
 }

@@ -1,3 +1,14 @@
+// `Kv`, the API through which applications use the key-value store. `openKv`, `connectKv`, `connectEtcd` and `memoryKv`
+// all return this class. They differ in the `KvBackend` behind it, which is either a server in this process or a client
+// of remote servers.
+//
+// Most methods check their arguments, translate them into a request of etcd's data model, and pass that to the backend.
+// They run through `Calls`, which traces them and lets `close` wait for them. Locks, semaphores, elections and barriers
+// are built on the client side from keys, leases and watches. Their logic is in the neighbouring files, which share
+// this object's resources through a `Client`.
+//
+// A `Kv` ends when `close` is called or its backend stops. It then gives the calls in flight a short time to finish,
+// closes the backend, and calls `onClose`.
 import {
   GrpError,
   systemClock,
@@ -94,8 +105,8 @@ export interface KvOptions extends Omit<OpenOptions, 'signal'> {
   /** Called once, when the store ends. */
   readonly onClose?: () => Promise<void>;
   /**
-   * The end of what the backend runs on, such as `closed` of its host. The store then closes, and its `closed` gives the
-   * same error (default: the end of the backend).
+   * Settles when whatever the backend runs on has stopped, for example the `closed` promise of its host. The store then
+   * closes, and its own `closed` resolves with the same error. By default, the store closes when the backend does.
    */
   readonly ended?: Promise<Error | undefined> | undefined;
 }
@@ -108,22 +119,32 @@ const kvChecks: OptionChecks<KvOptions> = {
   ended: is.such('a promise', (value) => typeof (value as Partial<Promise<void>>).then === 'function'),
 };
 
-/** After this time, `once` warns that it waits for a lock of its own process, which may be a deadlock. */
-const ownLockMs: Millis = 10_000;
+/** `once` warns of a possible deadlock after it has waited this long for a lock that its own process holds. */
+const ownLockWarningMs: Millis = 10_000;
 
-/** Most locks are released before this time, and then need no watch. A server in this thread has watches for free. */
+/**
+ * How long the holder of a lock waits before it watches its key for deletion. Most locks are released sooner, and then
+ * need no watch. If the server runs in this thread, watches are cheap and there is no delay.
+ */
 const remoteWatchDelayMs: Millis = 100;
 
-/** After these errors, the lease of a put has no key. After others, the key may exist. */
-const refusalsOfPut: readonly string[] = ['KV_FULL', 'KV_KEY_INVALID', 'KV_VALUE_TOO_LARGE', 'KV_REQUEST_TOO_LARGE'];
-/** The random id was taken, or the lease has ended before its key came. The put has not taken effect. */
-const problemsOfLease: readonly string[] = ['KV_LEASE_EXISTS', 'KV_LEASE_NOT_FOUND'];
+/**
+ * After these errors, a put with a time to live has certainly not written its key, so its lease can be revoked. After
+ * other errors, the key may exist.
+ */
+const putRefusedCodes: readonly string[] = ['KV_FULL', 'KV_KEY_INVALID', 'KV_VALUE_TOO_LARGE', 'KV_REQUEST_TOO_LARGE'];
+/**
+ * These errors mean that the random lease id was taken, or that the lease ended before the key was written. The put has
+ * had no effect, so it is retried with a new lease.
+ */
+const retryWithNewLeaseCodes: readonly string[] = ['KV_LEASE_EXISTS', 'KV_LEASE_NOT_FOUND'];
 const putTriesMax = 3;
 
 /** A replicated key-value store, for applications. */
 export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
-  /** For requests in the form of etcd's API. */
+  /** The underlying backend, for requests in the form of etcd's API. */
   readonly backend: KvBackend;
+  /** `backend`, wrapped so that it enforces each request's `timeoutMs`. */
   readonly #backend: TimedBackend;
   readonly #calls: Calls;
   readonly #clock: Clock;
@@ -132,7 +153,10 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   readonly #events: Events<KvEvent>;
   readonly #ending = detached(() => new Ending());
   readonly #onClose: () => Promise<void>;
-  /** The locks and terms of this process. True: a term of `lead`, which is meant to last as long as the process. */
+  /**
+   * The locks and election terms that this `Kv` holds, so that `once` can detect a deadlock. The value is true for a
+   * term of `lead`, which is meant to last as long as the process.
+   */
   readonly #held = new Map<KvLock, boolean>();
   #random: Random | undefined;
 
@@ -151,6 +175,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     this.#calls = new Calls(clock);
     this.#clock = clock;
     const watchDelayMs = backend.revision === undefined ? remoteWatchDelayMs : 0;
+    // Retrying a failed release of a lease must not keep the process alive.
     const releases = new Releases(this.#backend, givenClock ?? systemClock({ keepsAlive: false }), rest.logger);
     this.#client = {
       backend: this.#backend,
@@ -175,20 +200,23 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     }
   }
 
-  /** Resolves when the store has ended: with the error that has stopped its server, or with `undefined` after `close`. */
+  /** Resolves when the store has ended: with the error that stopped its server, or with `undefined` after `close`. */
   get closed(): Promise<Error | undefined> {
     return this.#ending.closed;
   }
 
-  /** `lost`: this process has lost one of its locks, terms or leases. */
+  /** Adds a listener. The event `lost` means that this process has lost a lock, an election term or a lease. */
   readonly on: Listenable<KvEvent>['on'] = (...given: unknown[]) => this.#events.on(...(given as [never]));
 
-  /** The events from now on, until the store has ended. For changes of keys, use `watch` or `observe`. */
+  /** Iterates over the events from now until the store ends. For changes of keys, use `watch` or `observe`. */
   events(options?: IterateOptions): AsyncIterableIterator<KvEvent> {
     return this.#events.iterate(options);
   }
 
-  /** Returns the entry of a key; undefined: there is no such key. @throws GrpError KV_UNAVAILABLE */
+  /**
+   * Returns the entry of a key, or undefined if the key does not exist.
+   * @throws GrpError KV_UNAVAILABLE
+   */
   get(key: string, options: KvReadOptions = {}): Promise<KvEntry | undefined> {
     return this.#calls.run('kv.get', options, async () => {
       const found = (await this.#read(key, checkOptions('kv.get', options, readChecks))).value[0];
@@ -197,7 +225,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns entries, sorted by the bytes of their keys. They are all of one revision, also if they need several responses.
+   * Returns the entries of these keys, sorted by the bytes of their keys. All entries are read at the same revision,
+   * even if that takes several requests.
    * @throws GrpError KV_UNAVAILABLE, KV_COMPACTED
    */
   list(keys: KvKeys, options: KvListOptions = {}): Promise<readonly KvEntry[]> {
@@ -208,8 +237,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns the newest revision of the whole store. Read at this revision and watch from the next one, to miss no change.
-   * @param keys any that the caller may read, because etcd grants rights by key
+   * Returns the newest revision of the whole store. To miss no change, read at this revision and watch from the next.
+   * @param keys any keys that the caller may read. They do not affect the result, but etcd grants permissions by key.
    * @throws GrpError KV_UNAVAILABLE
    */
   revision(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
@@ -232,7 +261,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Writes a key and returns the revision.
+   * Writes a key, and returns the revision of the write.
    * @throws GrpError KV_UNAVAILABLE, KV_FULL, KV_VALUE_TOO_LARGE, KV_LEASE_NOT_FOUND
    */
   put(key: string, value: string | Uint8Array, options: KvPutOptions = {}): Promise<number> {
@@ -257,24 +286,29 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     return this.#putWithLease(request, ttl, checked);
   }
 
+  /** Writes a key with a time to live, by granting it a lease of its own. `timeoutMs` covers all requests together. */
   async #putWithLease(request: PutRequest, ttl: number, { signal, timeoutMs }: ReadOptions): Promise<number> {
     const startedAt = this.#clock.now();
     const left = () => ({ signal, timeoutMs: timeoutMs && Math.max(0, startedAt + timeoutMs - this.#clock.now()) });
 
     for (let tries = 1; ; tries++) {
-      const lease = newKeyLeaseId((this.#random ??= systemRandom()));
+      this.#random ??= systemRandom();
+      const lease = newKeyLeaseId(this.#random);
       try {
         await grantLease(this.#backend, ttl, tries === 1 ? { signal, timeoutMs } : left(), lease);
         return (await this.#backend.execute({ case: 'put', value: { ...request, lease } }, left())).revision;
       } catch (cause) {
         const code = codeOf(cause) ?? '';
-        if (refusalsOfPut.includes(code)) await this.#revokeLease(lease, left()).catch(() => {});
-        if (!problemsOfLease.includes(code) || tries === putTriesMax) throw cause;
+        if (putRefusedCodes.includes(code)) await this.#revokeLease(lease, left()).catch(() => {});
+        if (!retryWithNewLeaseCodes.includes(code) || tries === putTriesMax) throw cause;
       }
     }
   }
 
-  /** Deletes keys and returns their number. @throws GrpError KV_UNAVAILABLE */
+  /**
+   * Deletes keys, and returns how many were deleted.
+   * @throws GrpError KV_UNAVAILABLE
+   */
   delete(keys: KvKeys, options: ReadOptions = {}): Promise<number> {
     return this.#calls.run('kv.delete', options, async () => {
       const request = create(DeleteRangeRequest, rangeOfKeys(keys));
@@ -284,7 +318,10 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     });
   }
 
-  /** Executes a transaction. @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE */
+  /**
+   * Executes a transaction atomically. The result's `succeeded` tells whether its conditions were true.
+   * @throws GrpError KV_UNAVAILABLE, KV_TXN_TOO_LONG, KV_KEY_TWICE
+   */
   txn(transaction: KvTransaction, options: ReadOptions = {}): Promise<KvTransactionResult> {
     return this.#calls.run('kv.txn', options, async () => {
       const request = buildTxnRequest(transaction);
@@ -297,8 +334,10 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns each change once and in order, also after failovers. Without `fromRevision`, it begins when the loop does.
-   * @throws GrpError KV_COMPACTED if changes were missed: the watcher was away for too long, or the store was restored
+   * Yields each change of these keys once and in order, even across failovers. Without `fromRevision`, the watch starts
+   * when the iteration does, and not when this method is called.
+   * @throws GrpError KV_COMPACTED if changes were missed, because the watch fell too far behind or the store was
+   *   restored from a backup
    */
   watch(keys: KvKeys, options: KvWatchOptions = {}): AsyncGenerator<KvChanges, void, void> {
     return untilReturn((orReturn) => this.#watch(keys, options, orReturn));
@@ -318,11 +357,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Returns the entries of these keys, and again after each change, until `signal` aborts or the store is closed. If
-   * several changes follow each other quickly, some states are left out, but never the last one. Each result is a new
-   * array of new entries. The servers send only what has changed, except at the start, at the first change, and after a
-   * reconnect or a compaction.
-   * @throws GrpError KV_UNAVAILABLE at the beginning; later, it waits for a majority of the servers
+   * Yields the entries of these keys, and again after each change, until `signal` aborts or the store is closed. If
+   * changes follow each other quickly, intermediate states may be skipped, but never the latest state. Each result is a
+   * new array of new entries.
+   *
+   * The whole range is read at the start, at the first change, and after a reconnect or a compaction. Otherwise, the
+   * servers send only what has changed.
+   * @throws GrpError KV_UNAVAILABLE if the first read fails. After that, it waits for a majority of the servers.
    * @example
    * for await (const [entry] of kv.observe('limit')) limit = Number(entry?.value ?? 100);
    */
@@ -352,8 +393,8 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Creates a lease. This process renews it until its `close`.
-   * @param ttl `{ ttlMs }` with the options of the request. A number is in seconds.
+   * Creates a lease, which this process renews until the lease is closed.
+   * @param ttl an object with `ttlMs` and the options of the request, or the time to live in seconds
    */
   lease(ttl: KvLeaseOptions | number, options?: ReadOptions): Promise<KvLease> {
     return this.#calls.run('kv.lease', leaseOptionsIn(ttl, options), () =>
@@ -361,7 +402,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     );
   }
 
-  /** Like `lease`, but the lease is not renewed automatically. The result has its time to live in seconds. */
+  /** Like `lease`, but the lease is not renewed automatically. Returns its id and its time to live in seconds. */
   grantLease(
     ttl: KvLeaseOptions | number,
     options?: ReadOptions,
@@ -371,7 +412,10 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     );
   }
 
-  /** Renews a lease. Returns its time to live in seconds. @throws GrpError KV_LEASE_NOT_FOUND */
+  /**
+   * Renews a lease, and returns its time to live in seconds.
+   * @throws GrpError KV_LEASE_NOT_FOUND
+   */
   renewLease(id: bigint, options: ReadOptions = {}): Promise<number> {
     return this.#calls.run('kv.renewLease', options, async () => {
       const request = create(LeaseKeepAliveRequest, { ID: whole('id', id) });
@@ -403,14 +447,16 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Waits until nobody else holds the lock. Use it with `await using`, and stop the work when `signal` aborts. Locks,
-   * elections, jobs and barriers wait for each other if they have the same name, also within one process.
-   * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, and as the store refuses it; the reason of `options.signal`
+   * Acquires a lock, waiting until nobody else holds it. Use the result with `await using`, and stop the work when its
+   * `signal` aborts. Locks, elections, jobs and barriers with the same name wait for each other, even within one
+   * process.
+   * @throws GrpError KV_LOCK_TAKEN after `waitMs` or `timeoutMs`, or another code if the store refuses a request; the
+   *   reason of `options.signal`
    */
   lock(name: string, options: LockOptions = {}): Promise<KvLock> {
     return this.#calls.run('kv.lock', options, () => {
       checkName('kv.lock', name);
-      return this.#note(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
+      return this.#trackHeld(acquire(this.#client, { name, permits: 1 }, checkOptions('kv.lock', options, lockChecks)));
     });
   }
 
@@ -420,17 +466,19 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
       checkName('kv.semaphore', name);
       const semaphore = { name, permits: Number(whole('permits', permits, 1)) };
       const checked = checkOptions('kv.semaphore', options, lockChecks);
-      return this.#note(acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined));
+      return this.#trackHeld(
+        acquire(this.#client, semaphore, checked, semaphore.permits > 1 ? this.#queues : undefined),
+      );
     });
   }
 
   /**
    * Runs a job in only one of several processes that call this at about the same time, such as a cron job in a cluster.
-   * If that process crashes, or if the job throws an error or returns false, another process runs the job. True: this
-   * process has done the job.
-   * @deprecated Use `openJobs` from `@grp/jobs`. Its `schedule` and `once` know the schedule, and make up for a missed run.
-   * @throws GrpError KV_NAME_HELD if this process leads an election of this name with `lead`, and waits without a limit;
-   *   KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
+   * If that process crashes, or if the job throws an error or returns false, another process runs the job. Returns true
+   * if this process has completed the job.
+   * @deprecated Use `openJobs` from `@grp/jobs`. Its `schedule` and `once` also make up for a missed run.
+   * @throws GrpError KV_NAME_HELD if this process leads an election of the same name with `lead` and the call has no
+   *   time limit; KV_LOCK_LOST, KV_UNAVAILABLE; the error of the job
    */
   once(name: string, given: OnceOptions, job: (lock: KvLock) => Promise<unknown>): Promise<boolean> {
     return this.#calls.run('kv.once', given, () => this.#once(name, given, job));
@@ -440,17 +488,19 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     checkName('kv.once', name);
     const options = checkOptions('kv.once', given, { ...lockChecks, every: is.anything });
     checkValue('kv.once', 'job', job, is.function);
-    // Before the job, because its lease is only created afterwards.
+    // `every` becomes the time to live of a lease that is granted after the job. Check it before the job has run.
     if (whole('every', typeof options.every === 'bigint' ? options.every : Math.ceil(options.every)) < 1n) {
       throw kvError('KV_LEASE_TTL_INVALID', { context: { ttl: options.every, max: kvConfig.resolve().leaseTtlMax } });
     }
     const run = () => runOnce(this.#client, { ...options, name }, job);
-    const [own, lasts] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
-    if (own === undefined || [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined)) {
-      return run();
-    }
-    if (lasts === true) throw kvError('KV_NAME_HELD', { context: { name } });
-    const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockMs, () => {
+    const [own, isLongLived] = [...this.#held].find(([lock]) => lock.name === name && lock.isHeld) ?? [];
+    const hasTimeLimit = [options.wait, options.waitMs, options.timeoutMs].some((ms) => ms !== undefined);
+    if (own === undefined || hasTimeLimit) return run();
+
+    // This process holds the lock itself, and would wait for it without a limit. A term of `lead` is not expected to
+    // end, so that is a deadlock. Any other lock may still be released, so it only gets a warning after a while.
+    if (isLongLived === true) throw kvError('KV_NAME_HELD', { context: { name } });
+    const cancel = this.#clock.wakeAt(this.#clock.now() + ownLockWarningMs, () => {
       const text = `The job ${name} waits for the lock ${name}, which this process itself holds. Give it another name.`;
       if (own.isHeld) process.emitWarning(text, { type: 'GrpWarning', code: 'KV_NAME_HELD' });
     });
@@ -472,10 +522,13 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   /** Returns an election with this name. */
   election(name: string): KvElection {
     checkName('kv.election', name);
-    return new KvElection(this.#client, name, (term, lasts) => this.#note(term, lasts));
+    return new KvElection(this.#client, name, (term, isLongLived) => this.#trackHeld(term, isLongLived));
   }
 
-  /** The servers of the store, with those that are down. This needs no majority. @throws GrpError KV_UNAVAILABLE */
+  /**
+   * Lists the servers of the store, including those that are down. This works without a majority.
+   * @throws GrpError KV_UNAVAILABLE
+   */
   members(options: ReadOptions = {}): Promise<readonly KvMember[]> {
     return this.#calls.run('kv.members', options, async () => {
       const checked = checkWait('kv.members', options);
@@ -485,7 +538,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     });
   }
 
-  /** Removes the history before this revision. The history is limited anyway. */
+  /** Removes the history before this revision. This is optional, because grp's servers limit the history themselves. */
   compact(revision: number, options: ReadOptions = {}): Promise<void> {
     return this.#calls.run('kv.compact', options, async () => {
       const value = create(CompactionRequest, { revision: whole('revision', revision) });
@@ -494,8 +547,9 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
   }
 
   /**
-   * Ends all watches, and closes everything that was opened for this store. Calls that have begun get 3 seconds to
-   * finish, and then reject with KV_CLOSED. Those that wait for a lock, an election or a barrier leave it, and reject at once.
+   * Ends all watches, and closes everything that was opened for this store. Calls in flight get 3 seconds to finish,
+   * and then reject with KV_CLOSED. Calls that are waiting for a lock, an election or a barrier stop waiting and reject
+   * immediately.
    */
   close(): Promise<void> {
     return this.#end(undefined);
@@ -507,6 +561,7 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
 
   #end(error: Error | undefined): Promise<void> {
     const release = async (): Promise<void> => {
+      // Give the leases whose release has failed so far one last attempt, and wait for it as for a call.
       for (const attempt of this.#client.releases.close()) void this.#calls.track(attempt);
       const finishing = this.#calls.finish(this.backend.closed);
       if (finishing !== undefined) await finishing;
@@ -517,22 +572,23 @@ export class Kv implements AsyncDisposable, Closable, Listenable<KvEvent> {
     return this.#ending.end(() => detached(release), error);
   }
 
-  async #note(taken: Promise<KvLock>, lasts = false): Promise<KvLock> {
+  /** Waits for a lock, and keeps it in `#held` until it is released or lost. */
+  async #trackHeld(taken: Promise<KvLock>, isLongLived = false): Promise<KvLock> {
     const lock = await taken;
-    this.#held.set(lock, lasts);
+    this.#held.set(lock, isLongLived);
     lock.signal.addEventListener('abort', () => this.#held.delete(lock), { once: true });
     return lock;
   }
 }
 
-/** A program may pass the options of its lock to `put`, and not expect that the key ends. */
+/** Warns about the option `ttl`. A program may reuse its lock's options for `put` without meaning the key to expire. */
 function warnOfTtl(): void {
   const message = 'kv.put got the option ttl, so the key will be deleted after that many seconds.';
   const error = new GrpError({ code: 'KV_OPTION_INVALID', kind: 'usage', message });
   warnOnce(error, 'If the key should end, use ttlMs. Otherwise, leave ttl out.');
 }
 
-/** The options that have the signal of `lease` and `grantLease`. They are not checked yet. */
+/** Picks the argument of `lease` or `grantLease` in which `Calls.run` looks for the signal. It is not validated yet. */
 function leaseOptionsIn(ttl: KvLeaseOptions | number, options: ReadOptions | undefined): unknown {
   return typeof ttl === 'object' ? (options ?? ttl) : options;
 }
@@ -541,7 +597,7 @@ function checkWait(call: string, options: ReadOptions): ReadOptions {
   return checkOptions(call, options, waitChecks);
 }
 
-/** Comparing revisions is not enough, because a new store uses the same ones again. */
+/** Whether two reads found the same entries. Revisions alone cannot tell, because a replaced store reuses them. */
 function hasSameEntries(
   one: AtRevision<readonly KeyValue[]>,
   { value: kvs }: AtRevision<readonly KeyValue[]>,
@@ -555,7 +611,10 @@ function hasSameEntries(
   );
 }
 
-/** Hosts whose clocks differ by less than this do not run a task of node-cron twice. */
+/**
+ * The key that marks a run of a node-cron task stays for at least this many seconds. So hosts whose clocks differ by
+ * less than this do not run the task twice.
+ */
 const clockErrorMaxS = 3_600;
 
 /** The interface that node-cron uses before each run of a `distributed` task. */
@@ -564,8 +623,8 @@ export interface RunCoordinator {
 }
 
 /**
- * Lets node-cron run each task in one process of the cluster: for `setRunCoordinator`, or the option `runCoordinator` of a task.
- * If that process crashes or the task fails, this run is lost.
+ * Makes node-cron run each task in only one process of the cluster. Pass the result to `setRunCoordinator`, or as a
+ * task's option `runCoordinator`. If that process crashes or the task fails, the run is not repeated.
  * @deprecated Use `openJobs` from `@grp/jobs`, which lets another process take over a run.
  * @example
  * cron.schedule('0 3 * * *', backup, { name: 'backup', distributed: true, runCoordinator: runCoordinator(kv) });

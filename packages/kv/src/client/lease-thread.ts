@@ -1,5 +1,17 @@
-// A thread that renews a lease while the event loop of its process is blocked, for example by `execSync`. The process
-// loads this file when it needs the thread, and the thread loads it again.
+// A worker thread that renews a lease while the main event loop is blocked, for example by a job that calls `execSync`.
+// Without it, the lease would expire and another host would start the same job. See
+// docs/adr/0023-a-thread-keeps-the-lease.md.
+//
+// This file contains both sides. `KvLease.keepWhileBlocked` creates a `LeaseThread`, whose worker imports this file
+// again and calls `LeaseThread.run`. Below, "the process" means the side that owns the lease, and "the thread" means
+// the worker.
+//
+// 1. While there is work that may block, the process sends the thread heartbeats with the time of its last renewal.
+// 2. If that renewal becomes too old, the thread connects to the servers and renews the lease itself.
+// 3. The thread posts the time of each renewal back. When the process runs again, it reads these messages before it
+//    decides whether the lease is lost.
+// 4. If the heartbeats stop for longer than the work's `limitMs`, the thread stops renewing, so that a process that
+//    hangs does not keep its lease forever.
 import { once } from 'node:events';
 import { writeSync } from 'node:fs';
 import { setTimeout as sleep } from 'node:timers/promises';
@@ -11,9 +23,9 @@ import { create } from '@grp/core/wire';
 import type { KvBackend, LeaseRoute } from '../backend.ts';
 import { LeaseKeepAliveRequest } from '../messages.ts';
 
-/** Work during which the lease is kept. */
+/** A piece of work that may block the event loop, and during which the lease must be kept. */
 interface BlockingWork {
-  /** For the warning, such as `the job report`. */
+  /** The name in warnings, such as `the job report`. */
   readonly name: string;
   /** The thread gives up if the event loop is blocked for longer. */
   readonly limitMs: Millis;
@@ -31,17 +43,22 @@ interface LeaseThreadOptions {
   readonly route: LeaseRoute;
   readonly id: bigint;
   readonly ttlMs: Millis;
-  /** How long ago the last renewal that the process knows of was sent. */
+  /** Returns how long ago the last successful renewal that the process knows of was sent. */
   readonly ageMs: () => Millis;
-  /** Gets the reason when a renewal of the thread has failed; only once while the process is blocked. */
+  /**
+   * Called with the reason when a renewal by the thread has failed. Of several failures in a row, only the first is
+   * reported.
+   */
   readonly onFailure: (problem: string) => void;
   /** Ends the thread. */
   readonly signal: AbortSignal;
 }
 
-/** What the thread gets at its start. */
+/** The `workerData` of the thread. */
 interface ThreadData {
+  /** The URL of this file. */
   readonly self: string;
+  /** The URL of the `RouteModule` through which the thread connects to the servers. */
   readonly module: string;
   readonly id: bigint;
   readonly ttlMs: Millis;
@@ -49,13 +66,15 @@ interface ThreadData {
   readonly port: MessagePort;
 }
 
-/** Tells the thread that the event loop turns. */
+/** Tells the thread that the process's event loop is running, and brings the thread up to date. */
 interface Heartbeat {
+  /** When the last successful renewal that the process knows of was sent, by `sharedNow`. */
   readonly renewedAt: Millis;
   /** Undefined if the thread has nothing to do. */
   readonly work: WorkSummary | undefined;
+  /** The servers to connect to. Undefined if they have no majority without the server in this process. */
   readonly target: unknown;
-  /** The CAs that the process trusts. Undefined: they are as before. */
+  /** The certificate authorities (CAs) that the process trusts. Undefined if they have not changed. */
   readonly certificates: readonly string[] | undefined;
 }
 
@@ -64,43 +83,56 @@ type RenewalResult = { readonly renewedAt: Millis } | { readonly problem: string
 
 /** What the thread knows. */
 interface ThreadState {
+  /** The latest heartbeat. */
   last: Pick<Heartbeat, 'work' | 'target'>;
+  /** When the latest heartbeat arrived. */
   heardAt: Millis;
   /** When the last successful renewal was sent, by the process or the thread. */
   renewedAt: Millis;
-  /** Failed renewals in a row. Each heartbeat resets it, because a process that is not blocked notices failures itself. */
+  /**
+   * The number of failed renewals in a row. Each heartbeat resets it, because a process that is not blocked notices
+   * failures itself.
+   */
   failures: number;
 }
 
-/** Node.js has these since 22.15 and 22.19. Before that, all threads trust the same CAs. */
+/**
+ * Node.js has the getter since 22.15, and the setter since 22.19. In older versions, all threads trust the same CAs.
+ */
 const trustStore = tls as object as {
   readonly getCACertificates?: () => readonly string[];
   readonly setDefaultCACertificates?: (certificates: readonly string[]) => void;
 };
 
-/** The export `route` of the module that a `LeaseRoute` names. */
+/** The exports of the module that `LeaseRoute.module` names. */
 interface RouteModule {
   readonly route: { connect(target: unknown): Pick<KvBackend, 'execute' | 'close'> };
 }
 
-// These are shares of the time to live.
+/** The interval between heartbeats. This and the next two constants are fractions of the lease's time to live. */
 const heartbeatShare = 0.1;
-/** The process renews after a third, so the thread acts only if that renewal is late. */
+/**
+ * The thread renews when the last renewal is this old. The process renews after a third of the time to live, so the
+ * thread acts only if that renewal is late.
+ */
 const lateShare = 0.4;
-/** A blocked leader accepts connections but never responds, so one attempt must not take all the time. */
+/**
+ * The timeout of one renewal. A blocked leader accepts connections but never responds, so a single attempt must not use
+ * up the remaining time.
+ */
 const attemptShare = 0.2;
-/** One failure is normal while the servers elect a leader. */
+/** The thread warns after this many failures in a row. A single failure is normal while the servers elect a leader. */
 const failuresBeforeWarning = 2;
 /** A warning names this many pieces of work, and only counts the others. */
 const namesMax = 10;
 
-const start = `import('node:worker_threads').then(async ({ workerData }) =>
+const threadScript = `import('node:worker_threads').then(async ({ workerData }) =>
   (await import(workerData.self)).LeaseThread.run(workerData))`;
 
 /** A monotonic time that is the same in all threads. */
 const sharedNow = (): Millis => Number(process.hrtime.bigint() / 1_000n) / 1_000;
 
-/** The process's end of the thread. */
+/** Starts the thread, and talks to it on behalf of the process. */
 export class LeaseThread {
   readonly #options: LeaseThreadOptions;
   readonly #port: MessagePort;
@@ -119,11 +151,12 @@ export class LeaseThread {
     signal.addEventListener('abort', () => clearInterval(this.#timer), { once: true });
     try {
       const workerData: ThreadData = { self: import.meta.url, module: route.module, id, ttlMs, port: port2 };
-      // In a bundle of one file, the thread would run the whole program again.
+      // If a bundler has merged these modules into the application's file, importing that file would run the whole
+      // application again in the thread. Detect this by the file names.
       if (![workerData.self, workerData.module].every((url) => /\/lease-[\w-]+\.[jt]s$/.test(url))) {
         throw new Error('the packages of grp are bundled with the program');
       }
-      const worker = new Worker(start, { eval: true, ...ownThreadOptions(), workerData, transferList: [port2] });
+      const worker = new Worker(threadScript, { eval: true, ...ownThreadOptions(), workerData, transferList: [port2] });
       worker.on('error', warnOfFailure).unref();
       signal.addEventListener('abort', () => void worker.terminate(), { once: true });
     } catch (cause) {
@@ -132,7 +165,10 @@ export class LeaseThread {
     }
   }
 
-  /** How long ago the thread's last successful renewal was sent. This needs no turn of the event loop. */
+  /**
+   * How long ago the thread's last successful renewal was sent, or Infinity if there was none. This reads the thread's
+   * messages synchronously, so it is correct right after a block, before the event loop has run.
+   */
   get ageMs(): Millis {
     for (let got = receiveMessageOnPort(this.#port); got !== undefined; got = receiveMessageOnPort(this.#port)) {
       const result = got.message as RenewalResult;
@@ -142,16 +178,16 @@ export class LeaseThread {
     return Math.max(0, sharedNow() - this.#renewedAt);
   }
 
-  /** Keeps the lease until the result is called. */
+  /** Keeps the lease alive during `work`. Returns a function to call when the work has ended. */
   keep(work: BlockingWork): Cancel {
     this.#works.add(work);
     this.#countLimit(work.limitMs, 1);
-    this.#timer ??= setInterval(() => this.#beat(), this.#options.ttlMs * heartbeatShare).unref();
-    this.#beat();
+    this.#timer ??= setInterval(() => this.#sendHeartbeat(), this.#options.ttlMs * heartbeatShare).unref();
+    this.#sendHeartbeat();
     return () => {
       if (!this.#works.delete(work)) return;
       this.#countLimit(work.limitMs, -1);
-      this.#beat();
+      this.#sendHeartbeat();
     };
   }
 
@@ -168,10 +204,11 @@ export class LeaseThread {
     return { limitMs, names: namesOf(this.#works) };
   }
 
-  #beat(): void {
+  /** Sends a heartbeat. Once there is no work left, this tells the thread so and stops the timer. */
+  #sendHeartbeat(): void {
     const { route, ageMs } = this.#options;
     const work = this.#summarize();
-    // Node.js returns the same array until the program sets other CAs.
+    // Node.js returns the same array until the application sets other CAs, so comparing references is enough.
     const trusted = trustStore.getCACertificates?.();
     const certificates = trusted === this.#sentCertificates ? undefined : trusted;
     this.#sentCertificates = trusted;
@@ -185,15 +222,15 @@ export class LeaseThread {
   }
 
   /**
-   * Runs in the thread, until the process ends it.
+   * The thread's main loop, which runs until the process terminates the thread.
    *
-   * Invariant: the process counts its lease from a time that is not later than the one from which the servers count. So the
-   * thread reports when a renewal was sent, and only after it has succeeded.
+   * The process must never believe that its lease lasts longer than the servers do. They count from the arrival of a
+   * renewal, so the thread reports the earlier time at which it was sent, and only after it has succeeded.
    */
   static async run({ module, id, ttlMs, port }: ThreadData): Promise<never> {
     const { route } = (await import(module)) as RouteModule;
     // oxlint-disable-next-line unicorn/require-post-message-target-origin -- a port of a thread has no origin
-    parentPort?.postMessage('loaded'); // for tests, in which the sources load for longer than a lease lasts
+    parentPort?.postMessage('loaded'); // tests wait for this, because loading the sources can outlast their leases
     const last = { work: undefined, target: undefined };
     const state: ThreadState = { last, heardAt: sharedNow(), renewedAt: -Infinity, failures: 0 };
     port.on('message', (heartbeat: Heartbeat) => noteHeartbeat(state, heartbeat));
@@ -202,6 +239,7 @@ export class LeaseThread {
       await sleep(heartbeatMs / 2);
       const { work, target } = state.last;
       const askedAt = sharedNow();
+      // The time by which the next heartbeat is overdue.
       const blockedMs = askedAt - state.heardAt - heartbeatMs;
       const isNeeded = work !== undefined && blockedMs <= work.limitMs;
       if (!isNeeded) {
@@ -215,7 +253,8 @@ export class LeaseThread {
         const problem = await renew(route, target, { id, timeoutMs: ttlMs * attemptShare });
         report(state, port, problem === undefined ? { renewedAt: askedAt } : { problem });
       } else if (blockedMs > heartbeatMs) {
-        // Without a target, no majority can end the lease while this process is blocked.
+        // The other servers have no majority without the one in this process, which is blocked too. Nobody can expire
+        // the lease in the meantime, so treat it as renewed.
         report(state, port, { renewedAt: askedAt });
       }
     }
@@ -230,7 +269,9 @@ function noteHeartbeat(state: ThreadState, heartbeat: Heartbeat): void {
   state.renewedAt = Math.max(state.renewedAt, heartbeat.renewedAt);
 }
 
-/** The process gets each success, and the first failure in a row. */
+/**
+ * Records the result of a renewal. The process is told of each success, and of the first of several failures in a row.
+ */
 function report(state: ThreadState, port: MessagePort, result: RenewalResult): void {
   if ('renewedAt' in result) {
     state.renewedAt = Math.max(state.renewedAt, result.renewedAt);
@@ -243,14 +284,18 @@ function report(state: ThreadState, port: MessagePort, result: RenewalResult): v
   if (state.failures <= 1) port.postMessage(result);
 }
 
-/** `--use-system-ca` and `tls.setDefaultCACertificates` count only for one thread. */
+/**
+ * Makes the thread trust the same CAs as the process. This is needed because `--use-system-ca` and
+ * `tls.setDefaultCACertificates` apply only to one thread.
+ */
 function trust(certificates: readonly string[]): void {
-  // With `--use-openssl-ca`, the lists are equal but incomplete, so setting one would drop the CAs of OpenSSL.
+  // Leave an equal list alone. With `--use-openssl-ca`, both lists lack OpenSSL's CAs, and setting the list would drop
+  // those CAs.
   const isSame = trustStore.getCACertificates?.().join() === certificates.join();
   if (!isSame) trustStore.setDefaultCACertificates?.(certificates);
 }
 
-/** Returns why the renewal has failed. Undefined: it has succeeded. */
+/** Renews the lease over a new connection. Returns undefined on success, and otherwise the reason for the failure. */
 async function renew(
   route: RouteModule['route'],
   target: unknown,
@@ -294,7 +339,7 @@ function namesOf(works: ReadonlySet<BlockingWork>): string {
   return names.join(' and ');
 }
 
-/** Writes to the descriptor, because `process.stderr` of a thread needs the event loop that is blocked. */
+/** Writes directly to file descriptor 2, because a worker's `process.stderr` goes through the blocked event loop. */
 function writeWarning(code: string, text: string): void {
   try {
     writeSync(2, `(node:${process.pid}) [${code}] GrpWarning: ${text}\n`);
