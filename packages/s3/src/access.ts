@@ -7,6 +7,7 @@
 //   /s3/bucket/NAME  a bucket's settings
 //   /s3/key/ID       an access key and its secret
 //   /s3/upload/...   an unfinished multipart upload
+//   /s3/part/...     a part of a multipart upload, or of the object that it became
 //
 // The file for a bucket or an access key is called a "record". It has no content, and holds JSON in its attributes.
 // Several servers may share a store, so records are written with compare-and-swap on their version. Almost every
@@ -289,7 +290,7 @@ export class Access {
 
   /**
    * Updates a bucket and returns the result. `change` receives the current settings and returns the fields to replace.
-   * It is called again if a concurrent change gets in first.
+   * It is called again if a concurrent update commits first.
    * @throws GrpError S3_BUCKET_UNKNOWN
    */
   async changeBucket(name: string, change: (bucket: Bucket) => Partial<Bucket>): Promise<Bucket> {
@@ -302,9 +303,8 @@ export class Access {
       const { name: _name, ...changed } = { ...bucketOf(file), ...checkOptions('changeBucket', wanted, bucketChecks) };
       checkValue('changeBucket', 'owner', changed.owner, is.string);
       try {
-        // Skip a write that changes nothing, unless versioning is suspended. The file store records the log position of
-        // the suspension when the record is written, and a record from an older release does not have that position
-        // yet.
+        // Skip a write that changes nothing, unless versioning is suspended. A record from an older release lacks the
+        // log position of the suspension, and writing it again lets grp's file store add that position.
         const isSame = changed.versioning !== 'Suspended' && JSON.stringify(changed) === file.attributes;
         if (isSame) this.#rememberChange(file.name, file.version);
         else await this.#write(file.name, changed, file.version);
@@ -407,7 +407,7 @@ export class Access {
     if (!(await this.#remove(bucketPrefix + name, checked))) throw s3Error('S3_BUCKET_UNKNOWN', { context: { name } });
   }
 
-  /** Whether the bucket has no objects. With `history`, it must not have old versions or deletion markers either. */
+  /** Whether the bucket has no objects. With `history`, it must not have old versions or delete markers either. */
   async isEmpty(name: string, history: boolean): Promise<boolean> {
     checkValue('isEmpty', 'name', name, is.string);
     checkValue('isEmpty', 'history', history ?? false, is.flag);

@@ -35,7 +35,7 @@ export interface ObjectInfo {
   /** The tags, in the order in which the client gave them. */
   readonly tags?: Tags | undefined;
   readonly checksum?: ObjectChecksum | undefined;
-  /** Whether the version has an id of its own, because versioning was enabled. Otherwise an object's id is `null`. */
+  /** Whether the version has its own id, because versioning was enabled. Other S3 writes get the id `null`. */
   readonly isVersioned?: boolean | undefined;
   /**
    * Overrides the id that is normally derived from the store's version number. It is set for a version that was

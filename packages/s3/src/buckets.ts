@@ -215,8 +215,8 @@ function entryOf(version: StoredVersion, key: string, owner: string | undefined)
 }
 
 /**
- * Serves ListObjects and ListObjectsV2. Version 1 continues after the key in `marker`. Version 2 continues after
- * `start-after` or, in preference, after a continuation token, which is the last key of the previous page in base64url.
+ * Serves ListObjects and ListObjectsV2. Version 1 continues after the key in `marker`, and version 2 after the key in
+ * `start-after`. A continuation token takes precedence. It is the previous page's last key or prefix, in base64url.
  */
 export async function listObjects(s3: S3, call: Call): Promise<S3Response> {
   const { owner } = await bucketFor(s3, call, 'list');
@@ -249,7 +249,7 @@ export async function listObjects(s3: S3, call: Call): Promise<S3Response> {
 }
 
 /**
- * Serves ListObjectVersions, which lists all versions and deletion markers. A bucket without versioning lists only the
+ * Serves ListObjectVersions, which lists all versions and delete markers. A bucket without versioning lists only the
  * current version of each object, with the id `null`.
  */
 export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
@@ -268,7 +268,7 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   const page = await browse(s3, asked);
   const { versions, prefixes, more } = page;
   const idOf = (version: StoredVersion): string => (hasHistory ? versionIdOf(version, record) : 'null');
-  // Each key's versions are listed newest first, so the first on the page is the latest.
+  // Each key's versions are listed newest first, so its first entry on this page is its latest version.
   const newest = new Map<string, number>();
   for (const { name, version } of versions) if (!newest.has(name)) newest.set(name, version);
   // The exception is a key that continues from the previous page, where its latest version was already listed.
@@ -286,7 +286,7 @@ export async function listVersions(s3: S3, call: Call): Promise<S3Response> {
   };
   const position = { KeyMarker: text(keyMarker ?? ''), VersionIdMarker: idMarker ?? '', IsTruncated: more };
   const CommonPrefixes = prefixes.map((name) => ({ Prefix: text(keyOf(name)) }));
-  // Keep versions and deletion markers interleaved. Clients use their order to tell which was current at a given time.
+  // Keep versions and delete markers interleaved. Clients use their order to tell which was current at a given time.
   const body = [{ ...head, ...position, ...(more && next) }, ...entries, { CommonPrefixes }];
   return { body: xmlDocument('ListVersionsResult', body) };
 }

@@ -27,7 +27,7 @@ export interface Call {
   readonly key: string;
   /** The URL that the client used, without the query string. */
   readonly url: string;
-  /** The query parameters, except those that belong to the signature of a presigned URL. */
+  /** The query parameters, except those of a presigned URL that hold its signature or stand for headers. */
   readonly query: ReadonlyMap<string, string>;
   readonly headers: IncomingHttpHeaders;
   readonly payload: Payload;
@@ -48,7 +48,8 @@ export interface S3Response {
   /** A string is sent with the content type `application/xml`. */
   readonly body?: string | Uint8Array | Readable;
   /**
-   * Replaces `body` for slow work. The server sends the headers immediately, and then spaces until this XML is ready.
+   * Replaces `body` for slow work. The server sends the headers immediately, and keeps the connection alive with
+   * whitespace until this XML is ready.
    */
   readonly lateBody?: Promise<string>;
 }
@@ -73,7 +74,7 @@ export function header(call: Pick<Call, 'headers'>, name: string): string | unde
 }
 
 /**
- * Returns which of the upper-case `words` a header contains, ignoring case, or undefined if the header is absent.
+ * Parses a header whose value must be one of the upper-case `words`, ignoring case. Returns undefined if it is absent.
  * @throws S3Error InvalidArgument for any other value
  */
 export function parseChoice<Word extends string>(call: Call, name: string, words: readonly Word[]): Word | undefined {

@@ -132,7 +132,7 @@ export function combinedCrc(
   let crc = 0n;
   for (const { checksum, bytes } of parts) {
     const own = BigInt(`0x${Buffer.from(checksum, 'base64').toString('hex')}`);
-    // Compute `factor` = x^n by repeated squaring. In reflected form, the top bit is 1 and the bit below it is x.
+    // Compute `factor` = x^n by repeated squaring. In reflected form, the top bit stands for x^0 and the next for x^1.
     let factor = 1n << (width - 1n);
     let square = 1n << (width - 2n);
     for (let power = BigInt(bytes) * 8n; power > 0n; power >>= 1n) {

@@ -31,7 +31,7 @@ function validatorsOf(version: StoredVersion): Validators {
 const conditionHeaders = ['if-match', 'if-none-match', 'if-modified-since', 'if-unmodified-since'];
 
 /**
- * Evaluates the request's conditions by the rules for GET, whatever its real method. A deletion marker is treated as a
+ * Evaluates the request's conditions by the rules for GET, whatever its real method. A delete marker is treated as a
  * missing object. `prefix` is `x-amz-copy-source-` for the conditions on the source of a copy, and otherwise empty.
  */
 function evaluate(
@@ -65,10 +65,10 @@ const triesMax = 10;
 /**
  * Writes or deletes an object if the request's conditions hold. They are evaluated against the newest version, and
  * `change` receives a store condition that this version is still the newest, which makes the check and the change
- * atomic. If another write gets in between, the conditions are evaluated again.
- * @param isRepeatable whether `change` can be retried. It cannot if it streams the request's body.
- * @throws S3Error PreconditionFailed, NoSuchKey, or the store's conflict error if it cannot retry any more. The client
- *   sees that error as ConditionalRequestConflict.
+ * atomic. If a concurrent write wins the race, both steps are retried.
+ * @param isRepeatable false if `change` cannot be retried, because it streams the request's body
+ * @throws S3Error PreconditionFailed, NoSuchKey
+ * @throws GrpError the store's conflict, if no retry is left. The client sees it as ConditionalRequestConflict.
  */
 export async function changeIf<Result>(
   { store }: S3,
@@ -97,7 +97,7 @@ export async function changeIf<Result>(
 
 /**
  * Checks the conditions of a deletion against the version to be deleted. They can name its ETag, size and modification
- * time. A deletion marker fails all of these, but passes `If-Match: *`. Callers skip this check if there is no version
+ * time. A delete marker fails all of these, but passes `If-Match: *`. Callers skip this check if there is no version
  * at all, because deleting a missing object succeeds.
  * @throws S3Error PreconditionFailed
  */

@@ -75,8 +75,8 @@ async function copyVersion(s3: S3, call: Call, to: Destination): Promise<S3Respo
   const given = infoOfCopy(call, source, isReplaced);
   // A version id is normally derived from the store's version number, which is known only after the write. If the
   // response has to start earlier, `earlyHeaders` makes up an id, and `info` stores it with the version. The id starts
-  // with 0, which is never a version number. Once `info` has been called, it is too late to store an id, so an early
-  // response has none.
+  // with 0, which is never a version number. If `info` has already been called by then, it is too late to store an id,
+  // and the response omits it.
   let id: string | undefined;
   let isInfoFinal = false;
   const info = (): ObjectInfo => {

@@ -82,7 +82,7 @@ export function s3ErrorOf(cause: unknown): S3Error {
   if (!(cause instanceof GrpError)) return new S3Error('InternalError', 'The server has a bug; its log says more.');
   if (cause.code === 'DFS_SOURCE_CHANGED') return new S3Error('XAmzContentSHA256Mismatch', cause.message);
   const { needed, running } = cause.context;
-  // If enough data servers are running but the store cannot use them, their disks are full, so a retry would not help.
+  // If enough file servers are running but the store cannot use them, their disks are full, so a retry would not help.
   const isFull = cause.code === 'DFS_NO_SERVERS' && Number(running) >= Number(needed);
   if (isFull) {
     return new S3Error('QuotaExceeded', 'The disks of the nodes are full. Delete objects, or add disks or nodes.');

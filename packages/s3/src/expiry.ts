@@ -1,3 +1,5 @@
+// Deletes abandoned multipart uploads, whose parts would otherwise occupy space forever. Every `S3Server` runs a sweep
+// when it starts to listen, and then once an hour.
 import type { Millis } from '@grp/core';
 import { uploadPrefix } from './access.ts';
 import type { S3 } from './calls.ts';
@@ -14,9 +16,9 @@ interface Seen {
 }
 
 /**
- * Deletes abandoned multipart uploads, which have received no part for `keepMs`. A wall clock that briefly jumps ahead
- * must not delete active uploads, and a timestamp in the future must not preserve an upload forever. So an upload is
- * deleted in either of two cases:
+ * Expires uploads that have received no part for `keepMs`. A wall clock that briefly jumps ahead must not expire active
+ * uploads, and a timestamp in the future must not preserve an upload forever. So an upload is deleted in either of two
+ * cases:
  * - Two consecutive sweeps find it unchanged and expired according to the wall clock.
  * - This server has seen it unchanged for `keepMs` according to the monotonic clock.
  */

@@ -1,5 +1,5 @@
-// Computes the MD5 of uploaded content, which S3 uses as an object's ETag. payload.ts hashes small content on the main
-// thread with `md5Here`, and large content on a worker thread with `Md5Thread`.
+// Computes the MD5 of uploaded content, which S3 uses as an object's ETag. payload.ts hashes content that is known to
+// be large on a worker thread with `Md5Thread`, and all other content on the main thread with `md5Here`.
 import { createHash } from 'node:crypto';
 import type { Worker } from 'node:worker_threads';
 import { withResolvers, type Resolvers } from '@grp/core/compat';
@@ -74,7 +74,7 @@ export class Md5Thread {
     const ask = (block?: Buffer): Promise<Buffer> => {
       const result = withResolvers<Buffer>();
       result.promise.catch(() => {}); // avoids an unhandled rejection if it fails before it is awaited
-      // The worker has exited. A new worker cannot continue this hash, because it has not seen the earlier blocks.
+      // Fail if the worker has exited. A new worker could not continue this hash without the earlier blocks.
       if (running !== this.#running) result.reject(ended());
       else {
         running.worker.postMessage({ id, block }, block === undefined ? [] : [block.buffer as ArrayBuffer]);

@@ -15,8 +15,8 @@
 // socket is full. The server replenishes its own windows as data arrives, whether or not the handlers have consumed it.
 //
 // Fairness: all clients share one thread, so `proceed` yields after a time slice, which is called a "turn".
-// `FloodGuard` disconnects a client that floods the server with control frames, and `MemoryShare` limits a client's
-// memory.
+// `FloodGuard` disconnects a client that floods the server with control frames, and `MemoryShare` limits the memory
+// that one connection can occupy.
 //
 // A connection ends in one of two ways. `shutDown` refuses new calls and lets the open calls finish. `close`, which
 // also follows an `Http2Error`, cancels them.
@@ -102,8 +102,8 @@ export class Http2Connection implements StreamHost {
   #undelivered: { readonly stream: Http2Stream; readonly data: Buffer; readonly isLast: boolean } | undefined;
   #turnEndsAt: Millis = 0;
   /**
-   * Set when the client limits the HPACK table for responses to less than the default. HPACK then requires the next
-   * header block to begin with a size update, even though this server never uses that table.
+   * Set when the client limits HPACK's dynamic table for responses to less than the default. HPACK then requires the
+   * next header block to begin with a size update, even though this server never uses that table.
    */
   #mustDropTable = false;
   /**
@@ -562,8 +562,8 @@ class FloodGuard {
   }
 
   /**
-   * Records that a DATA frame was sent, which forgives two empty frames. grpc-go responds to data with a small window
-   * update and a ping to measure the network, so a busy client would otherwise look like a flood.
+   * Records that a DATA frame was sent, which allows the client two more empty frames. grpc-go responds to data with a
+   * small window update and a ping to measure the network, so a busy client would otherwise look like a flood.
    */
   noteData(): void {
     this.#emptyFrames = Math.max(0, this.#emptyFrames - 2);
@@ -586,7 +586,7 @@ class FloodGuard {
 
 /** A connection starts with a small output buffer, because there may be thousands of idle clients. */
 const firstSlabBytes = 4_096;
-/** Each new buffer is twice as large as the last, up to this size. It is larger only if the pending frames need it. */
+/** Each new buffer is twice as large as the last, up to this size, but at least twice the size of its content. */
 const slabBytes = 65_536;
 
 /**

@@ -3,6 +3,7 @@
 // frames:
 //
 //   length (3 bytes) | type (1) | flags (1) | reserved bit and stream id (4) | payload (`length` bytes)
+
 /** The frame types. The RFC calls `reset` RST_STREAM. */
 export const frameTypes = {
   data: 0,

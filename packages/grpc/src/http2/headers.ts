@@ -1,5 +1,5 @@
 // HPACK (RFC 7541), the header compression of HTTP/2. connection.ts decodes the headers of requests with
-// `HeaderDecoder`. Responses are encoded with `literalHeader`, which does not compress.
+// `HeaderDecoder`. Responses use neither the dynamic table nor Huffman coding (see `literalHeader`).
 //
 // A header block is a sequence of instructions. Each header is either an index into a table, or a literal whose strings
 // may be Huffman-coded. The table has a static part, which the RFC defines, and a dynamic part, to which the client

@@ -284,8 +284,8 @@ export interface MemoryPool {
 
 /**
  * One connection's share of the pool. A request for memory is granted only if the resulting share is no larger than
- * what is currently free. With a pool of 100 MB, a single client that grows in small steps therefore stops at about 50
- * MB, and a second client at about 25 MB, which leaves room for others.
+ * what is currently free, which leaves room for others. With a pool of 100 MB, a share that grows in small steps stops
+ * at about 50 MB, and a second share then stops at about 25 MB.
  */
 export class MemoryShare {
   readonly #pool: MemoryPool;
